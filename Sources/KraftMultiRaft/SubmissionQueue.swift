@@ -59,7 +59,7 @@ final class SubmissionQueue: Sendable {
         var isClosed = false
     }
 
-    private let loop: EventLoop
+    let loop: EventLoop
     private let requestLimit: Int
     private let sizeLimitBytes: Int
     private let state = Mutex(State())

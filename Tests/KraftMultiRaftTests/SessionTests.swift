@@ -1,3 +1,4 @@
+import Foundation
 import Testing
 
 @testable import KraftMultiRaft
@@ -122,22 +123,38 @@ struct SessionTests {
         }
     }
 
-    @Test func `an idle session is kept alive by its handle, and expires when nobody does`()
-        async throws
-    {
+    @Test func `a session that nobody keeps alive expires`() async throws {
         try await TestCluster.with(nodes: 1) { cluster in
             let groups = try await makeGroups(cluster)
-            // On a busy machine it may be touched seconds late.
-            let session = try await groups[0].openSession(ttl: .seconds(6))
             let loose = SessionID.random()
             try await groups[0].openSession(loose, ttl: .seconds(1))
-            // Longer than a single touch keeps it alive.
-            try await Task.sleep(for: .seconds(10))
-            #expect(try await groups[0].propose(1, session: session) == 1)
-            let error = await #expect(throws: KraftError.self) {
-                try await groups[0].proposeIndexed(1, session: loose, sequence: 1)
+            let released = try await groups[0].openSession(ttl: .seconds(1)).id
+            try await Task.sleep(for: .seconds(2))
+            for id in [loose, released] {
+                let error = await #expect(throws: KraftError.self) {
+                    try await groups[0].proposeIndexed(1, session: id, sequence: 1)
+                }
+                #expect(error?.code == .sessionExpired)
             }
-            #expect(error?.code == .sessionExpired)
+        }
+    }
+
+    /// In a process of its own, because no other test could run meanwhile.
+    @Test func `an idle session is kept alive by its handle, even while no other task can run`()
+        async
+    {
+        await #expect(processExitsWith: .success) {
+            try await TestCluster.with(nodes: 1) { cluster in
+                let group = try await cluster.start(1).createGroup("g") { Counter() }
+                for _ in 0..<3 {
+                    let session = try await group.openSession(ttl: .seconds(4))
+                    // If the whole machine stands still, a session is right to expire.
+                    guard await blockAllTasks(for: .seconds(7)) < .seconds(2) else { continue }
+                    #expect(try await group.propose(1, session: session) == 1)
+                    return
+                }
+                Issue.record("the machine stood still in each attempt")
+            }
         }
     }
 
@@ -180,6 +197,27 @@ struct SessionTests {
             }
             #expect(opening?.code == .unavailable)
         }
+    }
+}
+
+/// Occupies all threads of the global executor. Returns the longest time for which one of them wasn't
+/// scheduled.
+private func blockAllTasks(for duration: Duration) async -> Duration {
+    let end = ContinuousClock.now + duration
+    return await withTaskGroup(of: Duration.self) { tasks in
+        // The executor adds a thread now and then while the others are blocked.
+        for _ in 0..<4 * ProcessInfo.processInfo.activeProcessorCount + 64 {
+            tasks.addTask {
+                var (last, longest) = (ContinuousClock.now, Duration.zero)
+                while last < end {
+                    usleep(20_000)
+                    let now = ContinuousClock.now
+                    (last, longest) = (now, max(longest, now - last))
+                }
+                return longest
+            }
+        }
+        return await tasks.reduce(.zero, max)
     }
 }
 

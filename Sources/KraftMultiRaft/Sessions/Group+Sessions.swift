@@ -18,7 +18,7 @@ extension Group {
             let id = SessionID.random()
             do throws(KraftError) {
                 try await openSession(id, ttl: ttl, timeout: max(.zero, deadline - .now))
-                return GroupSession(id: id, group: name, timeToLive: ttl) {
+                return GroupSession(id: id, group: name, timeToLive: ttl, loop: queue.loop) {
                     change, timeout throws(KraftError) in
                     try await changeSessions(change, timeout: timeout)
                 }

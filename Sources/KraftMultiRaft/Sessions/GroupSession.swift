@@ -1,12 +1,13 @@
+import KraftLoop
 import Synchronization
 
 /// A session of one group. Commands that are proposed in it take effect once, even if they are
 /// retried because a leader was lost. Created by `Group.openSession`.
 ///
-/// While this object lives, a task touches the session whenever it has been idle for a third of its
-/// time to live. It therefore expires only if the group can't be reached for that long, or if this
-/// process dies. `close` ends it at once. If the object is merely released, the session expires by
-/// itself.
+/// While this object lives, the node touches the session before it has been idle for a third of its
+/// time to live, however busy the program's tasks are. It therefore expires only if the group can't
+/// be reached for the rest of that time, or if the node stops. `close` ends it at once. If the
+/// object is merely released, the session expires by itself.
 ///
 /// <!-- snippet: let visits: Group<Tally> -->
 /// ```swift
@@ -21,10 +22,10 @@ public final class GroupSession: Sendable {
 
     let window: SessionWindow
     private let life: SessionLife
-    private let keeper: Task<Void, Never>
+    private let keeper: KeepAliveTimer
 
     init(
-        id: SessionID, group: GroupName, timeToLive: Duration,
+        id: SessionID, group: GroupName, timeToLive: Duration, loop: EventLoop,
         change: @escaping @Sendable (SessionChange, Duration?) async throws(KraftError) -> [UInt8]
     ) {
         self.id = id
@@ -33,12 +34,12 @@ public final class GroupSession: Sendable {
         window = SessionWindow(group: group)
         life = SessionLife(
             id: id, group: group, timeToLive: timeToLive, window: window, change: change)
-        keeper = Task { [life] in await life.keep() }
+        keeper = KeepAliveTimer(life, on: loop)
     }
 
-    deinit { keeper.cancel() }
+    deinit { keeper.stop() }
 
-    /// Marks the session as used now. Only needed if you can't wait for the task that does this.
+    /// Marks the session as used now. Only needed if you can't wait for the node to do this.
     /// Throws `sessionExpired` if the session has expired.
     public func touch(timeout: Duration? = nil) async throws(KraftError) {
         try await life.touch(timeout: timeout)
@@ -47,7 +48,7 @@ public final class GroupSession: Sendable {
     /// Ends the session. Later proposals in it fail with `sessionExpired`. If this throws, the
     /// session will expire by itself.
     public func close(timeout: Duration? = nil) async throws(KraftError) {
-        keeper.cancel()
+        keeper.stop()
         window.close(.sessionExpired(group, "the session was closed"))
         try await life.close(timeout: timeout)
     }
@@ -56,8 +57,30 @@ public final class GroupSession: Sendable {
     func wasUsed() { life.wasUsed() }
 }
 
-/// The state shared by the handle and the task that keeps the session alive. The task must not keep
-/// the handle alive.
+/// Keeps a session alive from the node's loop. A task on the global executor wouldn't do: it neither
+/// wakes up nor runs while the program's own tasks occupy all threads.
+///
+/// `@unchecked Sendable`: `timer` is loop-confined.
+private final class KeepAliveTimer: @unchecked Sendable {
+    private let loop: EventLoop
+    private var timer: LoopTimer?
+
+    init(_ life: SessionLife, on loop: EventLoop) {
+        self.loop = loop
+        let executor = LoopExecutor(loop)
+        let interval = UInt64(life.checkInterval / .milliseconds(1))
+        loop.execute { [self] in
+            timer = LoopTimer(loop, everyMilliseconds: interval) {
+                Task(executorPreference: executor) { await life.touchIfIdle() }
+            }
+        }
+    }
+
+    func stop() { loop.execute { [self] in timer?.stop() } }
+}
+
+/// The state shared by the handle and the timer that keeps the session alive. The timer must not
+/// keep the handle alive.
 private final class SessionLife: Sendable {
     private let id: SessionID
     private let group: GroupName
@@ -65,6 +88,7 @@ private final class SessionLife: Sendable {
     private let window: SessionWindow
     private let change: @Sendable (SessionChange, Duration?) async throws(KraftError) -> [UInt8]
     private let lastUse = Mutex(ContinuousClock.now)
+    private let isTouching = Atomic(false)
 
     init(
         id: SessionID, group: GroupName, timeToLive: Duration, window: SessionWindow,
@@ -76,22 +100,18 @@ private final class SessionLife: Sendable {
 
     func wasUsed() { lastUse.withLock { $0 = .now } }
 
-    /// Runs until the session has expired or the task is cancelled.
-    func keep() async {
-        var next = lastUse.withLock { $0 } + timeToLive / 3
-        while !Task.isCancelled, !window.isClosed {
-            try? await Task.sleep(until: next, clock: .continuous)
-            let idleSince = lastUse.withLock { $0 }
-            next = idleSince + timeToLive / 3
-            guard !Task.isCancelled, next <= .now else { continue }
-            do throws(KraftError) {
-                try await touch(timeout: timeToLive / 3)
-                next = .now + timeToLive / 3
-            } catch {
-                // Leaves time for two or three more tries before the session expires.
-                next = .now + timeToLive / 9
-            }
-        }
+    /// How often to call `touchIfIdle`.
+    var checkInterval: Duration { timeToLive / 12 }
+
+    /// Touches the session if it would be idle for a third of its time to live by the next check. If
+    /// that fails, the next check tries again.
+    func touchIfIdle() async {
+        let idle = ContinuousClock.now - lastUse.withLock { $0 }
+        guard idle + checkInterval >= timeToLive / 3, !window.isClosed,
+            !isTouching.exchange(true, ordering: .relaxed)
+        else { return }
+        defer { isTouching.store(false, ordering: .relaxed) }
+        try? await touch(timeout: timeToLive / 4)
     }
 
     func touch(timeout: Duration?) async throws(KraftError) {
