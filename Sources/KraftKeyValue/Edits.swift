@@ -120,18 +120,23 @@ struct EditView {
 
     /// Throws for bytes that no `EditWriter` could have written.
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        guard let operation = EditOperation(rawValue: try reader.read()) else {
+        // In one piece, because each replica reads each edit several times.
+        let header = try reader.read(count: EditView.headerSize)
+        func field<Number: FixedWidthInteger>(at offset: Int, _: Number.Type) -> Number {
+            Number(littleEndian: header.loadUnaligned(fromByteOffset: offset, as: Number.self))
+        }
+        guard let operation = EditOperation(rawValue: header[0]) else {
             throw ByteReader.Malformed()
         }
         self.operation = operation
-        var bits = try reader.read(UInt8.self)
-        let keyCount = Int(try reader.read(UInt16.self))
-        let valueCount = Int(try reader.read(UInt32.self))
-        let expectedCount = Int(try reader.read(UInt32.self))
-        number = try reader.read()
-        key = try reader.read(count: keyCount)
-        value = try reader.read(count: valueCount)
-        expected = try reader.read(count: expectedCount)
+        var bits = header[1]
+        let keyEnd = Int(field(at: 2, UInt16.self))
+        let valueEnd = keyEnd + Int(field(at: 4, UInt32.self))
+        let rest = try reader.read(count: valueEnd + Int(field(at: 8, UInt32.self)))
+        number = field(at: 12, Int64.self)
+        key = UnsafeRawBufferPointer(rebasing: rest[..<keyEnd])
+        value = UnsafeRawBufferPointer(rebasing: rest[keyEnd..<valueEnd])
+        expected = UnsafeRawBufferPointer(rebasing: rest[valueEnd...])
         let kind = bits >> EditView.expiryShift
         expiry = .init(kind: kind, milliseconds: UInt64(bitPattern: number))
         let hasTime = kind == 1 || kind == 2

@@ -80,7 +80,9 @@ public struct KeyValueStore: StateMachine, Sendable {
 
     public mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
         freeDiscarded()
-        for (context, bytes) in batch {
+        var prefetchedEnd = 0
+        for (position, (context, bytes)) in batch.enumerated() {
+            if position == prefetchedEnd { prefetchedEnd = prefetch(batch, from: position) }
             if bytes.first == EditView.mark {
                 let isApplied = replies.append { applyEdits(bytes, at: context, &$0) }
                 guard isApplied else { return replies.stop() }

@@ -205,6 +205,40 @@ struct RecordTable: Sendable {
         return true
     }
 
+    /// Brings the records with these hashes into the processor's cache, and changes nothing else.
+    ///
+    /// A lookup misses the cache up to three times in a row: at the slot, the record and its bytes.
+    /// Here each step is made for all keys before the next one, so that their misses overlap.
+    func prefetch(_ hashes: UnsafeBufferPointer<Hash>) {
+        let mask = slots.count - 1
+        var loaded: UInt64 = 0
+        for hash in hashes { loaded &+= slots[Int(hash.rawValue >> 32) & mask] }
+        withUnsafeTemporaryAllocation(of: Number.self, capacity: hashes.count) { numbers in
+            var count = 0
+            for hash in hashes {
+                let tag = hash.rawValue >> 32
+                var slot = Int(tag) & mask
+                while slots[slot] != 0, slots[slot] >> 32 != tag { slot = (slot + 1) & mask }
+                guard slots[slot] != 0 else { continue }
+                numbers.initializeElement(at: count, to: recordNumber(slots[slot]))
+                count += 1
+            }
+            for number in numbers[..<count] { loaded &+= withRecord(number) { $0.share } }
+            for number in numbers[..<count] {
+                loaded &+= withRecord(number) { UInt64($0.bytes.count) }
+            }
+            for number in numbers[..<count] {
+                withRecord(number) { record in
+                    // The processor follows longer values by itself.
+                    let last = min(record.bytes.count, 192) - 1
+                    loaded &+= UInt64(record.bytes[last / 3] ^ record.bytes[2 * last / 3])
+                    loaded &+= UInt64(record.bytes[last])
+                }
+            }
+        }
+        keep(loaded)
+    }
+
     private func recordNumber(_ slot: UInt64) -> Number {
         Number(rawValue: UInt32(truncatingIfNeeded: slot) - 1)
     }
@@ -577,3 +611,7 @@ struct RecordTable: Sendable {
         }
     }
 }
+
+/// Keeps the compiler from removing the loads that a value comes from.
+@inline(never) @_optimize(none)
+private func keep(_ value: UInt64) {}

@@ -41,6 +41,19 @@ extension Store {
     /// Applies raw command bytes as one batch from `first` on, as the engine does; nil from
     /// the first one on that can't be decoded.
     mutating func applyBatch(_ commands: [[UInt8]], from first: UInt64) -> [Reply?] {
+        let replies = encodedReplies(to: commands, from: first)
+        return commands.indices.map { position in
+            guard position < replies.count else { return nil }
+            return replies[position].withUnsafeBytes { bytes in
+                var reader = ByteReader(bytes)
+                return try! Reply(from: &reader)
+            }
+        }
+    }
+
+    /// Like `applyBatch`, for replies of any kind. Has none from the first command on that can't be
+    /// decoded.
+    mutating func encodedReplies(to commands: [[UInt8]], from first: UInt64) -> [[UInt8]] {
         var entries: [CommittedBatch.Entry] = []
         var blocks: [UnsafeMutableRawBufferPointer] = []
         defer { for block in blocks { block.deallocate() } }
@@ -58,14 +71,7 @@ extension Store {
         }
         var replies = ReplyBuffer()
         entries.withUnsafeBufferPointer { apply(CommittedBatch($0), replies: &replies) }
-        return commands.indices.map { position in
-            guard position < replies.count else { return nil }
-            return replies.writer.bytes.withUnsafeBytes { bytes in
-                let reply = bytes[replies.reply(position)]
-                var reader = ByteReader(UnsafeRawBufferPointer(rebasing: reply))
-                return try! Reply(from: &reader)
-            }
-        }
+        return (0..<replies.count).map { Array(replies.writer.bytes[replies.reply($0)]) }
     }
 }
 

@@ -1,0 +1,41 @@
+import KraftMachines
+
+extension KeyValueStore {
+    /// How many keys are prefetched together. Their records fit into the first-level cache.
+    private static var prefetchKeyCount: Int { 32 }
+    /// Further keys of one command would push the first ones out of the cache before they are used.
+    private static var prefetchKeyLimit: Int { 1_024 }
+
+    /// Brings the records that the next commands concern into the processor's cache. Returns the
+    /// position behind these commands, of which there is at least one. They may be malformed.
+    func prefetch(_ batch: CommittedBatch, from start: Int) -> Int {
+        let (capacity, limit) = (KeyValueStore.prefetchKeyCount, KeyValueStore.prefetchKeyLimit)
+        return withUnsafeTemporaryAllocation(of: RecordTable.Hash.self, capacity: capacity) {
+            hashes in
+            var (position, keyCount, count) = (start, 0, 0)
+            func add(_ key: UnsafeRawBufferPointer) {
+                if count == capacity {
+                    table.prefetch(UnsafeBufferPointer(hashes))
+                    count = 0
+                }
+                hashes.initializeElement(at: count, to: table.hash(of: key))
+                (keyCount, count) = (keyCount + 1, count + 1)
+            }
+            while position < batch.count, keyCount < capacity {
+                let bytes = batch.entries[position].bytes
+                position += 1
+                guard bytes.first == EditView.mark else {
+                    if let command = CommandView(bytes) { add(command.key) }
+                    continue
+                }
+                var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes.dropFirst()))
+                while reader.remaining > 0, keyCount < limit,
+                    let edit = try? EditView(from: &reader)
+                { add(edit.key) }
+            }
+            // The misses of a single key can't overlap.
+            if count > 1 { table.prefetch(UnsafeBufferPointer(rebasing: hashes[..<count])) }
+            return position
+        }
+    }
+}
