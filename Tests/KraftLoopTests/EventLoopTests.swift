@@ -1,3 +1,4 @@
+import Foundation
 import KraftLoop
 import Synchronization
 import Testing
@@ -130,7 +131,7 @@ struct EventLoopTests {
             loop.work(
                 {
                     begun.fulfil(())
-                    while !mayEnd.isFulfilled {}
+                    while !mayEnd.isFulfilled { usleep(1_000) }
                 }, then: { finished.fulfil(()) })
         }
         await begun.value

@@ -105,6 +105,7 @@ struct ClusterTests {
             let group = try #require(groups[survivor.node])
             for _ in 0..<100 { _ = try await group.propose(1) }
             await cluster.stop(old.node)
+            try await awaitLeader(of: "g", on: survivor, except: old.node)
             #expect(try await group.propose(1) == 101)
             #expect(try await group.read(.sum) == 101)
 

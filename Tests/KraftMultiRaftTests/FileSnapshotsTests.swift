@@ -9,6 +9,8 @@ import Testing
 /// Writes one piece after another for ever, until it is stopped.
 private struct Endless: StateSnapshot {
     mutating func writePiece(into writer: inout ByteWriter) -> Bool {
+        // Otherwise it would take a core and fill the memory while its test is held up.
+        usleep(1_000)
         writer.write(raw: [UInt8](repeating: 7, count: 64 << 10))
         return true
     }

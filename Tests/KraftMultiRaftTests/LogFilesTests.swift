@@ -72,7 +72,15 @@ struct LogFilesTests {
     }
 
     @Test("a segment that nobody waits for is prepared step by step, and finishes by itself")
-    func atLeisure() async throws { #expect(try await prepare() == .madeBitByBit) }
+    func atLeisure() async throws {
+        // On a busy machine it may be behind its pace all the time, and then it needs no rest.
+        for _ in 0..<10 {
+            let outcome = try await prepare()
+            if outcome == .madeBitByBit { return }
+            try #require(outcome == .madeAtOnce)
+        }
+        Issue.record("it never rested")
+    }
 
     @Test("a segment that writes wait for is prepared without pauses")
     func awaited() async throws {

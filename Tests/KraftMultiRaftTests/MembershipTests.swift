@@ -119,7 +119,8 @@ struct MembershipTests {
     @Test func `a change that can't be is refused, and one at a time is begun`() async throws {
         try await TestCluster.with(nodes: 4) { cluster in
             let nodes = try await cluster.startFounders(3) {
-                $0.timing.catchUpTimeout = .seconds(2)
+                // The first change must still be running when the second one is asked for.
+                $0.timing.catchUpTimeout = .seconds(12)
             }
             let node = nodes[0]
             // A group whose leader has committed nothing yet isn't changed.

@@ -139,6 +139,7 @@ struct SnapshotTests {
             }
             try await write(0..<3)
             await cluster.stop(3)
+            try await awaitLeader(of: "kv", on: nodes[0], except: 3)
             try await write(3..<20)
             try await eventually("the others' logs have given way") {
                 for node in nodes[..<2]

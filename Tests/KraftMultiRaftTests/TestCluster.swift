@@ -128,6 +128,9 @@ final class TestCluster: Sendable {
         configuration.timing.beatInterval = .milliseconds(50)
         configuration.timing.electionTimeout = .milliseconds(1_000)
         configuration.timing.electionSpread = .milliseconds(200)
+        // All nodes of the process share one thread pool, where a write may wait for other tests' work.
+        configuration.timing.diskSlowTimeout = .milliseconds(10_000)
+        configuration.timing.diskStallTimeout = .milliseconds(20_000)
         configuration.log.segmentSizeBytes = 8 << 20
         configuration.requestTimeout = .seconds(20)
         return configuration
@@ -207,6 +210,15 @@ func leader(of name: String, among nodes: [KraftMultiRaft]) async throws -> Kraf
         return found != nil
     }
     return try #require(found)
+}
+
+/// Waits until a node follows another leader than one that was stopped. What it forwards to that one
+/// has an unknown outcome.
+func awaitLeader(of name: String, on node: KraftMultiRaft, except stopped: NodeID) async throws {
+    try await eventually("\(name) has a leader other than node \(stopped)") {
+        let leader = try await node.status(of: name).leader
+        return leader != .none && leader != stopped
+    }
 }
 
 final class Flag: Sendable {

@@ -111,18 +111,32 @@ struct TransactionTests {
             let accounts = try await open(try await cluster.start(1))
             _ = try await accounts.propose(.init(account: "a", amount: 3))
             let session = try await accounts.openSession()
+            var number: UInt64 = 0
             // In one group, and in several.
-            for (number, to) in [(1, "b"), (2, "z")] {
-                for _ in 0..<3 {
-                    let balances = try await session.transaction(
-                        transfer(1, from: "a", to: to), number: UInt64(number))
-                    #expect(balances == [3 - number, 1])
+            for (rest, to) in [(2, "b"), (1, "z")] {
+                let commands = transfer(1, from: "a", to: to)
+                // A coordinator that is held up for half a second is taken for dead. That uses up the
+                // number, without an effect.
+                try await eventually("a first attempt isn't aborted") {
+                    number += 1
+                    do throws(KraftError) {
+                        let balances = try await session.transaction(commands, number: number)
+                        #expect(balances == [rest, 1])
+                        return true
+                    } catch {
+                        guard error.message.contains("was in the way") else { throw error }
+                        return false
+                    }
+                }
+                for _ in 0..<2 {
+                    #expect(try await session.transaction(commands, number: number) == [rest, 1])
                 }
             }
+            number += 1
             // The number belongs to the refusal, also when there is enough money.
             for _ in 0..<2 {
                 let error = await #expect(throws: KraftError.self) {
-                    try await session.transaction(transfer(2, from: "a", to: "z"), number: 3)
+                    try await session.transaction(transfer(2, from: "a", to: "z"), number: number)
                 }
                 #expect(error?.code == .conflict)
                 _ = try await accounts.propose(.init(account: "a", amount: 10))

@@ -10,6 +10,7 @@ struct TransportTests {
     {
         let exchange = Exchange()
         try await TestCluster.with(nodes: 3) { cluster in
+            var nodes: [KraftMultiRaft] = []
             var groups: [Group<Counter>] = []
             for node in [1, 2, 3] as [NodeID] {
                 let kraft = try await cluster.start(node) { configuration in
@@ -17,12 +18,14 @@ struct TransportTests {
                     configuration.wireFormat = VeiledFormat()
                 }
                 #expect(kraft.boundAddress == cluster.addresses[node])
+                nodes.append(kraft)
                 groups.append(try await kraft.createGroup("g") { Counter() })
             }
             for round in 1...30 as ClosedRange<Int64> {
                 #expect(try await groups[Int(round) % 3].propose(1) == round)
             }
             await cluster.stop(3)
+            try await awaitLeader(of: "g", on: nodes[0], except: 3)
             #expect(try await groups[0].propose(1) == 31)
             #expect(try await groups[1].read(.sum) == 31)
         }

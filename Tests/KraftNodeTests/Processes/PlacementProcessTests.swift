@@ -215,8 +215,11 @@ extension ProcessTests {
                 let begun = try await order("/v1/groups/kv-0/merge", merge, cluster, 1)
                 #expect(begun.status == 202, "\(begun.text)")
                 let plan = try #require(begun["plan"])
-                let list = try await cluster.send(.get, "/v1/plans", to: 2)
-                #expect(list.text.contains(#""id":"\#(plan)""#), "\(list.text)")
+                // A list lacks the directory's plans while it changes its leader.
+                _ = try await eventually("node 2 to list the plan") {
+                    let list = try await cluster.send(.get, "/v1/plans", to: 2)
+                    return list.text.contains(#""id":"\#(plan)""#) ? true : nil
+                }
                 try cluster.kill9(1)
                 for node in [2, 3] {
                     let ended = try await eventually("the merge to end", within: .seconds(60)) {
