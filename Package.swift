@@ -34,6 +34,7 @@ let package = Package(
     platforms: [.macOS(.v26)],
     products: [
         .library(name: "Kraft", targets: ["Kraft"]),
+        .library(name: "KraftMultiRaft", targets: ["KraftMultiRaft"]),
         .library(name: "KraftClient", targets: ["KraftClient"]),
         .library(name: "KraftKeyValue", targets: ["KraftKeyValue"]),
         .library(name: "KraftTestKit", targets: ["KraftTestKit"]),
