@@ -1,8 +1,12 @@
 # Two commands are enough: `make demo` and `make test`. `make help` lists the others.
 
+# A flag, not a setting in Package.swift, which dependent programs would inherit. SwiftPM doesn't
+# apply it to the packages that it fetches.
+STRICT := -Xswiftc -warnings-as-errors
+
 # Tests, benchmarks and tools share one configuration, and so their products. The demo and `release`
 # may differ.
-CONFIG := -c release -Xswiftc -enable-testing
+CONFIG := -c release -Xswiftc -enable-testing $(STRICT)
 BIN := .build/release
 
 # For `kraft-node --version`.
@@ -11,7 +15,7 @@ export KRAFT_COMMIT := $(or $(shell git describe --always --dirty 2>/dev/null),u
 # Without a release build, the demo makes one that is ready sooner (see Package.swift).
 ifeq ($(wildcard $(BIN)/kraft-node),)
 DEMO_BIN := .build/debug
-DEMO_BUILD := KRAFT_DEMO=1 swift build --disable-index-store
+DEMO_BUILD := KRAFT_DEMO=1 swift build --disable-index-store $(STRICT)
 else
 DEMO_BIN := $(BIN)
 DEMO_BUILD := swift build $(CONFIG)
@@ -73,7 +77,7 @@ release: setup ## one file that needs no Swift toolchain to run: .build/kraft-no
 		ln -sf "$$(clang -print-file-name=lib$$name.a)" $(ARCHIVES)/ || exit 1; done
 	@printf '%s\n' 'Name: xxhash' 'Description: static' 'Version: 0.8' \
 		'Libs: -L$(ARCHIVES) -lxxhash' > $(ARCHIVES)/libxxhash.pc
-	PKG_CONFIG_PATH=$(ARCHIVES) swift build -c release --product kraft-node \
+	PKG_CONFIG_PATH=$(ARCHIVES) swift build -c release $(STRICT) --product kraft-node \
 		--static-swift-stdlib -Xswiftc -Xclang-linker -Xswiftc -static-libgcc \
 		-Xlinker --strip-debug --scratch-path .build/static
 	@cp .build/static/release/kraft-node .build/kraft-node
@@ -87,6 +91,7 @@ lint: ## checks format, imports, purity of the values, and that all mutants appl
 	@scripts/bench-guard --self-test
 	@scripts/lint
 	@scripts/mutate --check
+	@scripts/check-manifest
 
 format: ## formats the Swift sources in place
 	@swift format -i --parallel --recursive Package.swift Sources Tests Benchmarks \

@@ -1,22 +1,15 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// Settings of every target of ours: Swift 6 language mode, and warnings are errors.
-let ours: [SwiftSetting] = [
-    .swiftLanguageMode(.v6),
-    .treatAllWarnings(as: .error),
-]
+/// Settings of every target of ours. The Makefile turns warnings into errors, so that programs
+/// that depend on this package don't inherit that. `scripts/check-manifest` keeps it so.
+let ours: [SwiftSetting] = [.swiftLanguageMode(.v6)]
 
 /// What `kraft-node --version` says. From the Makefile: SwiftPM would keep an old one.
 let commit = Context.environment["KRAFT_COMMIT"] ?? "unknown"
 
-/// Programs that depend on this package don't fetch what only its tools need. SwiftPM reads the
-/// manifest of a dependency from its repository, and later in a folder called `checkouts`.
-let folders = Context.packageDirectory.split(separator: "/")
-let isDependency = folders.isEmpty || folders.dropLast().last == "checkouts"
-
-/// Settings of code that mostly waits, for real nodes for example. It compiles in a quarter of the time.
-let waiting = isDependency ? ours : ours + [.unsafeFlags(["-Onone"])]
+/// Settings of tests that mostly wait for real nodes. They compile in a quarter of the time.
+let waiting = ours + [.unsafeFlags(["-Onone"])]
 
 /// `make demo` makes a debug build in which only what each write passes through is optimized. That
 /// is ready much sooner (`scripts/demo-time`).
@@ -43,7 +36,7 @@ let package = Package(
     ],
     traits: [
         .trait(name: "Tools", description: "kraft-node, kraft-bench and kraft-chaos can be built"),
-        .default(enabledTraits: isDependency ? [] : ["Tools"]),
+        .default(enabledTraits: ["Tools"]),
     ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
@@ -161,7 +154,7 @@ let package = Package(
                 "KraftLoop", "KraftDirectory", "CKraftVersion",
                 .product(name: "Yams", package: "Yams", condition: .when(traits: ["Tools"])),
                 argumentParser,
-            ], exclude: ["README.md"], swiftSettings: waiting),
+            ], exclude: ["README.md"], swiftSettings: ours),
 
         // What the programs that look for bugs have in common.
         .target(name: "KraftConsole", exclude: ["README.md"], swiftSettings: ours),

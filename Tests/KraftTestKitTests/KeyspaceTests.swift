@@ -28,7 +28,7 @@ import Testing
                 """
                 seed \(seed): \(violation)
                 reproduce: KRAFT_KEYSPACE_SEED=\(seed) swift test -c release \
-                -Xswiftc -enable-testing --filter KeyspaceTests
+                -Xswiftc -enable-testing -Xswiftc -warnings-as-errors --filter KeyspaceTests
                 """)
         }
         print(
