@@ -86,7 +86,8 @@ release: setup ## one file that needs no Swift toolchain to run: .build/kraft-no
 test: setup-tests lint build ## lint, all tests, quick benchmark, guards, example; time limits
 	@scripts/test $(BIN) $(TEST_SECONDS) $(BENCH_SECONDS) $(EXAMPLE_SECONDS) $(CONFIG)
 
-lint: ## checks format, imports, purity of the values, and that all mutants apply
+lint: ## checks format, imports, purity of the values, scripts, and that all mutants apply
+	@scripts/setup-lint
 	@scripts/lint --self-test
 	@scripts/bench-guard --self-test
 	@scripts/lint
