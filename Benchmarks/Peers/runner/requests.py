@@ -21,11 +21,11 @@ FILLING = 20 * KEYS
 
 @dataclass(frozen=True)
 class Requests:
-    """A load. What it asks of ours is `target` times the peer's rate."""
+    """A load. What it asks of ours is `target` times the peer's rate, if there is a peer."""
 
     kind: str
     pipeline: int
-    target: float
+    target: float = 0
 
     @property
     def words(self):

@@ -31,16 +31,14 @@ class KraftNodes:
     """Three durable replicas of each group. The leaders are where the elections put them. The node
     that leads a single group is the one to ask, as Redis is."""
 
-    def __init__(
-            self, name, executable, missing=None, flags=("--redis", "127.0.0.1:0"), groups=GROUPS):
+    def __init__(self, name, executable, flags=("--redis", "127.0.0.1:0"), groups=GROUPS):
         self.name = name
         self.executable = executable
-        self.reason = missing
         self.flags = flags
         self.groups = groups
 
     def missing(self):
-        return self.reason
+        return None
 
     def start(self, place, settings):
         ports = free_ports(NODES)
