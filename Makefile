@@ -46,7 +46,7 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
-	chaos-bank chaos-placement soak mutants dialogues clean
+	chaos-bank chaos-placement soak mutants dialogues check clean
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -85,6 +85,9 @@ release: setup ## one file that needs no Swift toolchain to run: .build/kraft-no
 
 test: setup-tests lint build ## lint, all tests, quick benchmark, guards, example; time limits
 	@scripts/test $(BIN) $(TEST_SECONDS) $(BENCH_SECONDS) $(EXAMPLE_SECONDS) $(CONFIG)
+
+check: setup lint ## lint and the tests of values, without the long searches: for between commits
+	@scripts/check $(TEST_SECONDS) $(STRICT)
 
 lint: ## checks format, imports, purity of the values, scripts, and that all mutants apply
 	@scripts/setup-lint
