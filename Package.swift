@@ -29,7 +29,8 @@ let package = Package(
         .library(name: "Kraft", targets: ["Kraft"]),
         .library(name: "KraftMultiRaft", targets: ["KraftMultiRaft"]),
         .library(name: "KraftClient", targets: ["KraftClient"]),
-        .library(name: "KraftKeyValue", targets: ["KraftKeyValue"]),
+        // Released programs that depend on this product alone import KraftEngine.
+        .library(name: "KraftKeyValue", targets: ["KraftKeyValue", "KraftEngine"]),
         .library(name: "KraftTestKit", targets: ["KraftTestKit"]),
         .executable(name: "kraft-node", targets: ["kraft-node"]),
         .executable(name: "kraft-bench", targets: ["kraft-bench"]),
@@ -86,6 +87,9 @@ let package = Package(
                 .product(name: "DequeModule", package: "swift-collections"),
             ], exclude: ["README.md"], swiftSettings: engine),
         .target(
+            name: "KraftDeprecated", dependencies: ["KraftMachines"], exclude: ["README.md"],
+            swiftSettings: ours),
+        .target(
             name: "KraftKeyValue", dependencies: ["KraftMachines", "CXXHash"],
             exclude: ["README.md"], swiftSettings: busy),
 
@@ -114,7 +118,7 @@ let package = Package(
         .target(
             name: "KraftMultiRaft",
             dependencies: [
-                "KraftEngine", "KraftKeyspaces", "KraftRouting", "KraftLoop",
+                "KraftEngine", "KraftKeyspaces", "KraftRouting", "KraftLoop", "KraftDeprecated",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "Metrics", package: "swift-metrics"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),

@@ -63,7 +63,8 @@ function allowed(target) {
     if (target == "KraftLoop") return " CKraftUV CLibuv "
     if (target == "KraftKeyspaces") return " KraftBase KraftRouting RaftCore "
     if (target == "KraftMultiRaft")
-        return " KraftEngine KraftKeyspaces KraftRouting RaftCore KraftLoop "
+        return " KraftEngine KraftKeyspaces KraftRouting RaftCore KraftLoop KraftDeprecated "
+    if (target == "KraftDeprecated") return " KraftMachines "
     if (target == "Kraft")
         return " KraftMultiRaft KraftKeyspaces KraftEngine KraftMachines KraftBase KraftRouting " \
             "RaftCore "

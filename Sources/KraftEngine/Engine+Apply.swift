@@ -224,6 +224,10 @@ extension Engine {
                 }
                 guard !proposal.origin.isGone else { continue }
                 groups[slot].cold.record(latency: now - proposal.proposedAt)
+                guard !replies.isRefusal(number) else {
+                    settle(proposal.origin, .malformed)
+                    continue
+                }
                 let range = replies.reply(number)
                 if !isCopied {
                     isCopied = true

@@ -9,7 +9,7 @@ import RaftCore
 /// print(orders.leader, orders.appliedIndex, orders.halt?.description ?? "")
 /// ```
 public struct GroupStatus: Sendable {
-    package var slot: GroupSlot
+    public var slot: GroupSlot
     public var name: GroupName
     public var id: GroupID
     public var incarnation: UInt64
@@ -39,7 +39,7 @@ public struct GroupStatus: Sendable {
     /// The current membership change and the last finished one, from the last committed
     /// configuration that this replica knows or a later one.
     public var change: EntryPosition?
-    package var finishedChange: Membership.FinishedChange?
+    public var finishedChange: Membership.FinishedChange?
     /// Whether the members in this replica's log are committed, as far as the replica knows.
     public var isMembershipCommitted: Bool
     /// The index of the last committed configuration.

@@ -27,14 +27,17 @@ public protocol StateMachine: RequestTypes {
     associatedtype Query
     associatedtype Answer
     associatedtype Snapshot: StateSnapshot
+    /// `ApplyContext`. The compiler infers it from `apply(_:at:)`. `LogIndex` is deprecated.
+    associatedtype ApplyArgument
 
     /// Replicas whose machines have different names don't belong together: their nodes refuse
     /// requests with `conflict`. By default the name of the type. Keep the old name if you rename
     /// the type. Only the first 120 bytes count.
     static var typeName: String { get }
 
-    /// Carries out one committed command and returns the reply for the proposer.
-    mutating func apply(_ command: Command, at context: ApplyContext) -> Reply
+    /// Carries out one committed command and returns the reply for the proposer. Declare `context`
+    /// as an `ApplyContext`.
+    mutating func apply(_ command: Command, at context: ApplyArgument) -> Reply
 
     /// Whether `apply` can decode a command. The leader asks before a command goes into the log,
     /// and refuses it otherwise. The default tries it.
@@ -90,6 +93,11 @@ public protocol StateMachine: RequestTypes {
     /// the event loop; otherwise on another thread, with a copy of the machine. The default is
     /// false.
     static var isDigestCheap: Bool { get }
+
+    /// Serves deprecated spellings. Don't implement it.
+    static func applyArgument(for context: ApplyContext) -> ApplyArgument
+    /// The deprecated spelling of a run of commands. Don't implement it.
+    mutating func apply(_ batch: IndexedBatch, replies: inout ReplyBuffer)
 }
 
 extension StateMachine {
@@ -185,8 +193,12 @@ public struct ReplyBuffer {
     @usableFromInline var ends: [Int]
     /// Set by `stop`.
     @usableFromInline package var isStopped: Bool
+    /// Which replies are refusals, up to the last that is one. Only `appendRefusal` adds to it.
+    @usableFromInline var refusals: [Bool]
 
-    @inlinable public init() { (writer, ends, isStopped) = (ByteWriter(), [], false) }
+    @inlinable public init() {
+        (writer, ends, isStopped, refusals) = (ByteWriter(), [], false, [])
+    }
 
     @inlinable public var count: Int { ends.count }
 
@@ -223,6 +235,7 @@ public struct ReplyBuffer {
         writer.removeAll()
         ends.removeAll(keepingCapacity: true)
         isStopped = false
+        if !refusals.isEmpty { refusals = [] }
     }
 
     /// The range of reply `position`.

@@ -2,3 +2,5 @@
 @_exported import KraftKeyspaces
 @_exported import KraftRouting
 @_exported import RaftCore
+
+@_exported import typealias KraftDeprecated.CommittedBatch

@@ -4,7 +4,7 @@ import RaftCore
 
 /// The simulator's own state machine. It remembers every command in order, so that a lost,
 /// duplicated or reordered effect is noticed. Commands may expire.
-package struct AuditLog: StateMachine, BinaryCodable {
+public struct AuditLog: StateMachine, BinaryCodable {
     public struct Command: BinaryCodable, Hashable {
         /// Never reused.
         public var id: UInt64
@@ -208,7 +208,7 @@ extension AuditLog {
     /// acknowledged command once.
     ///
     /// - `parts`: what each group owns, and its log.
-    public static func findings(
+    package static func findings(
         in parts: [(Claim, AuditLog)], acknowledged: [UInt64]
     ) -> [Finding] {
         var findings: [Finding] = []

@@ -158,6 +158,10 @@ extension Engine {
         guard let sessions = groups[slot].sessions, !sessions.notes.isEmpty else { return }
         for note in sessions.notes where note.isSettled(by: replies.count, upTo: last) {
             switch note {
+            case .carriedOut(let ticket, let position) where replies.isRefusal(position):
+                sessions.table.finish(ticket, reply: nil)
+            case .repeats(let index, _, let position) where replies.isRefusal(position):
+                end(slot, index, .refused(.malformed))
             case .carriedOut(let ticket, let position):
                 replies.writer.bytes[replies.reply(position)].withUnsafeBytes {
                     sessions.table.finish(ticket, reply: $0)

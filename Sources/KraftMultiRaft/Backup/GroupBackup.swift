@@ -15,7 +15,7 @@ import KraftLoop
 /// ```
 public final class GroupBackup: Sendable {
     /// The file's name in the node's folder. It says what the file holds.
-    package let name: SnapshotName
+    public let name: SnapshotName
     public let group: GroupName
     public let byteCount: Int
     private let file: File

@@ -2,7 +2,7 @@
 /// that feed a decoder with almost valid input.
 ///
 /// Start from valid encodings. A decoder's first check would refuse entirely random bytes.
-package struct ByteMutator: Sendable {
+public struct ByteMutator: Sendable {
     public let seed: UInt64
     /// The random numbers, for anything else that a test wants to draw.
     public var random: SeededRandom

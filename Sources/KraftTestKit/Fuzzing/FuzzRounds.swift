@@ -4,7 +4,7 @@
 /// - `KRAFT_FUZZ_FACTOR`: multiplies the number of rounds.
 /// - `KRAFT_FUZZ_FROM`: the first seed, to run new seeds.
 /// - `KRAFT_FUZZ_ROUNDS`: the number of rounds; 1 replays a single round that failed.
-package struct FuzzRounds: Sendable {
+public struct FuzzRounds: Sendable {
     public let seeds: Range<UInt64>
 
     /// - `count`: how many rounds a normal test run takes.

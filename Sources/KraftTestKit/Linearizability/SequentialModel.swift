@@ -72,6 +72,9 @@ public protocol SequentialModel: Sendable {
     func prepared(
         unheard: [Operation], heard: [(operation: Operation, answer: Answer)]
     ) -> (model: Self, unheard: [Operation])
+
+    /// The deprecated spelling of `prepared(unheard:heard:)`, whose default calls it.
+    func prepared(unheard: [Operation], answers: [Answer]) -> (model: Self, unheard: [Operation])
 }
 
 extension SequentialModel {
@@ -92,7 +95,7 @@ extension SequentialModel {
     public func prepared(
         unheard: [Operation], heard: [(operation: Operation, answer: Answer)]
     ) -> (model: Self, unheard: [Operation]) {
-        (self, unheard)
+        prepared(unheard: unheard, answers: heard.map(\.answer))
     }
 }
 

@@ -1,5 +1,5 @@
 /// The faults that a swarm run can inject into its cluster.
-package enum Fault: Int, CaseIterable, Sendable {
+public enum Fault: Int, CaseIterable, Sendable {
     // Nodes.
     case powerCut, powerCutOfAll, powerCutInWrite, powerCutBetweenDiskSteps, powerCutTwice
     case kill, killOfAll, killOfHalfDuringTransfer, killInWrite, pause, pauseOfLeader, clockChange

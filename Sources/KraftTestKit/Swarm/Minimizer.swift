@@ -3,7 +3,7 @@
 /// Removes faults by delta debugging (Zeller and Hildebrandt, 2002: halves, then quarters, and so
 /// on, and their complements). Then it reduces knobs, clients, groups and time, and repeats
 /// everything until nothing more can be removed.
-package struct Minimizer {
+public struct Minimizer {
     /// Returns what a plan breaks; nil if it breaks nothing or that couldn't be determined.
     public typealias Judge = (Plan) -> Violation?
 

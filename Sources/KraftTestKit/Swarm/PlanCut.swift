@@ -6,7 +6,7 @@ import RaftCore
 /// A plan with its cuts can be written as text: `4711 faults=3,17 clients=1 ms=2400 network=calm`.
 /// A failing seed is minimised to such a text, `make sim SEED="…"` replays it, and a test can pin
 /// it.
-package struct PlanCut: Hashable, Sendable, CustomStringConvertible {
+public struct PlanCut: Hashable, Sendable, CustomStringConvertible {
     public enum Key: String, CaseIterable, Sendable {
         /// The numbers of the remaining faults, or `none`.
         case faults

@@ -6,7 +6,7 @@ import RaftCore
 /// First comes a safety phase with faults and load, in which no invariant may break. Then comes a
 /// calm phase, in which the cluster must recover: a leader for each group within ten election
 /// timeouts, new writes and reads through every node, equal digests everywhere (I13).
-package final class SwarmRun {
+public final class SwarmRun {
     public struct Report: Sendable {
         public var plan: Plan
         public var violations: [Violation]

@@ -1,5 +1,5 @@
 /// The combined results of many seeds, as `make soak` and the tests print them.
-package struct SwarmSummary: Sendable {
+public struct SwarmSummary: Sendable {
     public private(set) var seeds = 0
     public private(set) var standardSeeds = 0
     public private(set) var simulatedNanoseconds: UInt64 = 0

@@ -2,7 +2,7 @@
 ///
 /// All algorithms are here instead of the standard library's, so that a seed gives the same run
 /// with every toolchain.
-package struct SeededRandom: Sendable {
+public struct SeededRandom: Sendable {
     private var s0, s1, s2, s3: UInt64
 
     public init(seed: UInt64) {

@@ -422,7 +422,8 @@ extension Simulation {
             default: break
             }
             refuseTries(place, reason: reason)
-            if kind == .propose, requests[place].sessionTickets.isEmpty {
+            let isInLog = reason == .malformed && Machine.refusesWhenApplying
+            if kind == .propose, requests[place].sessionTickets.isEmpty, !isInLog {
                 let command = requests[place].command
                 report(oracles.requests.refuse(command: command, reason: reason))
             }

@@ -2,7 +2,7 @@
 /// process.
 ///
 /// The standard library's `Hasher` can't be used, because its key differs in each process.
-package struct TraceHash: Hashable, Sendable {
+public struct TraceHash: Hashable, Sendable {
     public private(set) var value: UInt64 = 0x6B72_6166_7420_7369
 
     public init() {}

@@ -1,0 +1,15 @@
+import KraftEngine
+import RaftCore
+
+extension SequentialModel {
+    public func prepared(
+        unheard: [Operation], answers: [Answer]
+    ) -> (model: Self, unheard: [Operation]) {
+        (self, unheard)
+    }
+}
+
+extension StateMachine {
+    /// Whether commands that the machine can't decode are refused after they are committed.
+    static var refusesWhenApplying: Bool { ApplyArgument.self == LogIndex.self }
+}
