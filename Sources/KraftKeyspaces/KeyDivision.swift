@@ -20,7 +20,9 @@ public enum KeyDivision: Hashable, Codable, BinaryCodable {
         var groups: [GroupName] = []
         for number in 1...count { groups.append(try GroupName(checking: "\(keyspace).\(number)")) }
         do throws(RoutingError) {
-            guard case .range(let borders) = self else { return try .hash(groups: groups) }
+            guard case .range(let borders) = self else {
+                return try .hash(groups: groups, hashing: .tags)
+            }
             var ranges: [KeyRange] = []
             for (place, group) in groups.enumerated() {
                 let start = place == 0 ? "" : borders[place - 1]

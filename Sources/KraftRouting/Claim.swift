@@ -71,9 +71,7 @@ extension Router {
             }
         }
         guard owners != self.owners || table != self.table else { return nil }
-        return try Router(
-            owners: owners, version: version.next, rule: table == self.table ? rule : divided,
-            table: table)
+        return try next(owners: owners, rule: table == self.table ? rule : divided, table: table)
     }
 
     /// The epoch of keys that nobody serves.

@@ -1,6 +1,5 @@
 extension Router {
-    /// A key's position is `keyHash(key) mod slots`. By default there are as many slots as groups. If the
-    /// key has a tag, as in `user/{17}/name`, only the tag is hashed: keys with the same tag are together.
+    /// A key's position is `keyHash(key) mod slots`. By default there are as many slots as groups.
     ///
     /// Group `i` (in the given order, from 0) owns the slots from `ceil(i * slots / n)` to just
     /// before `ceil((i + 1) * slots / n)`, where n is the number of groups. With as many slots as
@@ -8,9 +7,10 @@ extension Router {
     /// - Parameter groups: 1 to `RoutingLimits.groups`, all distinct. Their order matters.
     /// - Parameter slots: from the number of groups to `RoutingLimits.intervals`. With more slots
     ///   than groups, the slots can later be divided differently without moving every key.
+    /// - Parameter hashing: whether keys with the same tag, as in `user/{17}/name`, are together.
     /// - Throws: `noGroup`, `duplicate`, `outOfBounds`.
     public static func hash(
-        groups: [GroupName], slots: Int? = nil, version: Epoch = .first
+        groups: [GroupName], slots: Int? = nil, version: Epoch = .first, hashing: KeyHashing
     ) throws(RoutingError) -> Router {
         let owners = try owners(distinct: groups)
         let slots = slots ?? groups.count
@@ -29,7 +29,16 @@ extension Router {
                 owner: UInt32(place(of: group, in: owners).index))
         }
         return try Router(
-            owners: owners, version: version, rule: .hash(positions), table: table)
+            owners: owners, version: version, rule: .hash(positions), table: table, hashing: hashing
+        )
+    }
+
+    /// The same, with keys placed by their tags.
+    @_disfavoredOverload
+    public static func hash(
+        groups: [GroupName], slots: Int? = nil, version: Epoch = .first
+    ) throws(RoutingError) -> Router {
+        try hash(groups: groups, slots: slots, version: version, hashing: .tags)
     }
 }
 

@@ -9,14 +9,21 @@ public func keyHash(_ key: UnsafeRawBufferPointer, seed: UInt64 = 0) -> UInt64 {
     XXH64(key.baseAddress, key.count, seed)
 }
 
-/// The hash by which hashing routers place a key.
-///
-/// If the key has a tag, as in `user/{17}/name`, only the tag counts, so that all keys with this tag are in
-/// the same group. As in Redis, the tag is what stands between the first `{` and the next `}`, unless that
-/// is nothing.
-@inline(__always)
-func placingHash(_ key: UnsafeRawBufferPointer) -> UInt64 {
-    hasOpeningBrace(key) ? keyHash(tag(of: key)) : keyHash(key)
+/// What of a key a hashing router hashes. Once keys are stored, it must not change.
+public struct KeyHashing: Hashable, Sendable {
+    private let hasTags: Bool
+
+    /// If the key has a tag, as in `user/{17}/name`, only the tag counts, so that all keys with this tag
+    /// are in the same group. As in Redis, the tag is what stands between the first `{` and the next `}`,
+    /// unless that is nothing.
+    public static var tags: KeyHashing { KeyHashing(hasTags: true) }
+    /// Braces mean nothing.
+    public static var wholeKeys: KeyHashing { KeyHashing(hasTags: false) }
+
+    @inline(__always)
+    func hash(_ key: UnsafeRawBufferPointer) -> UInt64 {
+        hasOpeningBrace(key) && hasTags ? keyHash(tag(of: key)) : keyHash(key)
+    }
 }
 
 private func tag(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {

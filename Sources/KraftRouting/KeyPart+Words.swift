@@ -11,7 +11,8 @@ extension KeyPart: CustomStringConvertible {
                 let end = end.map { "to before \(KeyOrder.describe($0))" } ?? ""
                 return start + (start.isEmpty || end.isEmpty ? "" : " ") + end
             }
-        case .slots(let count):
+        case .slots:
+            let count = placement.slotCount ?? 1
             let slots = list { start, end in
                 let end = end.map { KeyPart.fraction(before: $0) } ?? 1
                 return KeyPart.words(KeyPart.fraction(before: start) * Double(count)) + " to "

@@ -9,8 +9,29 @@ public struct KeyPart: Hashable, Sendable {
         case key
         /// The key's hash: consistent hashing.
         case hash
-        /// The key's hash, but ordered by the hash modulo this number first.
+        /// The key's hash, but ordered by the hash modulo this number first. With 2^61 added to
+        /// the number, whole keys are hashed and not their tags.
         case slots(UInt64)
+
+        /// A flag instead of more cases, which programs that switch over these would not expect.
+        private static var wholeKeys: UInt64 { 1 << 61 }
+
+        /// With one slot, keys lie as on a ring.
+        init(wholeKeysIn slots: UInt64) { self = .slots(slots | Placement.wholeKeys) }
+
+        /// What of a key is hashed, unless keys stand for themselves.
+        public var hashing: KeyHashing {
+            if case .slots(let count) = self, count & Placement.wholeKeys != 0 {
+                .wholeKeys
+            } else {
+                .tags
+            }
+        }
+
+        /// The number of slots; nil if there are none.
+        var slotCount: UInt64? {
+            if case .slots(let count) = self { count & ~Placement.wholeKeys } else { nil }
+        }
 
         /// Where a key lies.
         public func position(of key: UnsafeRawBufferPointer) -> [UInt8] {
@@ -22,8 +43,8 @@ public struct KeyPart: Hashable, Sendable {
         fileprivate func number(of key: UnsafeRawBufferPointer) -> UInt64? {
             switch self {
             case .key: nil
-            case .hash: placingHash(key)
-            case .slots(let count): HashSlots(count).position(of: placingHash(key))
+            case .hash: hashing.hash(key)
+            case .slots: slotCount.map { HashSlots($0).position(of: hashing.hash(key)) }
             }
         }
     }
@@ -64,7 +85,7 @@ public struct KeyPart: Hashable, Sendable {
 
     /// Nil for borders that no set has. This is the only check of parts that come from outside.
     public init?(_ placement: Placement, borders: [[UInt8]]) {
-        if case .slots(0) = placement { return nil }
+        if placement.slotCount == 0 { return nil }
         self.placement = placement
         self.borders = borders
         for place in borders.indices {
@@ -194,8 +215,9 @@ extension Router {
     /// How the router maps keys to positions; nil for a custom one.
     public var placement: KeyPart.Placement? {
         switch rule {
-        case .hash(let slots): .slots(slots.count)
-        case .consistentHash: .hash
+        case .hash(let slots):
+            hashing == .tags ? .slots(slots.count) : .init(wholeKeysIn: slots.count)
+        case .consistentHash: hashing == .tags ? .hash : .init(wholeKeysIn: 1)
         case .range, .prefix: .key
         case .custom: nil
         }

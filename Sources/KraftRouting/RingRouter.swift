@@ -74,8 +74,7 @@ struct Ring: Sendable {
 
 extension Router {
     /// Consistent hashing. A key belongs to the last point of the ring at or before its position,
-    /// `keyHash(key)`. Before the first point, it belongs to the last one. If the key has a tag, as in
-    /// `user/{17}/name`, only the tag is hashed: keys with the same tag are together.
+    /// `keyHash(key)`. Before the first point, it belongs to the last one.
     ///
     /// A group has `weight * virtualNodes` points. Point i, counted from 1, is the XXH64 of the
     /// group name's UTF-8 bytes with seed i. (For names under 32 bytes, XXH64 is a bijection of the
@@ -87,16 +86,26 @@ extension Router {
     /// - Parameter groups: 1 to `RoutingLimits.groups`, all distinct.
     /// - Parameter virtualNodes: 1 to `RoutingLimits.virtualNodes`; the total number of points must
     ///   be below `RoutingLimits.intervals`.
+    /// - Parameter hashing: whether keys with the same tag, as in `user/{17}/name`, are together.
     /// - Throws: `noGroup`, `duplicate`, `outOfBounds`.
     public static func consistentHash(
-        groups: [RingGroup], virtualNodes: Int = 150, version: Epoch = .first
+        groups: [RingGroup], virtualNodes: Int = 150, version: Epoch = .first, hashing: KeyHashing
     ) throws(RoutingError) -> Router {
         let owners = try owners(distinct: groups.map(\.name))
         let weights = groups.sorted { $0.name < $1.name }.map(\.weight)
         let ring = Ring(virtualNodes: virtualNodes, weights: weights)
         return try Router(
             owners: owners, version: version, rule: .consistentHash(ring),
-            table: ring.table(owners: owners))
+            table: ring.table(owners: owners), hashing: hashing)
+    }
+
+    /// The same, with keys placed by their tags.
+    @_disfavoredOverload
+    public static func consistentHash(
+        groups: [RingGroup], virtualNodes: Int = 150, version: Epoch = .first
+    ) throws(RoutingError) -> Router {
+        try consistentHash(
+            groups: groups, virtualNodes: virtualNodes, version: version, hashing: .tags)
     }
 
     /// The next version, with one more group on the ring. Keys move only to the new group, in
@@ -122,8 +131,7 @@ extension Router {
         for index in owners.indices where changed[index] && index != place.index {
             owners[index].epoch = owners[index].epoch.next
         }
-        return try Router(
-            owners: owners, version: version.next, rule: .consistentHash(ring), table: table)
+        return try next(owners: owners, rule: .consistentHash(ring), table: table)
     }
 
     /// The next version, without one group of the ring. Only its keys move. Groups that take over
@@ -147,8 +155,7 @@ extension Router {
         for index in owners.indices where changed[index] {
             owners[index].epoch = owners[index].epoch.next
         }
-        return try Router(
-            owners: owners, version: version.next, rule: .consistentHash(ring), table: table)
+        return try next(owners: owners, rule: .consistentHash(ring), table: table)
     }
 
     private func ring(for change: String) throws(RoutingError) -> Ring {

@@ -64,17 +64,27 @@ public struct Router: Sendable {
     public let owners: [Owner]
     /// The version of the whole table. Increases by one with every change.
     public let version: Epoch
+    /// What of a key is hashed, if this is a hash or consistent-hash router.
+    public let hashing: KeyHashing
     let rule: Rule
     let table: IntervalTable
 
     init(
-        owners: [Owner], version: Epoch, rule: Rule, table: IntervalTable
+        owners: [Owner], version: Epoch, rule: Rule, table: IntervalTable,
+        hashing: KeyHashing = .tags
     ) throws(RoutingError) {
         try RoutingLimits.check(epoch: version)
         self.owners = owners
         self.version = version
         self.rule = rule
         self.table = table
+        self.hashing = hashing
+    }
+
+    /// The next version.
+    func next(owners: [Owner], rule: Rule, table: IntervalTable) throws(RoutingError) -> Router {
+        try Router(
+            owners: owners, version: version.next, rule: rule, table: table, hashing: hashing)
     }
 
     public var kind: Kind {
@@ -135,8 +145,8 @@ public struct Router: Sendable {
     @inline(__always)
     private func tableIndex(_ key: UnsafeRawBufferPointer) -> Int {
         switch rule {
-        case .hash(let slots): Int(table.owner(ofWord: slots.position(of: placingHash(key))))
-        case .consistentHash: Int(table.owner(ofWord: placingHash(key)))
+        case .hash(let slots): Int(table.owner(ofWord: slots.position(of: hashing.hash(key))))
+        case .consistentHash: Int(table.owner(ofWord: hashing.hash(key)))
         case .range, .prefix: Int(table.owner(ofKey: key))
         case .custom: preconditionFailure("a custom router has no table")
         }
@@ -169,7 +179,7 @@ public struct Router: Sendable {
                 throw RoutingError(.unknownGroup, "\(new.group) isn't a group of this router")
             }
         }
-        return try Router(owners: owners, version: version.next, rule: rule, table: table)
+        return try next(owners: owners, rule: rule, table: table)
     }
 
     // MARK: Owners
