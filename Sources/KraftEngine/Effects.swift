@@ -132,6 +132,8 @@ public enum Notice: Sendable {
     case rosterChanged(NodeID, hasLeft: Bool)
     /// This node has left the cluster.
     case leftCluster
+    /// All nodes can read this format, and the cluster uses it from now on.
+    case formatRaised(FormatVersion)
     /// A log write hangs (`true`), or has finished. While it hangs, this node leads nothing.
     case diskStalled(Bool)
     /// The log has no space to grow (`true`), or has space again. While it has none, other nodes

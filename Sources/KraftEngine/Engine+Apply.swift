@@ -42,6 +42,7 @@ extension Engine {
         }
         let hasShape = groups[slot].hasShape
         applyScratch.count = 0
+        applyScratch.isEarly = false
         var advance: ApplyContext?
         var offset = EntryRun.size(payload, count: first - run.first)
         var index = first
@@ -84,7 +85,7 @@ extension Engine {
         return ApplyWork(
             slot: GroupSlot(rawValue: slot), lastIndex: index.previous, advance: advance,
             batch: CommittedBatch(applyScratch.entries), isCompared: isCompared,
-            versionBase: versionBase)
+            versionBase: versionBase, isEarly: applyScratch.isEarly)
     }
 
     private mutating func prepareShape(
@@ -133,7 +134,22 @@ extension Engine {
         case .session: changeSessions(slot, index, bytes)
         case .sessionCommand: takeSessionCommand(slot, index, bytes)
         case .noOp: if bytes.isEmpty { groups[slot].sessions?.table.leaderChanged() }
-        case .withheld, .advance, .shape, nil: break
+        case .earlyCommand, .earlyRoutedCommand, .earlySessionCommand:
+            takeEarly(slot, index, kind, bytes)
+        case .earlyNoOp, .withheld, .advance, .shape, nil: break
+        }
+    }
+
+    /// All entries of a run have the same term, so either all of its commands are early or none.
+    @inline(never)
+    private mutating func takeEarly(
+        _ slot: Int, _ index: LogIndex, _ kind: EntryKind?, _ bytes: UnsafeRawBufferPointer
+    ) {
+        applyScratch.isEarly = true
+        switch kind {
+        case .earlyRoutedCommand: takeRouted(slot, index, bytes)
+        case .earlySessionCommand: takeSessionCommand(slot, index, bytes)
+        default: collect(slot, index, bytes)
         }
     }
 
@@ -293,6 +309,8 @@ final class ApplyScratch {
     private let capacity: Int
     /// Unchecked: only the engine that owns the list uses it.
     @exclusivity(unchecked) var count = 0
+    /// The commands come from a log of format 2.
+    @exclusivity(unchecked) var isEarly = false
 
     init(capacity: Int) {
         self.capacity = capacity
@@ -324,11 +342,11 @@ final class ApplyScratch {
 public struct ApplyWork {
     init(
         slot: GroupSlot, lastIndex: LogIndex, advance: ApplyContext?, batch: CommittedBatch,
-        isCompared: Bool, versionBase: UInt64 = 0, division: Division? = nil
+        isCompared: Bool, versionBase: UInt64 = 0, division: Division? = nil, isEarly: Bool = false
     ) {
         (self.slot, self.lastIndex, self.advance) = (slot, lastIndex, advance)
         (self.batch, self.isCompared) = (batch, isCompared)
-        (self.versionBase, self.division) = (versionBase, division)
+        (self.versionBase, self.division, self.isEarly) = (versionBase, division, isEarly)
     }
 
     public let slot: GroupSlot
@@ -347,6 +365,8 @@ public struct ApplyWork {
     /// What the indexes of the commands, and of `advance`, are ahead of the log. Not 0 for groups that
     /// have taken keys over from a group with a longer log.
     package let versionBase: UInt64
+    /// The commands come from a log of format 2.
+    let isEarly: Bool
 
     package enum Division {
         /// A new group gets the part.
@@ -386,6 +406,7 @@ extension StateMachine {
     /// Carries out one piece of work. See `Engine.endTurn`.
     public mutating func apply(_ work: ApplyWork, replies: inout ReplyBuffer) {
         if let context = work.advance { advance(at: context) }
+        if work.isEarly { return apply(early: work.batch, replies: &replies) }
         apply(work.batch, replies: &replies)
     }
 }

@@ -47,6 +47,7 @@ extension Engine {
             badFrame(place, "an impossible generation of a node", now: now)
         case .roster(let entries): onRoster(entries, now: now)
         case .folders(let folders): onFolders(folders)
+        case .formats(let told): onFormats(place, told, now: now)
         case .info(let info): peers[place].report.info = info
         case .reach(let nodes):
             peers[place].report.reach = nodes

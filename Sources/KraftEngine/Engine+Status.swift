@@ -107,7 +107,8 @@ extension Engine {
                 sinceHeard: peer.liveness.lastHeard.map { now - $0 },
                 queuedBytes: peer.link.queuedBytes, hasLeft: member.hasLeft,
                 groupsLed: peer.report.groupsLed, groups: peer.report.groups,
-                info: peer.report.info, stranger: isRefused ? peer.report.stranger : nil)
+                info: peer.report.info, stranger: isRefused ? peer.report.stranger : nil,
+                newestFormat: peer.report.newestFormat)
         }
     }
 

@@ -28,8 +28,9 @@ public struct Engine: ~Copyable {
     /// nothing.
     var isOutvoted = false
     var joining: Joining
+    var formats: Formats
     /// What peers are told about this node.
-    var info: String
+    package var info: String
     /// When something concerning the whole node is due.
     var nodeDeadline: Instant
 
@@ -98,7 +99,7 @@ public struct Engine: ~Copyable {
         var dice = Dice(seed: seed ^ boot)
         let recovered = try LogRecovery.recover(
             &directory, node: configuration.node, clusterID: configuration.clusterID,
-            limits: configuration.log, seed: dice.next())
+            limits: configuration.log, seed: dice.next(), newest: configuration.newestFormat)
         let snapshotNames = try directory.snapshotNames()
         self.configuration = configuration.fitted()
         self.wire = wire
@@ -121,6 +122,7 @@ public struct Engine: ~Copyable {
         clock = ClusterClock(now: now)
         comparisons = Comparisons(pause: configuration.timing.comparisonPause, now: now)
         joining = Joining(seeds: configuration.seeds, now: now)
+        formats = Formats(newest: configuration.newestFormat, inUse: recovered.lists.format)
         info = configuration.info
         let others = configuration.peers.filter { $0.node != configuration.node }
             .sorted { $0.node < $1.node }
@@ -229,6 +231,7 @@ public struct Engine: ~Copyable {
         guard !isFenced else { return }
         turnTime = now
         groups.turnBegins()
+        if formats.isRising { raiseFormat() }
         considerBatching(now: now)
         while let slot = schedule.nextTouched() { endTurn(of: slot, now: now) }
         if !batching.holdsAny { stage.removeAll() }

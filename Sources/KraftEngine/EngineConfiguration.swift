@@ -28,6 +28,8 @@ public struct EngineConfiguration: Sendable {
     public var log = LogLimits()
     public var limits = Limits()
     public var snapshots = Snapshots()
+    /// Lower only in simulations of an older version.
+    package var newestFormat = FormatVersion.newest
 
     public struct Peer: Sendable, Hashable {
         public var node: NodeID

@@ -87,7 +87,8 @@ public struct LogWrite: Sendable {
 }
 
 /// Create a segment file of this size, all zero except the header, and make it and its directory
-/// entry durable. It must appear under its name completely or not at all.
+/// entry durable. It must appear under its name completely or not at all. When a log is converted,
+/// the header is the whole content, and the file takes the place of one with the same name.
 public struct SegmentPreparation: Sendable {
     public var number: UInt64
     public var sizeBytes: Int

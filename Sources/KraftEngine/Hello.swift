@@ -3,12 +3,11 @@ import RaftCore
 /// The first frame that each side of a connection sends. It identifies the sender and its cluster.
 struct Hello: Hashable {
     static let magic: UInt32 = 0x5446_524B  // "KRFT"
-    /// The protocol versions that this node supports.
-    static let versions: ClosedRange<UInt16> = 2...3
     static let clusterIDLimit = 128
     static let infoLimit = 256
 
-    var versions: ClosedRange<UInt16>
+    /// From the format that the sender's cluster uses to the newest one that the sender reads.
+    var formats = FormatVersion.oldest ... .newest
     var clusterID: String
     var node: NodeID
     /// The node that the sender expects on the other side.
@@ -31,9 +30,6 @@ struct Hello: Hashable {
     var nonce: UInt64 = 0
     var founding = Founding.unknown
 
-    /// Whether the sender knows what the roster says about data folders (version 3).
-    var knowsFolders: Bool { versions.upperBound >= 3 }
-
     /// Whether the sender knows the receiver by another data folder than this one. Such an answer
     /// refuses the receiver.
     func remembersAnother(than store: UInt64) -> Bool { known.store != 0 && known.store != store }
@@ -41,8 +37,8 @@ struct Hello: Hashable {
     func encoded() -> [UInt8] {
         var writer = ByteWriter()
         writer.write(Hello.magic)
-        writer.write(versions.lowerBound)
-        writer.write(versions.upperBound)
+        writer.write(formats.lowerBound.rawValue)
+        writer.write(formats.upperBound.rawValue)
         writer.write(node.rawValue)
         writer.write(expected.rawValue)
         writer.write(boot)
@@ -62,8 +58,8 @@ struct Hello: Hashable {
         var reader = ByteReader(body)
         do {
             guard try reader.read(UInt32.self) == magic else { return nil }
-            let low = try reader.read(UInt16.self)
-            let high = try reader.read(UInt16.self)
+            let low = FormatVersion(try reader.read())
+            let high = FormatVersion(try reader.read())
             guard low <= high else { return nil }
             let node = NodeID(try reader.read(UInt32.self))
             let expected = NodeID(try reader.read(UInt32.self))
@@ -80,21 +76,28 @@ struct Hello: Hashable {
             let founding = try Founding(from: &reader)
             // Later versions may append fields. They are ignored.
             return Hello(
-                versions: low...high, clusterID: clusterID, node: node, expected: expected,
+                formats: low...high, clusterID: clusterID, node: node, expected: expected,
                 boot: boot, store: store, lives: lives, known: known, address: address,
                 info: info, isBulk: isBulk, nonce: nonce, founding: founding)
         } catch { return nil }
     }
 
     /// Why `self`, received by `node` of `clusterID`, is refused. Nil if it is accepted.
+    ///
+    /// - `accepted`: the receiver's `formats`.
     func objection(
-        node: NodeID, clusterID: String, expected known: NodeID? = nil, isPeer: (NodeID) -> Bool
+        node: NodeID, clusterID: String, accepted: ClosedRange<FormatVersion>,
+        expected known: NodeID? = nil, isPeer: (NodeID) -> Bool
     ) -> String? {
-        if !versions.overlaps(Hello.versions) {
-            return "protocol versions \(versions) are not spoken here (\(Hello.versions))"
-        }
         if self.clusterID != clusterID {
             return "it belongs to cluster '\(printable(self.clusterID))', not to '\(clusterID)'"
+        }
+        if !formats.overlaps(accepted) {
+            let old = formats.upperBound < accepted.lowerBound ? self.node : node
+            return
+                "the cluster uses format \(max(formats.lowerBound, accepted.lowerBound)), but node "
+                + "\(old) reads only up to format \(min(formats.upperBound, accepted.upperBound)): "
+                + "start a newer version there"
         }
         if self.node == node { return "it claims to be node \(node), which is this node" }
         if expected != (known ?? node) {

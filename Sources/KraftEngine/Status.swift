@@ -165,6 +165,9 @@ public struct PeerStatus: Sendable {
     /// Set while a node is refused that gives the peer's id, but has another data folder. The peer has
     /// lost its folder, or two nodes were given the same id.
     public var stranger: Stranger? = nil
+    /// The newest format that its program reads; nil if it hasn't been connected since this node
+    /// started.
+    public var newestFormat: FormatVersion? = nil
 }
 
 /// A node that claims to be another one.

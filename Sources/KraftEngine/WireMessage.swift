@@ -48,6 +48,14 @@ enum NodeMessage {
         static let unknown: UInt8 = 255
     }
 
+    /// The format that the sender's data folder is marked with, and the one that its cluster uses.
+    struct Formats {
+        var folder: FormatVersion
+        var inUse: FormatVersion
+        /// The first format that has this message.
+        static var first: FormatVersion { FormatVersion(4) }
+    }
+
     /// Asks the leader for a read index.
     struct ReadIndexRequest {
         var request: UInt64
@@ -168,6 +176,7 @@ enum IncomingMessage {
     case roster([RosterEntry])
     /// By which folders the sender recognises other nodes.
     case folders([KnownFolder])
+    case formats(NodeMessage.Formats)
     case inquiry(NodeMessage.UnknownReplica)
     /// The sender's replica is damaged.
     case damagedReplica(NodeMessage.UnknownReplica)
@@ -218,6 +227,7 @@ enum MessageTag: UInt8 {
     case unknownReplica, invitation, roster, change, changeReply, inquiry, info, replicaBegun
     case snapshot = 30
     case fetch, fetchEnd, chunk, damagedReplica, reach, server, compare, digest, folders
+    case formats
 
     static let replicaIDs: UInt8 = 0x80
 
@@ -391,6 +401,9 @@ enum WireMessage {
                     replica: ReplicaID(added: try reader.readPosition())))
         case .roster: return .roster(try RosterEntry.readAll(from: &reader))
         case .folders: return .folders(try KnownFolder.readAll(from: &reader))
+        case .formats:
+            let folder = FormatVersion(try reader.read())
+            return .formats(.init(folder: folder, inUse: FormatVersion(try reader.read())))
         case .info: return .info(try reader.readString(limit: Hello.infoLimit))
         case .reach:
             var nodes: [NodeID] = []

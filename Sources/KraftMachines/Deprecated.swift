@@ -93,16 +93,4 @@ extension ReplyBuffer {
     /// Refuses the next command: the proposer gets `badRequest`. All replicas must do the same.
     @available(*, deprecated, message: "refuse the command in canDecode, and call stop() here")
     public mutating func appendRefusal() { refuse() }
-
-    @usableFromInline
-    mutating func refuse() {
-        refusals += repeatElement(false, count: count - refusals.count)
-        refusals.append(true)
-        appendEmpty()
-    }
-
-    @inlinable
-    package func isRefusal(_ position: Int) -> Bool {
-        position < refusals.count && refusals[position]
-    }
 }

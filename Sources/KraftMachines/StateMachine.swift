@@ -154,8 +154,10 @@ public struct CommittedBatch: Sequence {
     package func upTo(_ end: Int) -> CommittedBatch {
         CommittedBatch(UnsafeBufferPointer(rebasing: entries[..<end]))
     }
-    func only(_ place: Int) -> CommittedBatch {
-        var batch = CommittedBatch(UnsafeBufferPointer(rebasing: entries[place...place]))
+    package func from(_ start: Int) -> CommittedBatch { part(start..<count) }
+    func only(_ place: Int) -> CommittedBatch { part(place..<(place + 1)) }
+    private func part(_ range: Range<Int>) -> CommittedBatch {
+        var batch = CommittedBatch(UnsafeBufferPointer(rebasing: entries[range]))
         batch.progress = progress
         return batch
     }
@@ -193,7 +195,7 @@ public struct ReplyBuffer {
     @usableFromInline var ends: [Int]
     /// Set by `stop`.
     @usableFromInline package var isStopped: Bool
-    /// Which replies are refusals, up to the last that is one. Only `appendRefusal` adds to it.
+    /// Which replies are refusals, up to the last that is one.
     @usableFromInline var refusals: [Bool]
 
     @inlinable public init() {
@@ -224,6 +226,19 @@ public struct ReplyBuffer {
 
     /// An empty reply.
     @inlinable public mutating func appendEmpty() { ends.append(writer.count) }
+
+    /// Instead of a reply: the command has no effect, and its proposer gets `badRequest`.
+    @usableFromInline
+    package mutating func refuse() {
+        refusals += repeatElement(false, count: count - refusals.count)
+        refusals.append(true)
+        appendEmpty()
+    }
+
+    @inlinable
+    package func isRefusal(_ position: Int) -> Bool {
+        position < refusals.count && refusals[position]
+    }
 
     /// Reports that the next command can't be decoded, because a newer version of the program has
     /// proposed it. Apply nothing after it. The replica waits until a newer version runs here.

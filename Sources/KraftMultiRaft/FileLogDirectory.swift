@@ -3,7 +3,8 @@ import KraftLoop
 /// The folder with the log's segment files, `wal/0000000000000001.seg` and so on, and the snapshot
 /// folder beside it.
 ///
-/// All calls block. Unfinished files from a crash (`*.tmp`) are removed when it is opened.
+/// All calls block. Unfinished files from a crash (`*.tmp`) are removed when it is opened, unless a
+/// newer version has written the folder.
 struct FileLogDirectory: LogDirectory {
     static let folderName = "wal"
     private static let suffix = ".seg"
@@ -14,6 +15,7 @@ struct FileLogDirectory: LogDirectory {
 
     init(dataFolder: Folder) throws(KraftError) {
         folder = Folder(dataFolder.path(of: FileLogDirectory.folderName))
+        _ = try FileLogDirectory(lookingAt: folder).oldestFormat()
         do throws(LoopError) {
             snapshots = try SnapshotFolder(dataFolder: dataFolder)
             try folder.make()
@@ -55,6 +57,17 @@ struct FileLogDirectory: LogDirectory {
         } catch {
             throw KraftError(storage: error)
         }
+    }
+
+    /// The oldest format among the segments; nil if none can be read. Reads only their headers. Throws
+    /// `storage` if a newer version has written one.
+    func oldestFormat() throws(KraftError) -> FormatVersion? {
+        let headers = ((try? segmentNumbers()) ?? []).compactMap { number in
+            try? [UInt8](unsafeUninitializedCapacity: Block.alignment) { buffer, count in
+                count = try File(path(of: number), .read).read(into: .init(buffer), at: 0)
+            }
+        }
+        return try FormatVersion.oldest(among: headers)
     }
 
     func load(segment number: UInt64) throws(KraftError) -> Block {

@@ -71,7 +71,9 @@ extension NodeRuntime {
                 groupsLed: driver.engine.groupsLed,
                 peers: driver.engine.peerStatus(now: driver.now),
                 groups: driver.groupStatuses, metrics: driver.engine.nodeMetrics,
-                log: driver.engine.logStatus, disk: driver.engine.diskCondition)
+                log: driver.engine.logStatus, disk: driver.engine.diskCondition,
+                format: driver.engine.format, lagging: driver.engine.nodes(lagging: .newest),
+                info: driver.engine.info)
         }
     }
 }

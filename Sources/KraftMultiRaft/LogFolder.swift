@@ -14,6 +14,7 @@ package enum LogFolder {
         of path: String, pause: () -> Void
     ) throws(KraftError) -> LogReport? {
         guard let folder = find(path) else { return nil }
+        _ = try FileLogDirectory(lookingAt: folder).oldestFormat()
         var looks = 1
         while true {
             var directory = FileLogDirectory(lookingAt: folder)
@@ -28,6 +29,13 @@ package enum LogFolder {
             looks += 1
             pause()
         }
+    }
+
+    /// Whether the log of a data folder has format 2, at least in part. The next start converts it.
+    /// Throws `storage` if a newer version has written it.
+    package static func isEarly(_ path: String) throws(KraftError) -> Bool {
+        let folder = Folder(Folder(path).path(of: FileLogDirectory.folderName))
+        return try FileLogDirectory(lookingAt: folder).oldestFormat() == .early
     }
 
     /// Reads the snapshots that the log refers to.

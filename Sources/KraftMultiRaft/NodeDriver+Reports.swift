@@ -20,6 +20,10 @@ extension NodeDriver {
                 hasLeft ? "node left the cluster" : "node joined the cluster",
                 metadata: ["peer": "\(node)"])
             publishOfNode(hasLeft ? .nodeLeft(node) : .nodeJoined(node))
+        case .formatRaised(let format):
+            logger.info(
+                "all nodes read this format, so the cluster uses it",
+                metadata: ["format": "\(format)"])
         case .leftCluster: logger.notice("this node has left the cluster")
         case .diskStalled(let isStalled):
             logger.error(

@@ -31,6 +31,13 @@ public struct NodeStatus: Sendable {
     public var log = LogStatus()
     /// The worst condition of all logs.
     public var disk = DiskCondition.sound
+    /// The format that the cluster uses, as far as this node knows. It rises by itself when all nodes
+    /// have been upgraded.
+    public var format = FormatVersion.oldest
+    /// The nodes that keep the cluster from using the newest format that this node reads, ascending.
+    public var lagging: [NodeID] = []
+    /// What this node tells its peers: see `PeerStatus.info`.
+    public var info = ""
     /// The dedicated adapters by name, each described as if it were a node.
     public var adapters: [String: NodeStatus] = [:]
 
@@ -38,6 +45,7 @@ public struct NodeStatus: Sendable {
         adapters[adapter] = part
         isFenced = isFenced || part.isFenced
         foundingConflict = foundingConflict ?? part.foundingConflict
+        if part.format < format { (format, lagging) = (part.format, part.lagging) }
         groupsLed += part.groupsLed
         groups = (groups + part.groups).sorted { $0.name < $1.name }
         metrics += part.metrics

@@ -19,6 +19,9 @@ public struct SimulationOptions: Sendable {
     /// How many nodes are the groups' first voters, counted from node 1; nil means all. The others
     /// wait until a group adds them.
     public var firstVoters: Int?
+    /// The nodes begin with a version of Kraft that reads only the oldest format, and are upgraded
+    /// when they restart.
+    package var beginsWithOldestFormat = false
 
     public init() {
         // Segments are in memory here. Small ones are sufficient, and are rotated often.

@@ -34,7 +34,7 @@ struct EngineNet {
     /// - `address`: `node-` and `node`, if nil.
     mutating func start(
         _ node: NodeID, id: NodeID? = nil, peers: [NodeID] = [], seeds: [String] = [],
-        founding: Founding = .unknown, address: String? = nil
+        founding: Founding = .unknown, address: String? = nil, newest: FormatVersion = .newest
     ) throws {
         lives += 1
         var configuration = EngineConfiguration(
@@ -44,6 +44,7 @@ struct EngineNet {
         addresses[node] = configuration.address
         configuration.seeds = seeds
         configuration.founding = founding
+        configuration.newestFormat = newest
         configuration.log.segmentSizeBytes = 64 << 10
         configuration.limits.commandSizeBytes = 8 << 10
         var folder = folders[node] ?? LogMemory()
@@ -166,8 +167,12 @@ struct EngineNet {
     ) -> Bool {
         var isNews = false
         for preparation in effects.segmentPreparations {
+            let (number, isFull) = (preparation.number, folder(of: id).isFull)
             try? folders[id]?.prepare(preparation)
-            node.engine.step(.segmentPrepared(number: preparation.number), now: now)
+            node.engine.step(
+                isFull
+                    ? .segmentFailed(number: number, reason: "full", isOutOfSpace: true)
+                    : .segmentPrepared(number: number), now: now)
             isNews = true
         }
         for write in effects.logWrites {

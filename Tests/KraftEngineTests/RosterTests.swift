@@ -205,7 +205,7 @@ struct RosterTests {
         try net.start(1, peers: [2])
         try net.start(2, peers: [1])
         net.run(for: .seconds(1))
-        var hello = Hello(versions: Hello.versions, clusterID: "net", node: 0, expected: 0, boot: 9)
+        var hello = Hello(clusterID: "net", node: 0, expected: 0, boot: 9)
         hello.address = "nowhere"
         net.speak(to: 1, .join, hello.encoded())
         net.run(for: .seconds(2))
@@ -228,7 +228,7 @@ struct RosterTests {
         }
         net.run(for: .seconds(1))
         #expect(members() == [2])
-        var hello = Hello(versions: Hello.versions, clusterID: "net", node: 3, expected: 0, boot: 3)
+        var hello = Hello(clusterID: "net", node: 3, expected: 0, boot: 3)
         hello.address = "node-3"
         net.speak(to: 1, .join, hello.encoded())
         net.run(for: .seconds(2))

@@ -245,17 +245,19 @@ struct WireTests {
 
     @Test("a hello is checked for version, cluster, identity and whom it looks for")
     func hello() throws {
-        let hello = Hello(versions: Hello.versions, clusterID: "c", node: 1, expected: 2, boot: 3)
+        let hello = Hello(clusterID: "c", node: 1, expected: 2, boot: 3)
         let decoded = try #require(hello.encoded().withUnsafeBytes { Hello.decode($0) })
         #expect(decoded == hello)
         func objection(_ change: (inout Hello) -> Void) -> String? {
             var changed = hello
             change(&changed)
-            return changed.objection(node: 2, clusterID: "c", isPeer: { $0 == 1 || $0 == 3 })
+            return changed.objection(
+                node: 2, clusterID: "c", accepted: hello.formats, isPeer: { $0 == 1 || $0 == 3 })
         }
         #expect(objection { _ in } == nil)
-        let next = Hello.versions.upperBound + 1
-        #expect(objection { $0.versions = next...next } != nil)
+        let next = FormatVersion(FormatVersion.newest.rawValue + 1)
+        #expect(objection { $0.formats = next...next }?.contains("node 2 reads only") == true)
+        #expect(objection { $0.formats = .early ... .early }?.contains("node 1 reads only") == true)
         #expect(objection { $0.clusterID = "other" } != nil)
         #expect(objection { $0.node = 2 } != nil)
         #expect(objection { $0.node = 9 } != nil)

@@ -8,6 +8,8 @@ public struct BackupFacts: Hashable, Sendable {
     public var byteCount: UInt64
     /// XXH3 of the whole file.
     public var checksum: UInt64
+    /// The file was written in format 2, by a node that hashed whole keys.
+    package var isEarly = false
 
     public init(name: SnapshotName, owner: SnapshotOwner, byteCount: UInt64, checksum: UInt64) {
         (self.name, self.owner) = (name, owner)
@@ -35,7 +37,9 @@ public struct BackupCheck: ~Copyable {
         guard scan.isWhole, let name = scan.name else {
             throw SnapshotDecoder.Damage(offset: byteCount, reason: "it ends too early")
         }
-        return BackupFacts(
+        var facts = BackupFacts(
             name: name, owner: try scan.owner(), byteCount: byteCount, checksum: checksum.value)
+        facts.isEarly = scan.engineState.first == EngineState.earlyVersion
+        return facts
     }
 }

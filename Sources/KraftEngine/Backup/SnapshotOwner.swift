@@ -59,7 +59,8 @@ extension SnapshotName {
             throw SnapshotDecoder.Damage(offset: 0, reason: "not a snapshot")
         }
         guard bytes.elementsEqual(SnapshotFormat.preamble(self)) else {
-            throw SnapshotDecoder.Damage(offset: 0, reason: "not a snapshot")
+            throw SnapshotFormat.newer(bytes, self)
+                ?? SnapshotDecoder.Damage(offset: 0, reason: "not a snapshot")
         }
     }
 }

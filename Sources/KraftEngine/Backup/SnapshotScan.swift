@@ -53,9 +53,7 @@ public struct SnapshotScan {
         let state = name.flatMap { name in
             engineState.withUnsafeBytes { try? EngineState.decode($0, at: name.position) }
         }
-        guard let state else {
-            throw SnapshotDecoder.Damage(offset: 0, reason: "the engine state is malformed")
-        }
+        guard let state else { throw EngineState.objection(to: engineState) }
         return state
     }
 }

@@ -100,7 +100,7 @@ extension Engine {
         guard let objection else { return true }
         let answer = ownHello(to: hello.node, nonce: 0)
         let isReminded =
-            noteStranger(hello, now: now) && tell && !claim.isJoin && hello.knowsFolders
+            noteStranger(hello, now: now) && tell && !claim.isJoin
             && answer.remembersAnother(than: hello.store)
         if isReminded {
             // The sender learns that it had another folder.
@@ -114,7 +114,7 @@ extension Engine {
     private mutating func objection(toLink hello: Hello, now: Instant) -> String? {
         let objection = hello.objection(
             node: configuration.node, clusterID: configuration.clusterID,
-            isPeer: { roster.isLetIn($0) || isWaitingToJoin })
+            accepted: formats.accepted, isPeer: { roster.isLetIn($0) || isWaitingToJoin })
         if let objection { return objection }
         if let objection = roster.objection(to: hello) {
             rare.identitiesRefused += 1
@@ -124,6 +124,7 @@ extension Engine {
             rare.identitiesRefused += 1
             return PeerIdentity.olderCopy(configuration.node)
         }
+        if let objection = self.objection(toFormat: hello.formats.lowerBound) { return objection }
         guard let place = peers.readyPlace(of: hello.node), peers[place].report.boot != hello.boot
         else { return nil }
         let isSilent = peers[place].liveness.isSilent(

@@ -157,7 +157,7 @@ extension Engine {
     /// dialled.
     func ownHello(to node: NodeID, nonce: UInt64) -> Hello {
         Hello(
-            versions: Hello.versions, clusterID: configuration.clusterID,
+            formats: formats.accepted, clusterID: configuration.clusterID,
             node: configuration.node, expected: node, boot: lives.boot,
             store: lives.record.store, lives: lives.record.lives,
             known: roster.identity(of: node), address: configuration.address, info: info,
@@ -191,7 +191,8 @@ extension Engine {
 
     private mutating func objection(toAnswer hello: Hello, of place: Int) -> String? {
         let objection = hello.objection(
-            node: configuration.node, clusterID: configuration.clusterID, isPeer: { _ in true })
+            node: configuration.node, clusterID: configuration.clusterID,
+            accepted: formats.accepted, isPeer: { _ in true })
         if let objection { return objection }
         if hello.node != peers[place].node {
             return "dialled node \(peers[place].node), but node \(hello.node) answered"
@@ -199,7 +200,7 @@ extension Engine {
         var stranger = roster.objection(to: hello)
         if !lives.include(hello.known) { stranger = PeerIdentity.olderCopy(configuration.node) }
         if stranger != nil { rare.identitiesRefused += 1 }
-        return stranger
+        return stranger ?? self.objection(toFormat: hello.formats.lowerBound)
     }
 
     /// Changes what peers know about this node (`EngineConfiguration.info`). Connected peers are
@@ -244,6 +245,8 @@ extension Engine {
         // it was admitted again, all learn with which folder it has come.
         if let arrival { _ = spread(arrival, now: now) }
         sendRoster(to: place)
+        // After the roster, so that the peer knows whose folders count.
+        formatsHeard(in: hello, from: place)
         // The text may have changed since this node's hello.
         if !info.isEmpty { sendInfo(to: place) }
         effects.notices.append(.peerConnected(node))

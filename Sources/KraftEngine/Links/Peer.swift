@@ -34,7 +34,8 @@ struct Peer {
     mutating func connected(_ hello: Hello, pause: Nanoseconds, now: Instant) {
         report.boot = hello.boot
         report.info = hello.info
-        report.knowsFolders = hello.knowsFolders
+        report.newestFormat = hello.formats.upperBound
+        report.folderFormat = hello.formats.lowerBound
         report.stranger = nil
         dialPause = pause
         liveness.connected(now: now)
@@ -113,8 +114,10 @@ struct PeerReport {
     /// The nodes that it hears from and whose disks take writes. Sent only if some are missing.
     var reach: [NodeID] = []
     var reachReceivedAt = Instant.zero
-    /// See `Hello.knowsFolders`.
-    var knowsFolders = false
+    /// The newest format that its program reads; nil before the first handshake.
+    var newestFormat: FormatVersion?
+    /// Its data folder is marked with this format or a later one.
+    var folderFormat = FormatVersion.oldest
     /// Who was refused last under the peer's id since the peer was connected, and when.
     var stranger: Stranger?
     var strangerRefusedAt = Instant.zero

@@ -70,12 +70,19 @@ extension Engine {
         }
         guard !isFenced else { return }
         log.preparationFailed(number)
+        // The segment was only to mark the folder's format. The log has room.
+        guard !log.isSegmentAhead || disk.isFull else {
+            formats.nextMarking = now + configuration.timing.diskFullPause
+            return
+        }
         disk.preparationFoundNoSpace(now: now)
         diskIsFull(now: now)
     }
 
     mutating func segmentPrepared(_ number: UInt64, now: Instant) {
+        let format = log.folderFormat
         log.segmentPrepared(number)
+        if log.folderFormat > format, !isFenced { tellFormats() }
         disk.segmentPrepared(isRecycled: log.isLastRecycled)
         if disk.isFull { checkSpace(now: now) }
         answerDeclined(now: now)

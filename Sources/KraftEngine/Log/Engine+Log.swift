@@ -172,7 +172,8 @@ extension Engine {
         effects.segmentRemovals += log.takeRemovals()
         if disk.mayPrepare(now) || log.canRecycle,
             var preparation = log.takePreparation(
-                isGrowing: disk.isFull && disk.isTight && disk.mayPrepare(now))
+                isGrowing: disk.isFull && disk.isTight && disk.mayPrepare(now),
+                mayMark: now >= formats.nextMarking)
         {
             if disk.isTight { preparation.isUrgent = true }
             preparation.spareBytes = snapshotReserve

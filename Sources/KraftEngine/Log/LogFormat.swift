@@ -8,7 +8,6 @@ enum LogFormat {
     /// A segment starts with one block of header; batches start at multiples of a block.
     static let blockSize = 4_096
     static let segmentMagic: UInt64 = 0x474F_4C54_4641_524B  // "KRAFTLOG"
-    static let version: UInt32 = 3
     static let batchMagic: UInt32 = 0x5441_424B  // "KBAT"
     static let batchHeaderSize = 64
     static let recordHeaderSize = 48
@@ -51,6 +50,13 @@ enum EntryKind: UInt8 {
     case stampedRoutedCommand = 9
     /// Advances the state machine to a time: 8 bytes of timestamp.
     case advance = 10
+    /// Entries of a log of format 2, which `LogMigration` has given these kinds. They are like
+    /// `noOp`, `command`, `routedCommand` and `sessionCommand`, except that a new leader renews no
+    /// sessions, and that a command that can't be decoded is refused.
+    case earlyNoOp = 11
+    case earlyCommand = 12
+    case earlyRoutedCommand = 13
+    case earlySessionCommand = 14
 
     /// Whether the payload begins with a timestamp, which the leader sets.
     @inline(__always)
@@ -106,11 +112,14 @@ struct SegmentHeader: Hashable {
     /// Identifies the data folder. Drawn at random when the folder is created.
     var store: UInt64
     var clusterID: String
+    /// Nothing in the segment is of a later format. Programs that don't read this one refuse the
+    /// whole folder.
+    var format = FormatVersion.newest
 
     func encoded() -> [UInt8] {
         var writer = ByteWriter(capacity: LogFormat.blockSize)
         writer.write(LogFormat.segmentMagic)
-        writer.write(LogFormat.version)
+        writer.write(UInt32(format.rawValue))
         writer.write(node.rawValue)
         writer.write(number)
         writer.write(nonce)
@@ -129,19 +138,26 @@ struct SegmentHeader: Hashable {
     static func decode(_ bytes: UnsafeRawBufferPointer) -> SegmentHeader? {
         guard var reader = reader(bytes) else { return nil }
         do {
-            guard try reader.read(UInt32.self) == LogFormat.version else { return nil }
+            let format = FormatVersion(UInt16(clamping: try reader.read(UInt32.self)))
+            guard (FormatVersion.early ... .newest).contains(format) else { return nil }
             let node = NodeID(try reader.read(UInt32.self))
             return SegmentHeader(
                 number: try reader.read(), nonce: try reader.read(),
                 sizeBytes: try reader.read(), node: node, store: try reader.read(),
-                clusterID: try reader.readString(limit: 128))
+                clusterID: try reader.readString(limit: 128), format: format)
         } catch { return nil }
     }
 
-    /// The format version in a valid header of any version.
-    static func version(_ bytes: UnsafeRawBufferPointer) -> UInt32? {
-        guard var reader = reader(bytes) else { return nil }
-        return try? reader.read(UInt32.self)
+    /// The format in a valid header of any format.
+    static func format(_ bytes: UnsafeRawBufferPointer) -> FormatVersion? {
+        reader(bytes) == nil ? nil : claimedFormat(bytes)
+    }
+
+    /// The format that the first bytes name, whether or not the rest is valid.
+    static func claimedFormat(_ bytes: UnsafeRawBufferPointer) -> FormatVersion? {
+        var reader = ByteReader(bytes)
+        guard (try? reader.read(UInt64.self)) == LogFormat.segmentMagic else { return nil }
+        return (try? reader.read(UInt32.self)).map { FormatVersion(UInt16(clamping: $0)) }
     }
 
     /// Reads a valid header, starting after its magic number.
@@ -215,6 +231,27 @@ struct BatchHeader: Hashable {
             header.life.number < ByteReader.numberLimit
         else { return nil }
         return header
+    }
+
+    /// The records of the batch at `offset`, and where each begins. Nil unless all are valid, because
+    /// a batch counts either as a whole or not at all.
+    func records(
+        in segment: UnsafeRawBufferPointer, at offset: Int, nonce: UInt64
+    ) -> [(header: RecordHeader, payload: UnsafeRawBufferPointer, offset: Int)]? {
+        guard SectorSums.paddedCount(for: Int(byteCount)) <= segment.count - offset else {
+            return nil
+        }
+        let whole = UnsafeRawBufferPointer(rebasing: segment[..<(offset + Int(byteCount))])
+        var records: [(RecordHeader, UnsafeRawBufferPointer, Int)] = []
+        var place = offset + LogFormat.batchHeaderSize
+        for _ in 0..<recordCount {
+            guard
+                let record = RecordHeader.decode(whole, at: place, nonce: nonce, offset: place)
+            else { return nil }
+            records.append((record.header, record.payload, place))
+            place += LogFormat.recordSize(payload: record.header.payloadCount)
+        }
+        return place == whole.count ? records : nil
     }
 }
 
@@ -305,8 +342,8 @@ enum EntryRun {
             offset += LogFormat.entryHeaderSize
             guard bytes.count - offset >= size else { return nil }
             switch kind {
-            case .command, .noOp, .withheld: break
-            case .routedCommand:
+            case .command, .noOp, .withheld, .earlyCommand, .earlyNoOp: break
+            case .routedCommand, .earlyRoutedCommand:
                 if size < 8 { return nil }
             case .stampedCommand, .stampedRoutedCommand, .advance:
                 let least = kind == .stampedRoutedCommand ? EntryStamp.size + 8 : EntryStamp.size
@@ -322,9 +359,10 @@ enum EntryRun {
                 let payload = UnsafeRawBufferPointer(rebasing: bytes[offset..<(offset + size)])
                 guard let membership = try? Membership.decode(payload) else { return nil }
                 memberships.append((number, membership))
-            case .session, .sessionCommand:
+            case .session, .sessionCommand, .earlySessionCommand:
                 let payload = UnsafeRawBufferPointer(rebasing: bytes[offset..<(offset + size)])
-                guard SessionEntry.isSound(kind, payload) else { return nil }
+                guard SessionEntry.isSound(kind == .session ? kind : .sessionCommand, payload)
+                else { return nil }
             }
             offset += size
         }
@@ -339,12 +377,12 @@ enum EntryRun {
         let end = start + payloadCount(bytes, at: offset)
         let payload = UnsafeRawBufferPointer(rebasing: bytes[start..<end])
         return switch EntryKind(rawValue: bytes[offset + 4]) {
-        case .command: payload
+        case .command, .earlyCommand: payload
         case .stampedCommand: EntryStamp.rest(payload)
-        case .routedCommand: UnsafeRawBufferPointer(rebasing: payload[8...])
+        case .routedCommand, .earlyRoutedCommand: UnsafeRawBufferPointer(rebasing: payload[8...])
         case .stampedRoutedCommand:
             UnsafeRawBufferPointer(rebasing: payload[(EntryStamp.size + 8)...])
-        case .sessionCommand: SessionEntry.command(payload)?.bytes
+        case .sessionCommand, .earlySessionCommand: SessionEntry.command(payload)?.bytes
         default: nil
         }
     }
@@ -365,7 +403,7 @@ enum EntryRun {
         for _ in 0..<count {
             let size = LogFormat.entryHeaderSize + payloadCount(bytes, at: offset)
             let kind = EntryKind(rawValue: bytes[offset + 4])
-            if kind == .membership || kind == .noOp {
+            if kind == .membership || kind == .noOp || kind == .earlyNoOp {
                 writer.write(raw: UnsafeRawBufferPointer(rebasing: bytes[offset..<(offset + size)]))
             } else {
                 writer.write(UInt32(0))

@@ -18,6 +18,8 @@ struct RecoveredLog {
     var lists = NodeLists()
     /// Identifies the data folder. Drawn at random when the folder is created.
     var store: UInt64 = 0
+    /// The newest format that a segment is marked with.
+    var format = FormatVersion.oldest
     /// The first segment that counts, and the first batch from there on. Older segments are
     /// leftovers.
     var start: UInt64 = 1
@@ -119,6 +121,8 @@ struct LogRecovery {
     /// The log is read from its middle; the caller already knows the earlier records.
     private(set) var beginsInMiddle = false
     private var lastWrite: LastWrite?
+    /// Segments whose files still have format 2.
+    private var unconverted: [UInt64] = []
     /// Files with other numbers don't belong to the log.
     private static let segmentRange: Range<UInt64> = 1..<(1 << 31)
     /// Segments after a larger gap than this don't belong to the log.
@@ -149,11 +153,13 @@ struct LogRecovery {
 
     /// Recovers the log in `directory`, or creates one if there is none.
     ///
+    /// - `newest`: the newest format that the program reads, and that of a new log.
+    ///
     /// Throws the directory's errors, `conflict` for another node's log, and `storage` for a log of
-    /// another version.
+    /// a newer format. Such logs stay unchanged.
     static func recover(
         _ directory: inout some LogDirectory, node: NodeID, clusterID: String,
-        limits: EngineConfiguration.LogLimits, seed: UInt64
+        limits: EngineConfiguration.LogLimits, seed: UInt64, newest: FormatVersion = .newest
     ) throws(KraftError) -> RecoveredLog {
         var dice = Dice(seed: seed)
         var numbers = try directory.segmentNumbers().filter { segmentRange.contains($0) }
@@ -162,16 +168,17 @@ struct LogRecovery {
             try directory.prepare(
                 .make(
                     number: 1, nonce: dice.next(), sizeBytes: limits.segmentSizeBytes, node: node,
-                    store: store, clusterID: clusterID))
+                    store: store, clusterID: clusterID, format: newest))
             numbers = [1]
         }
         try directory.sync()
         let owner = (node, clusterID)
         var recovery = try read(
-            LogRecovery(firstSegment: numbers[0]), numbers, &directory, owner, limits)
+            LogRecovery(firstSegment: numbers[0]), numbers, &directory, owner, limits, newest)
         if let again = recovery.restarted {
-            recovery = try read(again, numbers, &directory, owner, limits)
+            recovery = try read(again, numbers, &directory, owner, limits, newest)
         }
+        try LogMigration.store(recovery.unconverted, in: &directory)
         let isEndLost = recovery.judgeEnd()
         recovery.log.isEndLost = isEndLost
         recovery.settle()
@@ -189,7 +196,8 @@ struct LogRecovery {
 
     private static func read(
         _ beginning: LogRecovery, _ numbers: [UInt64], _ directory: inout some LogDirectory,
-        _ owner: (node: NodeID, clusterID: String), _ limits: EngineConfiguration.LogLimits
+        _ owner: (node: NodeID, clusterID: String), _ limits: EngineConfiguration.LogLimits,
+        _ newest: FormatVersion
     ) throws(KraftError) -> LogRecovery {
         var recovery = beginning
         recovery.log.leftovers = numbers.filter { $0 < recovery.log.firstSegment }
@@ -199,9 +207,10 @@ struct LogRecovery {
                 recovery.lose(next, 0, "segments up to \(number) are missing")
                 break
             }
-            let block = try directory.load(segment: number)
-            try recovery.checkOwner(
-                of: block.bytes, number, node: owner.node, clusterID: owner.clusterID)
+            let (block, isConverted) = try LogMigration.load(
+                number, from: &directory, newest: newest)
+            try recovery.checkOwner(of: block.bytes, node: owner.node, clusterID: owner.clusterID)
+            if isConverted { recovery.unconverted.append(number) }
             recovery.read(block.bytes, number) { _, _ in }
             if recovery.log.end.segment == number { recovery.lastWrite?.block = block }
             recovery.keep(block, number, budget: limits.cacheSizeBytes)
@@ -226,17 +235,9 @@ struct LogRecovery {
     }
 
     private func checkOwner(
-        of bytes: UnsafeRawBufferPointer, _ number: UInt64, node: NodeID, clusterID: String
+        of bytes: UnsafeRawBufferPointer, node: NodeID, clusterID: String
     ) throws(KraftError) {
-        guard let header = SegmentHeader.decode(bytes) else {
-            guard let version = SegmentHeader.version(bytes), version != LogFormat.version else {
-                return
-            }
-            throw KraftError(
-                .storage,
-                "log segment \(number): it has version \(version) of the format, this program "
-                    + "reads version \(LogFormat.version)")
-        }
+        guard let header = SegmentHeader.decode(bytes) else { return }
         guard header.node == node else {
             throw KraftError(
                 .conflict, "the data folder belongs to node \(header.node), not to node \(node)")
@@ -336,7 +337,7 @@ struct LogRecovery {
             let isTailNeeded = !log.damages.isEmpty || log.isEndLost
             var segment = SegmentPreparation.make(
                 number: next, nonce: nonce, sizeBytes: limits.segmentSizeBytes, node: node,
-                store: log.store, clusterID: clusterID)
+                store: log.store, clusterID: clusterID, format: log.format)
             if !isTailNeeded {
                 let largest = log.groups.map { Int(clamping: $0.snapshot?.byteCount ?? 0) }.max()
                 segment.spareBytes = limits.snapshotReserve(largest: largest ?? 0)
@@ -419,6 +420,7 @@ struct LogRecovery {
             return
         }
         log.store = header.store
+        log.format = max(log.format, header.format)
         addSegment(nonce: header.nonce, size: bytes.count)
         var offset = LogFormat.blockSize
         while true {
@@ -513,23 +515,9 @@ struct LogRecovery {
             batch.sequence == log.nextSequence || batch.writeSequence > log.nextSequence,
             // If the sequence is unknown, a batch after other bytes may be a remnant of a torn
             // write.
-            log.nextSequence > 0 || offset == LogFormat.blockSize
+            log.nextSequence > 0 || offset == LogFormat.blockSize,
+            let records = batch.records(in: bytes, at: offset, nonce: nonce)
         else { return nil }
-        let size = SectorSums.paddedCount(for: Int(batch.byteCount))
-        guard size <= bytes.count - offset else { return nil }
-        let end = offset + Int(batch.byteCount)
-        let whole = UnsafeRawBufferPointer(rebasing: bytes[..<end])
-        // Check all records first, because a batch counts either as a whole or not at all.
-        var records: [(RecordHeader, UnsafeRawBufferPointer, Int)] = []
-        var place = offset + LogFormat.batchHeaderSize
-        for _ in 0..<batch.recordCount {
-            guard
-                let record = RecordHeader.decode(whole, at: place, nonce: nonce, offset: place)
-            else { return nil }
-            records.append((record.header, record.payload, place))
-            place += LogFormat.recordSize(payload: record.header.payloadCount)
-        }
-        guard place == end else { return nil }
         if batch.sequence != log.nextSequence, log.nextSequence > 0, !isGapKnown {
             let rest = rests.last
             lose(
@@ -554,7 +542,7 @@ struct LogRecovery {
                 batches: [])
         }
         lastWrite?.batches.append((offset, Int(batch.byteCount)))
-        return size
+        return SectorSums.paddedCount(for: Int(batch.byteCount))
     }
 
     // MARK: Damage

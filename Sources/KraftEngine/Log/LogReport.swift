@@ -104,7 +104,8 @@ public struct LogReport: Sendable {
 extension LogReport {
     /// Reads the whole log, one segment in memory at a time. Only lists and loads from `directory`.
     ///
-    /// Throws the directory's errors. Problems of the log itself are in the report.
+    /// Throws the directory's errors, and `storage` for a log of a newer format. Other problems of the
+    /// log are in the report.
     public static func read(_ directory: inout some LogDirectory) throws(KraftError) -> LogReport {
         let numbers = try directory.segmentNumbers()
         let first = LogRecovery(firstSegment: numbers.first ?? 1)
@@ -130,7 +131,7 @@ private struct LogReading {
         let first = beginning.log.firstSegment
         reading.report.leftovers = numbers.filter { $0 < first }
         for number in numbers where number >= first {
-            let block = try directory.load(segment: number)
+            let (block, _) = try LogMigration.load(number, from: &directory)
             reading.take(number, block.bytes)
         }
         return reading

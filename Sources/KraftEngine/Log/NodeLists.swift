@@ -41,6 +41,8 @@ struct NodeLists {
 
     /// The log was damaged once, so groups that were here may be completely forgotten.
     var isForgetful = false
+    /// The format that the cluster uses.
+    var format = FormatVersion.oldest
 
     // Used while a log is read, because there may be thousands of removed groups.
     private var placeOfName: [GroupName: Int] = [:]  // ordered: looked up only
@@ -52,6 +54,7 @@ struct NodeLists {
 
     mutating func note(_ boot: BootRecord) {
         self.boot = boot
+        if boot.isEarly { format = max(format, .converted) }
         note(Life(number: boot.lives, boot: boot.boot))
     }
 
@@ -96,6 +99,7 @@ struct NodeLists {
 
     mutating func add(_ part: NodeLists) {
         isForgetful = isForgetful || part.isForgetful
+        format = max(format, part.format)
         for life in part.lives { note(life) }
         if let boot = part.boot { note(boot) }
         for entry in part.roster { note(entry) }
@@ -114,6 +118,7 @@ struct NodeLists {
         var part = NodeLists()
         part.boot = boot
         part.isForgetful = isForgetful
+        part.format = format
         var count = 0
         func next() {
             count += 1
@@ -147,8 +152,15 @@ struct NodeLists {
 }
 
 extension NodeLists: BinaryCodable {
+    /// The lists were converted from format 2.
+    static let earlyFlag: UInt8 = 4
+    private static let formatFlag: UInt8 = 8
+
     func encode(into writer: inout ByteWriter) {
-        writer.write(UInt8(boot == nil ? 0 : 1) | UInt8(isForgetful ? 2 : 0))
+        // A program that reads only the oldest format doesn't know the flag.
+        let formatFlag = format > .oldest ? NodeLists.formatFlag : 0
+        writer.write(UInt8(boot == nil ? 0 : 1) | UInt8(isForgetful ? 2 : 0) | formatFlag)
+        if formatFlag != 0 { writer.write(format.rawValue) }
         boot?.encode(into: &writer)
         writer.write(UInt32(lives.count))
         for life in lives {
@@ -176,9 +188,15 @@ extension NodeLists: BinaryCodable {
 
     // Every item takes at least one byte, so a wrong count fails at the end of the bytes.
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        let flags = try reader.readFlags(known: 3)
+        let flags = try reader.readFlags(known: 15)
         isForgetful = flags & 2 != 0
-        if flags & 1 != 0 { boot = try BootRecord(from: &reader) }
+        if flags & NodeLists.formatFlag != 0 {
+            format = FormatVersion(try reader.read())
+            guard format > .oldest, format <= .newest else { throw ByteReader.Malformed() }
+        }
+        if flags & 1 != 0 {
+            boot = try BootRecord(from: &reader, isEarly: flags & NodeLists.earlyFlag != 0)
+        }
         for _ in 0..<(try reader.read(UInt32.self)) {
             lives.append(Life(number: try reader.read(), boot: try reader.read()))
         }

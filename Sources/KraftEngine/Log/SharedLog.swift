@@ -53,6 +53,11 @@ struct SharedLog {
     private var askedUpTo: UInt64
     /// The segment that was requested last reuses the file of a freed one.
     private(set) var isLastRecycled = false
+    /// The newest format that a prepared segment is marked with.
+    private(set) var folderFormat: FormatVersion
+    /// The formats of the segment that was requested last, and of further ones.
+    private var askedFormat: FormatVersion
+    private var wantedFormat: FormatVersion
     private var dice: Dice
 
     private var blocks: [CachedBlock] = []
@@ -91,6 +96,8 @@ struct SharedLog {
         firstSegment = recovered.firstSegment
         preparedUpTo = recovered.firstSegment + UInt64(recovered.nonces.count) - 1
         askedUpTo = preparedUpTo
+        (folderFormat, askedFormat) = (recovered.format, recovered.format)
+        wantedFormat = max(recovered.format, recovered.lists.format)
         dice = Dice(seed: seed)
         end = recovered.end
         durableEnd = recovered.end
@@ -287,26 +294,39 @@ struct SharedLog {
     /// The next segment to prepare. One segment is always kept ready after the one being filled.
     ///
     /// `isGrowing`: finds out whether the disk has space for another segment. So it reuses no file,
-    /// and prepares one more even if the next is ready.
-    mutating func takePreparation(isGrowing: Bool = false) -> SegmentPreparation? {
+    /// and prepares one more even if the next is ready. `mayMark`: it may also do that for `mark`.
+    mutating func takePreparation(
+        isGrowing: Bool = false, mayMark: Bool = false
+    ) -> SegmentPreparation? {
         // One at a time, so that a crash can't leave a gap.
         guard askedUpTo == preparedUpTo else { return nil }
         let isAhead = isSegmentAhead
-        guard !isAhead || isGrowing && preparedUpTo == end.segment + 1 else { return nil }
+        let isMarking = mayMark && folderFormat < wantedFormat
+        guard !isAhead || isMarking || isGrowing && preparedUpTo == end.segment + 1 else {
+            return nil
+        }
         askedUpTo += 1
+        askedFormat = wantedFormat
         chooseNonce(of: askedUpTo)
         var preparation = SegmentPreparation.make(
             number: askedUpTo, nonce: nonce(of: askedUpTo), sizeBytes: limits.segmentSizeBytes,
-            node: identity.node, store: identity.store, clusterID: identity.clusterID)
-        preparation.recycles = isAhead || isGrowing ? nil : recyclable.popLast()
+            node: identity.node, store: identity.store, clusterID: identity.clusterID,
+            format: askedFormat)
+        preparation.recycles = isGrowing ? nil : recyclable.popLast()
         isLastRecycled = preparation.recycles != nil
-        preparation.isUrgent = end.segment > preparedUpTo
+        preparation.isUrgent = end.segment > preparedUpTo || isMarking
         return preparation
     }
 
     mutating func segmentPrepared(_ number: UInt64) {
-        if number == preparedUpTo + 1, number <= askedUpTo { preparedUpTo = number }
+        guard number == preparedUpTo + 1, number <= askedUpTo else { return }
+        preparedUpTo = number
+        folderFormat = askedFormat
     }
+
+    /// Makes programs that don't read this format refuse the folder, by preparing a segment with it.
+    /// `folderFormat` says when that is durable.
+    mutating func mark(_ format: FormatVersion) { wantedFormat = max(wantedFormat, format) }
 
     /// The segment couldn't be prepared. `takePreparation` will request it again.
     mutating func preparationFailed(_ number: UInt64) {
@@ -469,11 +489,11 @@ struct SharedLog {
 extension SegmentPreparation {
     static func make(
         number: UInt64, nonce: UInt64, sizeBytes: Int, node: NodeID, store: UInt64,
-        clusterID: String
+        clusterID: String, format: FormatVersion = .newest
     ) -> SegmentPreparation {
         let header = SegmentHeader(
             number: number, nonce: nonce, sizeBytes: UInt64(sizeBytes), node: node, store: store,
-            clusterID: clusterID)
+            clusterID: clusterID, format: format)
         return SegmentPreparation(number: number, sizeBytes: sizeBytes, header: header.encoded())
     }
 }

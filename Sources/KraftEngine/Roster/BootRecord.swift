@@ -12,6 +12,8 @@ struct BootRecord: Hashable, BinaryCodable {
     /// The random number of this life, sent in the handshake.
     var boot: UInt64
     var founding = Founding.unknown
+    /// The record was read from a log of format 2, where it ends before the founding.
+    private(set) var isEarly = false
 
     var holdMilliseconds: UInt32 { max(leaseMilliseconds, earlierLeaseMilliseconds) }
 
@@ -37,11 +39,18 @@ struct BootRecord: Hashable, BinaryCodable {
     }
 
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        try self.init(from: &reader, isEarly: reader.remaining == BootRecord.earlySize)
+    }
+
+    private static let earlySize = 32
+
+    init(from reader: inout ByteReader, isEarly: Bool) throws(ByteReader.Malformed) {
+        self.isEarly = isEarly
         store = try reader.read()
         lives = try reader.read()
         leaseMilliseconds = try reader.read()
         earlierLeaseMilliseconds = try reader.read()
         boot = try reader.read()
-        founding = try Founding(from: &reader)
+        if !isEarly { founding = try Founding(from: &reader) }
     }
 }

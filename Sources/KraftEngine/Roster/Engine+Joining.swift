@@ -52,8 +52,8 @@ extension Engine {
     /// Why a node that asks to join can't be admitted; nil if it can.
     func objection(toJoining hello: Hello) -> String? {
         let objection = hello.objection(
-            node: configuration.node, clusterID: configuration.clusterID, expected: NodeID.none,
-            isPeer: { _ in true })
+            node: configuration.node, clusterID: configuration.clusterID,
+            accepted: formats.accepted, expected: NodeID.none, isPeer: { _ in true })
         if let objection { return objection }
         if roster.hasLeft { return "this node has left the cluster itself" }
         if let objection = roster.objection(
@@ -84,11 +84,8 @@ extension Engine {
     }
 
     mutating func answerJoin(_ handshake: Handshake) {
-        let isNew = handshake.claim?.hello.knowsFolders ?? false
         var writer = ByteWriter()
-        RosterEntry.writeAll(
-            isNew ? currentRoster : currentRoster.map(\.withoutFolder), into: &writer)
-        // Earlier versions ignore what follows.
+        RosterEntry.writeAll(currentRoster, into: &writer)
         KnownFolder.writeAll(roster.knownFolders, into: &writer)
         sendFrame(
             .roster, writer.bytes, on: handshake.connection, binding: handshake.binding)

@@ -199,7 +199,6 @@ extension Engine {
     /// Sends a peer the whole roster, because a new node may know only the node that it has asked.
     mutating func sendRoster(to place: Int) {
         sendRoster(currentRoster, to: place)
-        guard peers[place].report.knowsFolders else { return }
         var writer = ByteWriter()
         writer.write(MessageTag.folders.rawValue)
         KnownFolder.writeAll(roster.knownFolders, into: &writer)
@@ -212,8 +211,7 @@ extension Engine {
     private mutating func sendRoster(_ entries: [RosterEntry], to place: Int) {
         var writer = ByteWriter()
         writer.write(MessageTag.roster.rawValue)
-        let isNew = peers[place].report.knowsFolders
-        RosterEntry.writeAll(isNew ? entries : entries.map(\.withoutFolder), into: &writer)
+        RosterEntry.writeAll(entries, into: &writer)
         send(writer, to: place)
     }
 
@@ -241,6 +239,7 @@ extension Engine {
         var lists = NodeLists()
         lists.boot = lives.record
         lists.isForgetful = isForgetful
+        lists.format = formats.inUse
         lists.lives = lives.newest
         roster.add(to: &lists, configured: configuration.peers)
         groups.add(to: &lists)

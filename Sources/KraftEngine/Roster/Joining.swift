@@ -80,7 +80,6 @@ struct Joining {
         if kind == .roster {
             var fields = ByteReader(body)
             if let entries = try? RosterEntry.readAll(from: &fields), !entries.isEmpty {
-                // Earlier versions send only the entries.
                 return .admitted(entries, (try? KnownFolder.readAll(from: &fields)) ?? [])
             }
         }

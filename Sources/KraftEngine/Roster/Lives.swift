@@ -26,11 +26,14 @@ struct Lives {
         let lives = max(lists.boot?.lives ?? 0, lists.lives.last?.number ?? 0)
         let promised = recovered.lists.boot?.holdMilliseconds ?? 0
         let isBootLost = recovered.isEndLost || lives > (lists.boot?.lives ?? 0)
+        // Logs of format 2 have no founding. The members that a node is configured with may have
+        // changed since, so a founding counts only if the program has stated one.
+        let isStated = lists.boot?.isEarly == true && !founding.settings.isEmpty
         record = BootRecord(
             store: recovered.store, lives: lives + 1 + Lives.skipped(by: recovered),
             leaseMilliseconds: leaseMilliseconds,
             earlierLeaseMilliseconds: isBootLost ? max(promised, leaseMilliseconds) : promised,
-            boot: boot, founding: lists.boot?.founding ?? founding)
+            boot: boot, founding: isStated ? founding : lists.boot?.founding ?? founding)
         for life in lists.lives { boots[life.number] = life.boot }
         oldest = lists.lives.first?.number ?? 0
         boots[record.lives] = boot

@@ -367,9 +367,6 @@ struct Roster {
         guard let place = place(of: hello.node) else { return nil }
         let member = members[place]
         guard member.admits(hello.store) else { return PeerIdentity.otherFolder(hello.node) }
-        if member.folder.isNamed, member.folder.met(hello.store).isSuccessor, !hello.knowsFolders {
-            return "node \(hello.node) has another data folder now, and needs a newer version"
-        }
         return member.identity.objection(hello)
     }
 

@@ -43,11 +43,6 @@ struct RosterEntry: Hashable, BinaryCodable {
         return merged
     }
 
-    /// The entry as earlier versions know it.
-    var withoutFolder: RosterEntry {
-        RosterEntry(node: node, address: address, generation: generation, hasLeft: hasLeft)
-    }
-
     func encode(into writer: inout ByteWriter) {
         writer.write(node.rawValue)
         writer.write(generation)

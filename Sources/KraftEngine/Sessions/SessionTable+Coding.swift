@@ -28,9 +28,10 @@ extension SessionTable {
         return writer.bytes.withUnsafeBytes { LogFormat.checksum($0, seed: 0) }
     }
 
-    init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    /// - `isEarly`: it was written in format 2, which renewed no sessions.
+    init(from reader: inout ByteReader, isEarly: Bool = false) throws(ByteReader.Malformed) {
         clock = try reader.readNumber()
-        isRenewalDue = try reader.readFlag()
+        if !isEarly { isRenewalDue = try reader.readFlag() }
         let endedCount = try reader.read(UInt32.self)
         guard endedCount <= SessionTable.endedLimit else { throw ByteReader.Malformed() }
         for _ in 0..<endedCount { ended.append(SessionID(try reader.read())) }

@@ -141,8 +141,7 @@ extension Engine {
             groups[slot].incarnation == state.incarnation
         else {
             // The checksums are valid, so another version of this program must have written it.
-            var damage = SnapshotDecoder.Damage(
-                offset: 0, reason: "the engine state is malformed")
+            var damage = EngineState.objection(to: bytes)
             damage.isOfAnotherVersion = true
             throw damage
         }

@@ -5,6 +5,8 @@ import RaftCore
 /// result of all entries up to the snapshot's position.
 struct EngineState {
     private static let version: UInt8 = 2
+    /// Of format 2. It has neither a clock nor a shape.
+    static let earlyVersion: UInt8 = 1
 
     var name: GroupName
     var incarnation: UInt64
@@ -36,19 +38,23 @@ struct EngineState {
     init(
         from reader: inout ByteReader, at position: EntryPosition
     ) throws(ByteReader.Malformed) {
-        guard try reader.read(UInt8.self) == EngineState.version,
+        let version = try reader.read(UInt8.self)
+        let isEarly = version == EngineState.earlyVersion
+        guard isEarly || version == EngineState.version,
             let name = GroupName(try reader.readString(limit: GroupName.lengthLimit))
         else { throw ByteReader.Malformed() }
         self.name = name
         incarnation = try reader.readNumber()
         epoch = Epoch(try reader.read(UInt64.self))
-        time = GroupTime(milliseconds: try reader.readNumber())
+        time = isEarly ? .zero : GroupTime(milliseconds: try reader.readNumber())
         let index = LogIndex(try reader.readNumber())
         configuration = .init(index: index, membership: try Membership(from: &reader))
         guard index <= position.index else { throw ByteReader.Malformed() }
-        if try reader.readFlag() { sessions = try SessionTable(from: &reader) }
+        if try reader.readFlag() { sessions = try SessionTable(from: &reader, isEarly: isEarly) }
+        // Only the entries of sessions had stamps. A replica that applies them comes to this time.
+        if isEarly { time = GroupTime(milliseconds: sessions?.clock ?? 0) }
         // Only groups that keep track of their keys have a shape, at the end.
-        if reader.remaining > 0 {
+        if reader.remaining > 0, !isEarly {
             shape = try Shape(from: &reader)
             guard shape?.descriptor.epoch == epoch else { throw ByteReader.Malformed() }
         }
@@ -73,5 +79,13 @@ struct EngineState {
     ) throws(ByteReader.Malformed) -> EngineState {
         var reader = ByteReader(bytes)
         return try EngineState(from: &reader, at: position)
+    }
+
+    /// Why bytes that `decode` refuses can't be used, although their checksums are right.
+    static func objection(to bytes: [UInt8]) -> SnapshotDecoder.Damage {
+        guard let found = bytes.first, found > version else {
+            return SnapshotDecoder.Damage(offset: 0, reason: "the engine state is malformed")
+        }
+        return .newer("its engine state", version: UInt32(found), known: UInt32(version))
     }
 }

@@ -7,10 +7,22 @@ public struct SnapshotDecoder {
         public var reason: String
         /// The start of the file is valid, but has a format version that this program doesn't know.
         public var isOfAnotherVersion = false
-        public var description: String { "damaged at byte \(offset): \(reason)" }
+        public var description: String {
+            isOfAnotherVersion ? reason : "damaged at byte \(offset): \(reason)"
+        }
 
         public init(offset: UInt64, reason: String) {
             (self.offset, self.reason) = (offset, reason)
+        }
+
+        /// The file is sound, as far as this version can tell.
+        static func newer(_ part: String, version: UInt32, known: UInt32) -> Damage {
+            var damage = Damage(
+                offset: 0,
+                reason: "written by a newer version of Kraft: \(part) has version \(version), and "
+                    + "this one reads up to version \(known)")
+            damage.isOfAnotherVersion = true
+            return damage
         }
     }
 
@@ -63,9 +75,8 @@ public struct SnapshotDecoder {
         switch stage {
         case .preamble:
             guard part.elementsEqual(SnapshotFormat.preamble(name)) else {
-                var damage = damage("not the snapshot that its name says")
-                damage.isOfAnotherVersion = SnapshotFormat.isOfAnotherVersion(part, name)
-                throw damage
+                throw SnapshotFormat.newer(part, name)
+                    ?? damage("not the snapshot that its name says")
             }
             stage = .header
             return .none

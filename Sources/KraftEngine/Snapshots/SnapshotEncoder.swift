@@ -53,12 +53,15 @@ enum SnapshotFormat {
         return writer.bytes
     }
 
-    /// Whether the file starts with a preamble that is valid, but has another version.
-    static func isOfAnotherVersion(
+    /// Nil unless the file starts with a preamble that is valid, but has a newer version.
+    static func newer(
         _ part: UnsafeRawBufferPointer, _ name: SnapshotName
-    ) -> Bool {
+    ) -> SnapshotDecoder.Damage? {
         let found = UInt32(littleEndian: part.loadUnaligned(fromByteOffset: 8, as: UInt32.self))
-        return found != version && part.elementsEqual(preamble(name, version: found))
+        guard found > version, part.elementsEqual(preamble(name, version: found)) else {
+            return nil
+        }
+        return .newer("the snapshot", version: found, known: version)
     }
 
     /// The checksum of a frame whose first 8 bytes, read as a number, are `head`.

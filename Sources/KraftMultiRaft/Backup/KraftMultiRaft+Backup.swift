@@ -135,10 +135,14 @@ extension KraftMultiRaft {
         ofBackup front: [UInt8], _ group: GroupName
     ) throws(KraftError) -> LogIndex {
         let name = front[..<SnapshotName.preambleSizeBytes].withUnsafeBytes { bytes in
-            try? SnapshotName(preamble: bytes)
+            Result { () throws(SnapshotDecoder.Damage) in try SnapshotName(preamble: bytes) }
         }
-        guard let name else { throw KraftError(.badRequest, "body: not a backup", group: group) }
-        return name.position.index
+        do throws(SnapshotDecoder.Damage) {
+            return try name.get().position.index
+        } catch {
+            let reason = error.isOfAnotherVersion ? error.reason : "not a backup"
+            throw KraftError(.badRequest, "body: \(reason)", group: group)
+        }
     }
 
     private func end(

@@ -63,6 +63,13 @@ extension NodeDriver {
     func own(
         _ part: KeyPart, _ name: GroupName, at epoch: Epoch, deadline: Instant, call: SplitCall
     ) {
+        do throws(KraftError) {
+            if part.placement.hashing == .wholeKeys {
+                try engine.require(.converted, for: "dividing keys that are hashed whole")
+            }
+        } catch {
+            return call.fail(error)
+        }
         order(name, call) { slot, token in
             engine.own(part, slot, at: epoch, token: token, deadline: deadline, now: now)
         }

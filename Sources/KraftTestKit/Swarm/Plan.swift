@@ -109,6 +109,7 @@ extension Plan {
         plan.drawOldBytes()
         plan.drawTime()
         plan.drawUpgrades()
+        plan.options.beginsWithOldestFormat = seed % 4 == 0
         return plan
     }
 

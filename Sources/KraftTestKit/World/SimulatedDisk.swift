@@ -105,6 +105,14 @@ final class SimulatedDisk: LogDirectory {
 
     func size(of number: UInt64) -> Int? { position(of: number).map { segments[$0].cached.count } }
 
+    /// Whether no segment is marked with a later format.
+    var hasOldestFormat: Bool {
+        (segments + ghosts).allSatisfy { segment in
+            let format = try? FormatVersion.oldest(among: [Array(segment.cached.prefix(4_096))])
+            return format == .oldest
+        }
+    }
+
     // MARK: While the node runs
 
     /// The operating system takes a write. Returns false if it doesn't fit into the segment.

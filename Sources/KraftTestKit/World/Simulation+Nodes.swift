@@ -59,6 +59,12 @@ extension Simulation {
         configuration.log = options.log
         configuration.limits = options.limits
         configuration.snapshots = options.snapshots
+        // Every other restart goes back, as long as no node has marked its folder.
+        if options.beginsWithOldestFormat, node.life % 2 == 1,
+            nodes.allSatisfy({ $0.disk.hasOldestFormat })
+        {
+            configuration.newestFormat = .oldest
+        }
         return configuration
     }
 

@@ -59,7 +59,7 @@ struct EngineFuzzTests {
     func strangers() throws {
         let cluster = try EngineFuzzTests.led()
         let hello = Hello(
-            versions: Hello.versions, clusterID: "fuzz", node: 1, expected: 2, boot: 9, store: 4,
+            clusterID: "fuzz", node: 1, expected: 2, boot: 9, store: 4,
             lives: 1, address: "1"
         ).encoded()
         let samples = [

@@ -214,6 +214,7 @@ enum WireSamples {
             },
             message(.roster) { RosterEntry.writeAll(roster, into: &$0) },
             message(.folders) { KnownFolder.writeAll([.init(node: 3, store: 9)], into: &$0) },
+            message(.formats) { $0.write(raw: [4, 0, 3, 0]) },
             message(.change) { out in
                 for number in [1, group.rawValue] { out.write(number) }
                 MembershipChange(add: [.init(4, .witness)], remove: [2]).encode(into: &out)
@@ -348,6 +349,10 @@ enum WireSamples {
             message(.roster) { RosterEntry.writeAll(entries, into: &$0) }
         case .folders(let folders):
             message(.folders) { KnownFolder.writeAll(folders, into: &$0) }
+        case .formats(let m):
+            message(.formats) { out in
+                for format in [m.folder, m.inUse] { out.write(format.rawValue) }
+            }
         case .change(let m):
             message(.change) { out in
                 for number in [m.request, m.group.rawValue] { out.write(number) }
@@ -436,7 +441,7 @@ enum WireSamples {
     }()
 
     static let hello = Hello(
-        versions: Hello.versions, clusterID: "cluster", node: 1, expected: 2, boot: 3, store: 4,
+        clusterID: "cluster", node: 1, expected: 2, boot: 3, store: 4,
         lives: 5, known: PeerIdentity(store: 6, lives: 7, boot: 8), address: "127.0.0.1:7001",
         info: "127.0.0.1:8001")
 

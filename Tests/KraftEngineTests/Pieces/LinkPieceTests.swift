@@ -11,7 +11,7 @@ struct LinkPieceTests {
 
     private func hello(_ node: NodeID, nonce: UInt64) -> Hello {
         Hello(
-            versions: Hello.versions, clusterID: "c", node: node, expected: node == 1 ? 2 : 1,
+            clusterID: "c", node: node, expected: node == 1 ? 2 : 1,
             boot: 5, nonce: nonce)
     }
 

@@ -147,7 +147,6 @@ struct RosterPieceTests {
         let folder = AdmittedFolder(store: 7, isSuccessor: true)
         var moved = RosterEntry(node: 2, address: "b", generation: 3, folder: folder)
         moved.movedTo = "c"
-        #expect(moved.withoutFolder == RosterEntry(node: 2, address: "b", generation: 3))
         for entry in [
             RosterEntry(node: 2, address: "b", generation: 3, hasLeft: true),
             RosterEntry(node: 2, address: "b", generation: 3, folder: folder), moved,

@@ -1,0 +1,137 @@
+import RaftCore
+
+/// Which format the cluster uses. It rises in two steps, so that no program ever gets bytes that it
+/// can't read, from a peer or from its own folder.
+///
+/// 1. A node that is connected to all others, and finds that they all read a newer format, marks its
+///    data folder with it. Older programs refuse that folder. Until then the node can go back.
+/// 2. A node that has heard that all folders are marked uses the format, and tells the others. From
+///    then on it refuses nodes that can't read it.
+extension Engine {
+    /// The format that the cluster uses, as far as this node knows. A kind of entry, record or part
+    /// that is newer must not be written: see `require`.
+    public var format: FormatVersion { formats.inUse }
+
+    /// The nodes that keep the cluster from using `format`, ascending: they run an older version, or
+    /// haven't been reached since this node started. Empty if it is used.
+    public func nodes(lagging format: FormatVersion) -> [NodeID] {
+        guard formats.inUse < format else { return [] }
+        let unmarked = peers.indices.filter { !roster[$0].hasLeft }.map { peers[$0] }
+            .filter { $0.report.folderFormat < format }
+        // No node marks its folder before it is connected to all others.
+        let old = unmarked.filter { !$0.reads(format) }
+        guard old.isEmpty else { return old.map(\.node).sorted() }
+        let own = log.folderFormat < format ? [configuration.node] : []
+        return (own + unmarked.map(\.node)).sorted()
+    }
+
+    /// Throws `conflict`, and names the nodes that lag, unless the cluster uses `format` or a later
+    /// one.
+    ///
+    /// - `feature`: what needs the format, as the subject of a sentence.
+    package func require(_ format: FormatVersion, for feature: String) throws(KraftError) {
+        guard formats.inUse < format else { return }
+        let nodes = nodes(lagging: format).map { "node \($0)" }.joined(separator: ", ")
+        throw KraftError(
+            .conflict,
+            "\(feature) needs format \(format), but the cluster uses format \(formats.inUse)"
+                + (nodes.isEmpty ? "" : " until it has reached an upgraded \(nodes)"))
+    }
+
+    // MARK: Rising
+
+    /// Takes the next step if it is due. Called in each turn until the newest format is used.
+    mutating func raiseFormat() {
+        var (readable, marked) = (formats.newest, log.folderFormat)
+        var isAlone = true
+        for place in peers.indices where !roster[place].hasLeft {
+            isAlone = false
+            let report = peers[place].report
+            // A node that is away may come back with an older program.
+            let newest = peers[place].isReady ? report.newestFormat : nil
+            readable = min(readable, newest ?? report.folderFormat)
+            marked = min(marked, report.folderFormat)
+        }
+        // A node without peers and groups may be about to join a cluster with an older format.
+        guard !roster.hasLeft, !isAlone || groups.liveCount > 0 else { return }
+        log.mark(readable)
+        use(marked)
+    }
+
+    private mutating func use(_ format: FormatVersion) {
+        guard formats.inUse < format else { return }
+        formats.inUse = format
+        // It precedes everything of this format in the log, so no crash can lose only this.
+        var lists = NodeLists()
+        lists.format = format
+        _ = writeRecord(.nodeLists, lists)
+        effects.notices.append(.formatRaised(format))
+        for place in peers.indices where peers[place].isReady && !peers[place].reads(format) {
+            dropLink(place, now: turnTime)
+        }
+        tellFormats()
+    }
+
+    // MARK: Telling
+
+    /// Why this node can't talk to one that uses `format` yet; nil if it can. The node has missed the
+    /// first step, because it wasn't in the cluster then. It takes it now.
+    mutating func objection(toFormat format: FormatVersion) -> String? {
+        guard log.folderFormat < format else { return nil }
+        log.mark(min(format, formats.newest))
+        return "node \(configuration.node) is marking its data folder for format \(format)"
+    }
+
+    /// The handshake with a peer is complete.
+    mutating func formatsHeard(in hello: Hello, from place: Int) {
+        tellFormats(to: place)
+        use(hello.formats.lowerBound)
+    }
+
+    mutating func onFormats(_ place: Int, _ told: NodeMessage.Formats, now: Instant) {
+        guard objection(toFormat: told.inUse) == nil else { return dropLink(place, now: now) }
+        peers[place].report.folderFormat = told.folder
+        use(told.inUse)
+    }
+
+    mutating func tellFormats() {
+        for place in peers.indices where peers[place].isReady { tellFormats(to: place) }
+    }
+
+    private mutating func tellFormats(to place: Int) {
+        guard formats.newest >= NodeMessage.Formats.first,
+            peers[place].reads(NodeMessage.Formats.first)
+        else { return }
+        var writer = ByteWriter()
+        writer.write(MessageTag.formats.rawValue)
+        writer.write(log.folderFormat.rawValue)
+        writer.write(formats.inUse.rawValue)
+        send(writer, to: place)
+    }
+}
+
+/// The formats that a node works with. `inUse <= newest`.
+struct Formats {
+    /// The newest one that its program reads.
+    let newest: FormatVersion
+    /// The one that its cluster uses. It never falls.
+    fileprivate(set) var inUse: FormatVersion
+    /// Marking the folder takes space for a segment. If there was none, this is when to try again.
+    var nextMarking = Instant.zero
+
+    init(newest: FormatVersion, inUse: FormatVersion) {
+        (self.newest, self.inUse) = (newest, inUse)
+    }
+
+    var isRising: Bool { inUse < newest }
+    /// A peer must work with one of these.
+    var accepted: ClosedRange<FormatVersion> { inUse...newest }
+}
+
+extension Peer {
+    /// Whether the peer is connected, and its program reads this format. Only then may it be sent a
+    /// kind of message that came with the format.
+    func reads(_ format: FormatVersion) -> Bool {
+        isReady && report.newestFormat.map { $0 >= format } ?? false
+    }
+}

@@ -1,0 +1,63 @@
+/// A version of everything that nodes store and send each other.
+///
+/// A cluster uses a format only when all its nodes can read it, so they can be upgraded one at a
+/// time. See `docs/upgrading.md`.
+///
+/// <!-- snippet: let kraft: KraftMultiRaft -->
+/// ```swift
+/// let status = await kraft.status()
+/// if status.format < .newest { print("not upgraded yet:", status.lagging) }
+/// ```
+public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvertible {
+    public let rawValue: UInt16
+
+    public init(_ rawValue: UInt16) { self.rawValue = rawValue }
+
+    /// The newest format that this version of Kraft reads and writes.
+    public static var newest: FormatVersion { FormatVersion(4) }
+    /// The oldest format in which it works together with other nodes.
+    public static var oldest: FormatVersion { FormatVersion(3) }
+
+    /// Logs of this format are converted when they are opened: see `LogMigration`.
+    package static var early: FormatVersion { FormatVersion(2) }
+    /// The first format with the entries of converted logs, and with parts whose keys are hashed
+    /// whole.
+    package static var converted: FormatVersion { FormatVersion(4) }
+
+    public static func < (a: FormatVersion, b: FormatVersion) -> Bool { a.rawValue < b.rawValue }
+
+    public var description: String { "\(rawValue)" }
+}
+
+extension FormatVersion {
+    /// The oldest format of a log whose segments begin with these blocks; nil if none is valid. Throws
+    /// `storage` unless the log can be opened.
+    package static func oldest(among headers: [[UInt8]]) throws(KraftError) -> FormatVersion? {
+        let valid = headers.compactMap { $0.withUnsafeBytes(SegmentHeader.format) }
+        for format in valid { try format.checkReadable() }
+        guard valid.isEmpty else { return valid.min() }
+        // A newer format may check its headers in another way. Damage doesn't make them all agree.
+        let claimed = headers.map { $0.withUnsafeBytes(SegmentHeader.claimedFormat) }
+        if let format = claimed.first ?? nil, format > .newest,
+            claimed.allSatisfy({ $0 == format })
+        {
+            try format.checkReadable()
+        }
+        return nil
+    }
+
+    /// Throws `storage` unless a program whose newest format is `newest` can open a log of this one.
+    package func checkReadable(by newest: FormatVersion = .newest) throws(KraftError) {
+        if self > newest {
+            throw KraftError(
+                .storage,
+                "the data folder was written by a newer version of Kraft: it has format \(self), and "
+                    + "this version reads up to format \(newest). Start the newer version on it")
+        }
+        guard self >= .early else {
+            throw KraftError(
+                .storage,
+                "the data folder has format \(self), which no release of Kraft has written")
+        }
+    }
+}

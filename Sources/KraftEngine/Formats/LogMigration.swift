@@ -1,0 +1,111 @@
+/// Converts the segments of a log of format 2.
+///
+/// Its entries look like today's, but were applied by other rules: see `EntryKind.earlyNoOp`. They
+/// must be applied by those rules for ever, on any replica that they are sent to. So each gets a kind
+/// of its own. No size or position changes, and broken batches stay as they are, so recovery finds
+/// the same torn tail or damage as before.
+///
+/// Each file is replaced as a whole. After a crash, some segments are converted and the others are
+/// unchanged, and the next start continues.
+enum LogMigration {
+    /// Loads a segment, and converts it in memory if it has format 2. Throws the directory's errors,
+    /// and `storage` for a format that can't be read.
+    static func load(
+        _ number: UInt64, from directory: inout some LogDirectory, newest: FormatVersion = .newest
+    ) throws(KraftError) -> (block: Block, isConverted: Bool) {
+        let block = try directory.load(segment: number)
+        try SegmentHeader.format(block.bytes)?.checkReadable(by: newest)
+        guard let header = SegmentHeader.decode(block.bytes), header.format == .early else {
+            return (block, false)
+        }
+        convert(block, header)
+        return (block, true)
+    }
+
+    /// Replaces the files of these segments by converted ones. Needs disk space for one segment.
+    static func store(
+        _ numbers: [UInt64], in directory: inout some LogDirectory
+    ) throws(KraftError) {
+        for number in numbers {
+            let (block, _) = try load(number, from: &directory)
+            do throws(KraftError) {
+                try directory.prepare(
+                    SegmentPreparation(
+                        number: number, sizeBytes: block.count, header: Array(block.bytes)))
+            } catch {
+                throw KraftError(
+                    .storage,
+                    "log segment \(number) can't be converted from format \(FormatVersion.early): "
+                        + "\(error.message). Nothing is lost; the next start continues here")
+            }
+        }
+    }
+
+    private static func convert(_ block: Block, _ header: SegmentHeader) {
+        var header = header
+        header.format = .converted
+        UnsafeMutableRawBufferPointer(start: block.base, count: LogFormat.blockSize)
+            .copyBytes(from: header.encoded())
+        var offset = LogFormat.blockSize
+        while offset < block.count {
+            offset += convertBatch(block, at: offset, nonce: header.nonce) ?? LogFormat.blockSize
+        }
+    }
+
+    /// Returns the batch's size; nil unless a whole one begins here.
+    private static func convertBatch(_ block: Block, at offset: Int, nonce: UInt64) -> Int? {
+        guard let batch = BatchHeader.decode(block.bytes, at: offset, nonce: nonce),
+            let records = batch.records(in: block.bytes, at: offset, nonce: nonce)
+        else { return nil }
+        for (header, payload, place) in records {
+            let payload = UnsafeMutableRawBufferPointer(mutating: payload)
+            switch header.kind {
+            case .entries, .rewritten: convertRun(payload, count: header.count)
+            case .nodeLists where !payload.isEmpty: payload[0] |= NodeLists.earlyFlag
+            default: continue
+            }
+            header.encode(to: block.base + place, nonce: nonce, offset: place)
+        }
+        let byteCount = Int(batch.byteCount)
+        SectorSums.seal(block.base + offset, byteCount: byteCount, nonce: nonce, offset: offset)
+        return SectorSums.paddedCount(for: byteCount)
+    }
+
+    private static func convertRun(_ run: UnsafeMutableRawBufferPointer, count: Int) {
+        let bytes = UnsafeRawBufferPointer(run)
+        // Recovery reports a run that is malformed.
+        guard EntryRun.isWellFormed(bytes, count: count) else { return }
+        var offset = 0
+        for _ in 0..<count {
+            if let kind = EntryKind(rawValue: run[offset + 4])?.early {
+                run[offset + 4] = kind.rawValue
+            }
+            offset += LogFormat.entryHeaderSize + EntryRun.payloadCount(bytes, at: offset)
+        }
+    }
+}
+
+extension EntryKind {
+    /// What an entry of this kind becomes. Nil if its rules are the same today.
+    fileprivate var early: EntryKind? {
+        switch self {
+        case .noOp: .earlyNoOp
+        case .command: .earlyCommand
+        case .routedCommand: .earlyRoutedCommand
+        case .sessionCommand: .earlySessionCommand
+        default: nil
+        }
+    }
+}
+
+extension StateMachine {
+    /// Carries out commands of format 2. One that can't be decoded was refused then, so it is now.
+    mutating func apply(early batch: CommittedBatch, replies: inout ReplyBuffer) {
+        while replies.count < batch.count {
+            apply(batch.from(replies.count), replies: &replies)
+            guard replies.isStopped else { return }
+            replies.isStopped = false
+            replies.refuse()
+        }
+    }
+}

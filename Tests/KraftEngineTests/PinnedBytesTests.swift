@@ -1,0 +1,46 @@
+import RaftCore
+import Testing
+
+@testable import KraftEngine
+
+/// Released nodes read and write these bytes. A change that fails here needs a new format, and
+/// leaves these as they are. Checksums of further samples go at the end.
+@Suite("The bytes of released formats")
+struct PinnedBytesTests {
+    private func checksum(_ samples: [[UInt8]]) -> UInt64 {
+        Array(samples.joined()).withUnsafeBytes { LogFormat.checksum($0, seed: 0) }
+    }
+
+    private func encoded(_ value: some BinaryCodable) -> [UInt8] {
+        var writer = ByteWriter()
+        value.encode(into: &writer)
+        return writer.bytes
+    }
+
+    @Test("Messages and frames of format 3")
+    func wire() {
+        var hello = WireSamples.hello
+        hello.formats = FormatVersion(2)...FormatVersion(3)
+        let messages = WireSamples.messages.filter { $0[0] & 0x7F <= MessageTag.folders.rawValue }
+        let binding = ConnectionNonces(dialler: 1, acceptor: 2).fromDialler
+        let frame = WireSamples.frame(.hello, hello.encoded(), binding: binding)
+        #expect(checksum(messages) == 0)
+        #expect(checksum([frame]) == 0)
+    }
+
+    @Test("Segments and records of format 3, which a node writes until all are upgraded")
+    func disk() throws {
+        var memory = LogMemory()
+        _ = try LogRecovery.recover(
+            &memory, node: 1, clusterID: "test", limits: LogUnderTest.limits, seed: 1,
+            newest: FormatVersion(3))
+        var log = try LogUnderTest(memory: memory)
+        log.createGroup()
+        log.add(.entries, WireSamples.entries, index: 1, term: 1, count: 10)
+        log.add(
+            .checkpoint, encoded(try #require(WireSamples.checkpoint)), index: 1, term: 1, count: 0)
+        log.add(.nodeLists, encoded(WireSamples.nodeLists), index: 0, term: 0, count: 0)
+        log.write()
+        #expect(checksum(log.memory.segments.sorted { $0.key < $1.key }.map(\.value)) == 0)
+    }
+}
