@@ -1,8 +1,8 @@
 import KraftMultiRaft
 
 /// What nodes with an HTTP port tell each other when they connect: the address of that port, how the
-/// cluster maps keys to groups, whether it has a directory, where the node is, and which commands it
-/// can read.
+/// cluster maps keys to groups, whether it has a directory, where the node is, and which version it
+/// runs.
 ///
 /// The text form is a list such as `http=127.0.0.1:8001;router=hash;groups=8`. Every part is
 /// optional, and unknown names are ignored.
@@ -13,11 +13,10 @@ public struct NodeInfo: Hashable, Sendable {
     public var hasDirectory = false
     /// Up to 64 of `A-Z a-z 0-9 . _ -`; nil if the node wasn't given one.
     public var datacenter: String?
-    /// The newest commands in a group's log that the node can read. 0 for versions that don't say.
-    public var commandVersion = 0
-
-    /// The first version that can read transactions that need their replies. This is the newest one.
-    public static let neededReplies = 1
+    /// The program's version, in the characters of a datacenter's name; nil if it doesn't say.
+    public var version: String?
+    /// Nodes that join the cluster don't expect a directory, unless they are told to.
+    public var isManualByDefault = false
 
     public struct Routing: Hashable, Sendable {
         public var router: String
@@ -33,20 +32,11 @@ public struct NodeInfo: Hashable, Sendable {
 
     public init(
         http: String? = nil, routing: Routing? = nil, hasDirectory: Bool = false,
-        datacenter: String? = nil, commandVersion: Int = 0
+        datacenter: String? = nil, version: String? = nil, isManualByDefault: Bool = false
     ) {
         (self.http, self.routing) = (http, routing)
         (self.hasDirectory, self.datacenter) = (hasDirectory, datacenter)
-        self.commandVersion = commandVersion
-    }
-
-    /// Whether all of these nodes can read commands of this version, as far as they have said. A
-    /// replica that can't read a command in its log waits there until its node is updated.
-    static func canRead(_ commandVersion: Int, _ peers: [PeerStatus]) -> Bool {
-        peers.allSatisfy { peer in
-            peer.hasLeft || peer.info.isEmpty
-                || NodeInfo(peer.info).commandVersion >= commandVersion
-        }
+        (self.version, self.isManualByDefault) = (version, isManualByDefault)
     }
 
     /// Reads the parts that this version knows. There may be none.
@@ -64,7 +54,8 @@ public struct NodeInfo: Hashable, Sendable {
         datacenter = fields["datacenter"].flatMap {
             NodeInfo.isDatacenter($0) ? String($0) : nil
         }
-        commandVersion = fields["commands"].flatMap { Int($0) } ?? 0
+        version = fields["version"].flatMap { NodeInfo.isDatacenter($0) ? String($0) : nil }
+        isManualByDefault = fields["manual"] == "1"
     }
 
     /// Whether a datacenter can have this name.
@@ -97,14 +88,20 @@ public struct NodeInfo: Hashable, Sendable {
         }
     }
 
-    /// At most 256 bytes. An address that doesn't fit is left out.
+    /// At most 256 bytes. The version and then the address are left out if they don't fit.
     public var text: String {
         var parts = routing.map { ["router=\($0.router)", "groups=\($0.groupCount)"] } ?? []
         if hasDirectory { parts.append("directory=1") }
         if let datacenter { parts.append("datacenter=\(datacenter)") }
-        if commandVersion > 0 { parts.append("commands=\(commandVersion)") }
-        let whole = (["http=\(http ?? "")"] + parts).joined(separator: ";")
-        let fits = http != nil && whole.utf8.count <= NodeInfo.sizeLimitBytes
-        return fits ? whole : parts.joined(separator: ";")
+        if isManualByDefault { parts.append("manual=1") }
+        // Without this, nodes of format 3 don't let transactions ask for all their replies.
+        if version != nil { parts.append("commands=1") }
+        let address = http.map { ["http=\($0)"] } ?? []
+        let choices = [
+            address + parts + (version.map { ["version=\($0)"] } ?? []), address + parts,
+        ]
+        let texts = choices.map { $0.joined(separator: ";") }
+        return texts.first { $0.utf8.count <= NodeInfo.sizeLimitBytes }
+            ?? parts.joined(separator: ";")
     }
 }

@@ -11,7 +11,7 @@ struct KraftNode: AsyncParsableCommand {
             Exit codes: 0 fine, 64 usage or configuration error, 69 the cluster could not be \
             reached or could not do it in time, 70 internal error or refused, 74 storage error.
             """,
-        version: "kraft-node 0.1.0 (\(String(cString: kraft_commit())))",
+        version: "kraft-node \(number) (\(commit))",
         subcommands: [
             RunCommand.self, DemoCommand.self, StatusCommand.self, GroupCommand.self,
             KeyCommand.self, MemberCommand.self, PlanCommand.self, BackupCommand.self,
@@ -19,4 +19,9 @@ struct KraftNode: AsyncParsableCommand {
             RecoverCommand.self, LogCommand.self, QueueCommand.self,
             VectorCommand.self, BenchCommand.self,
         ])
+
+    private static var number: String { "0.1.0" }
+    private static var commit: String { String(cString: kraft_commit()) }
+    /// What a node tells the others, for `status`.
+    static var shortVersion: String { "\(number)-\(commit)" }
 }

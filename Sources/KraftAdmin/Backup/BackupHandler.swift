@@ -61,9 +61,11 @@ struct BackupHandler {
     func restore(
         _ name: GroupName, _ body: PartQueue, timeout: Duration
     ) async throws(HTTPFault) -> HTTPAnswer {
+        let router = directory.current
+        let body = RestoreBody(parts: body) { router?.route($0).group ?? name == name }
         do throws(KraftError) {
             let restored = try await manager.restore(
-                name.string, from: RestoreBody(parts: body), timeout: max(.zero, timeout))
+                name.string, from: body, timeout: max(.zero, timeout))
             return .json([
                 "group": .string(name.string), "index": .unsigned(restored.index.rawValue),
                 "bytes": .unsigned(restored.byteCount),

@@ -112,9 +112,18 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         guard bytes[..<rest].elementsEqual(expected) else {
             throw BackupManifest.damaged("wrong checksum")
         }
+        let json = Data([UInt8(ascii: "{")] + body)
+        // A newer version may have other fields.
+        struct Versioned: Decodable { var version: Int }
+        if let found = try? JSONDecoder().decode(Versioned.self, from: json).version,
+            found > BackupManifest.currentVersion
+        {
+            throw BackupManifest.damaged(
+                "written by a newer version of Kraft: it has version \(found), and this one reads "
+                    + "up to version \(BackupManifest.currentVersion)")
+        }
         do {
-            self = try JSONDecoder().decode(
-                BackupManifest.self, from: Data([UInt8(ascii: "{")] + body))
+            self = try JSONDecoder().decode(BackupManifest.self, from: json)
         } catch {
             throw BackupManifest.damaged("\(error)")
         }

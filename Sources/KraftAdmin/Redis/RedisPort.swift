@@ -203,10 +203,7 @@ final class RedisPort: LoopServer, @unchecked Sendable {
         guard driver.acceptsRequests else { return .refused("the node is shutting down") }
         if var transaction = call.transaction {
             // Fewer replies always fit.
-            if transaction.steps.count > 3 {
-                transaction.needsReplies = NodeInfo.canRead(
-                    NodeInfo.neededReplies, driver.peers)
-            }
+            if transaction.steps.count > 3 { transaction.needsReplies = true }
             transactions.carryOut(transaction, timeout: RedisPort.timeout) {
                 [unowned self] outcome in connections[place]?.ended(outcome)
             }

@@ -25,6 +25,8 @@ struct ClusterView {
             "member_count": .unsigned(UInt64(memberCount)),
             "meta_leader": .node(directory?.leader ?? directoryLeader ?? NodeID.none),
             "epoch": epoch.map { .unsigned($0.rawValue) } ?? .null,
+            "format": .unsigned(UInt64(status.format.rawValue)),
+            "lagging": .array(status.lagging.map(JSON.node)),
             "members": members,
         ]
     }
@@ -73,6 +75,8 @@ struct ClusterView {
             "replicas": .unsigned(UInt64(max(0, status.groups.count - own.held))),
             "maintenance": isInMaintenance(status.node),
             "datacenter": datacenter(of: status.node),
+            "version": NodeInfo(status.info).version.map(JSON.string) ?? .null,
+            "format": .unsigned(UInt64(FormatVersion.newest.rawValue)),
         ]
     }
 
@@ -93,6 +97,8 @@ struct ClusterView {
             "replicas": .unsigned(UInt64(max(0, replicas))),
             "maintenance": isInMaintenance(peer.node),
             "datacenter": datacenter(of: peer.node),
+            "version": NodeInfo(peer.info).version.map(JSON.string) ?? .null,
+            "format": peer.newestFormat.map { .unsigned(UInt64($0.rawValue)) } ?? .null,
         ]
     }
 

@@ -61,6 +61,7 @@ struct ShardingView {
         let parts = router.partsByGroup
         return [
             "router": .string(router.kind.rawValue),
+            "whole_keys": .bool(router.hashing == .wholeKeys),
             "epoch": .unsigned(router.version.rawValue),
             "groups": .array(router.shares.map { entry($0, parts[$0.group]) }),
             "imbalance": .number(imbalance),

@@ -47,8 +47,8 @@ struct BackupCommand: AsyncParsableCommand {
             let manifest = BackupManifest(
                 clusterID: cluster.info.clusterId, begunUnixMilliseconds: begun,
                 endedUnixMilliseconds: BackupCommand.unixMilliseconds,
-                router: cluster.sharding.router, routedGroups: cluster.sharding.names,
-                groups: items)
+                router: cluster.sharding.bootstrap?.name ?? cluster.sharding.router,
+                routedGroups: cluster.sharding.names, groups: items)
             var draft = try folder.begin(BackupManifest.fileName)
             try draft.append(try manifest.encoded())
             try folder.finish(draft)

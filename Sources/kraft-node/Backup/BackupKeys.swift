@@ -39,9 +39,8 @@ struct BackupKeys {
         of sharding: RoutingInfo
     ) throws(KraftError) -> [(group: String, part: KeyPart)] {
         let names = sharding.names
-        let routing = BootstrapRouting(kind: sharding.router, groupCount: names.count)
         let isNew = sharding.groups.allSatisfy { $0.epoch ?? 1 <= Epoch.first.rawValue }
-        guard isNew, let router = try? routing?.router(),
+        guard isNew, let router = try? sharding.bootstrap?.router(),
             case let parts = router.parts.map({ (group: $0.group.string, part: $0.part) }),
             parts.map({ $0.group }).sorted() == names
         else {
@@ -65,7 +64,7 @@ struct BackupKeys {
     func stores(for parts: [KeyPart]) throws(KraftError) -> [KeyValueStore] {
         var stores = parts.map { _ in NodeRunner.makeStore() }
         for item in manifest.groups {
-            var store = try read(item)
+            var store = try read(item).store
             for place in parts.indices {
                 let found = store.split(off: parts[place])
                 var isNew = true
@@ -85,7 +84,29 @@ struct BackupKeys {
         return stores
     }
 
-    private func read(_ item: BackupManifest.Item) throws(KraftError) -> KeyValueStore {
+    /// The sessions of all files, if a file has a key that its group doesn't own among these parts.
+    /// Nil if all keys are in their places.
+    func sessions(
+        ifMisplacedAmong parts: [(group: String, part: KeyPart)]
+    ) throws(KraftError) -> BackupSessions? {
+        var sessions = BackupSessions()
+        var isMisplaced = false
+        for item in manifest.groups {
+            var (store, scan) = try read(item)
+            if let own = parts.first(where: { $0.group == item.name }) {
+                _ = store.split(off: own.part)
+            }
+            isMisplaced = isMisplaced || store.keyCount > 0
+            do { try sessions.add(scan) } catch {
+                throw KraftError(.storage, "\(item.file): \(error)")
+            }
+        }
+        return isMisplaced ? sessions : nil
+    }
+
+    private func read(
+        _ item: BackupManifest.Item
+    ) throws(KraftError) -> (store: KeyValueStore, scan: SnapshotScan) {
         let file = try folder.open(item.file)
         // A piece must stay where it is until the store asks for the next one.
         let buffer = UnsafeMutableRawBufferPointer.allocate(
@@ -115,7 +136,7 @@ struct BackupKeys {
         } catch {
             throw KraftError(.storage, "\(item.file): can't be read: \(error)")
         }
-        return store
+        return (store, scan)
     }
 
     /// A backup of a new group, but with this content. The group can adopt it.
@@ -123,8 +144,10 @@ struct BackupKeys {
     /// - `backup`: the group's own. It says who the group is, and has no sessions of the old
     ///   cluster. These don't know what was done in other groups, and would let it be done again.
     /// - `version`: the group's next versions are later.
+    /// - `sessions`: those of all groups of the old cluster, which the group gets.
     static func replacing(
-        contentOf backup: [UInt8], with store: KeyValueStore, after version: LogIndex
+        contentOf backup: [UInt8], with store: KeyValueStore, after version: LogIndex,
+        sessions: BackupSessions? = nil
     ) throws -> [UInt8] {
         var scan = SnapshotScan()
         var engineState: [UInt8] = []
@@ -137,7 +160,7 @@ struct BackupKeys {
         name.position.index = max(name.position.index, version)
         var encoder = SnapshotEncoder(name: name)
         var file = ByteWriter()
-        encoder.begin(engineState: engineState, into: &file)
+        encoder.begin(engineState: try sessions?.engineState(of: scan) ?? engineState, into: &file)
         var snapshot = store.snapshot()
         var piece = ByteWriter()
         while snapshot.writePiece(into: &piece) {

@@ -98,12 +98,19 @@ struct ClusterClient {
 /// How a cluster maps keys to groups.
 struct RoutingInfo: Decodable {
     var router: String
+    var wholeKeys: Bool?
     var groups: [Shard]
 
     struct Shard: Decodable {
         var name: String
         var keys: Int
         var epoch: UInt64?
+    }
+
+    /// The routing that a cluster with these groups began with; nil if there is no such router.
+    var bootstrap: BootstrapRouting? {
+        let routing = BootstrapRouting(kind: router, groupCount: names.count)
+        return wholeKeys == true ? routing?.withWholeKeys : routing
     }
 
     /// Each name once, though a group may own several ranges.

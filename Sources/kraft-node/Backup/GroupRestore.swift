@@ -17,12 +17,12 @@ struct GroupRestore {
         /// Its own file, with its sessions.
         case file(BackupManifest.Item, BackupFolder)
         /// Keys that may come from several files. New versions are later than this one.
-        case keys(KeyValueStore, after: LogIndex)
+        case keys(KeyValueStore, after: LogIndex, BackupSessions?)
 
         fileprivate var words: String {
             switch self {
             case .file(let item, _): "\(item.bytes) bytes up to \(item.index)"
-            case .keys(let store, _): "\(store.keyCount) keys"
+            case .keys(let store, _, _): "\(store.keyCount) keys"
             }
         }
     }
@@ -96,14 +96,15 @@ struct GroupRestore {
         case .file(let item, let folder):
             let reader = try folder.open(item.file)
             return .parts(byteCount: Int(item.bytes)) { try reader.part(at: $0) }
-        case .keys(let store, let version):
+        case .keys(let store, let version, let sessions):
             let download = BackupDownload(cluster: cluster, group: name)
             let own = try await BackupDownload.repeating(name) { () async throws -> [UInt8] in
                 var whole: [UInt8] = []
                 try await download.run { part throws(KraftError) in whole += part }
                 return whole
             }
-            let file = try BackupKeys.replacing(contentOf: own, with: store, after: version)
+            let file = try BackupKeys.replacing(
+                contentOf: own, with: store, after: version, sessions: sessions)
             return .parts(byteCount: file.count) { offset in
                 Array(file[offset..<min(offset + GroupRestore.partSizeBytes, file.count)])
             }

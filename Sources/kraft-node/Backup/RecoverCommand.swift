@@ -56,6 +56,7 @@ struct RecoverCommand: ParsableCommand {
 
     func run() throws {
         do throws(KraftError) {
+            if !inspect, !dryRun { try NodeRecordFile(directory: dataDir).migrate() }
             let quorum = try LostQuorum(dataDir)
             if inspect {
                 for line in RecoverText.inspection(quorum) { print(line) }

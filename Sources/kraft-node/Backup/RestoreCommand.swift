@@ -55,7 +55,8 @@ struct RestoreCommand: AsyncParsableCommand {
                 let names = try options.chosen(from: items.map(\.name), "in the backup")
                 items = items.filter { names.contains($0.name) }
             }
-            for item in items { try RestoreCommand.check(item, folder) }
+            var isEarly = false
+            for item in items { isEarly = try RestoreCommand.check(item, folder).isEarly }
             print(
                 "the backup of cluster '\(manifest.clusterID)' is sound: \(items.count) groups, "
                     + "\(items.reduce(0) { $0 + $1.bytes }) bytes")
@@ -63,6 +64,8 @@ struct RestoreCommand: AsyncParsableCommand {
                 options.node, timeoutMilliseconds: options.timeout)
             if keys.haveMoved {
                 try await restore(keys, into: cluster)
+            } else if let sessions = try sessionsToUnite(keys, isEarly: isEarly, cluster) {
+                try await restore(keys, into: cluster, sessions: sessions)
             } else {
                 try RestoreCommand.check(manifest, fits: cluster)
                 let restores = try await restores(of: items.map(\.name), cluster)
@@ -76,18 +79,46 @@ struct RestoreCommand: AsyncParsableCommand {
         }
     }
 
+    /// One of the two clusters may hash whole keys, and the other one their tags. Returns the backup's
+    /// sessions if that puts a key into another group; otherwise nil.
+    ///
+    /// - `isEarly`: the backup has format 2.
+    private func sessionsToUnite(
+        _ keys: BackupKeys, isEarly: Bool, _ cluster: ClusterClient
+    ) throws(KraftError) -> BackupSessions? {
+        let manifest = keys.manifest
+        let named = BootstrapRouting(kind: manifest.router, groupCount: manifest.routedGroups.count)
+        guard let old = isEarly ? named?.withWholeKeys : named,
+            let new = cluster.sharding.bootstrap,
+            old != new, old.withWholeKeys == new.withWholeKeys,
+            let sessions = try keys.sessions(
+                ifMisplacedAmong: BackupKeys.parts(of: cluster.sharding))
+        else { return nil }
+        guard manifest.groups.count == manifest.routedGroups.count else {
+            throw KraftError(
+                .conflict,
+                "the backup has only some groups, and keys with braces that belong to others here: "
+                    + "begin the new cluster with --router \(old.name)")
+        }
+        return sessions
+    }
+
     /// The groups' files don't fit this cluster's groups, so each group gets the keys that it owns.
-    private func restore(_ keys: BackupKeys, into cluster: ClusterClient) async throws {
+    private func restore(
+        _ keys: BackupKeys, into cluster: ClusterClient, sessions: BackupSessions? = nil
+    ) async throws {
         let names = try options.chosen(from: cluster.sharding.names, "in the cluster")
         let parts = try BackupKeys.parts(of: cluster.sharding).filter { names.contains($0.group) }
         let restores = try await restores(of: parts.map { $0.group }, cluster)
-        print("its groups owned other keys: they are divided anew, and sessions are left out")
+        print(
+            "its groups owned other keys: they are divided anew"
+                + (sessions == nil ? ", and sessions are left out" : ""))
         let step = keys.groupsAtOnce(of: parts.count)
         for start in stride(from: 0, to: parts.count, by: step) {
             let places = start..<min(start + step, parts.count)
             let stores = try keys.stores(for: parts[places].map { $0.part })
             for (restore, store) in zip(restores[places], stores) {
-                try await carryOut(restore, .keys(store, after: keys.lastVersion))
+                try await carryOut(restore, .keys(store, after: keys.lastVersion, sessions))
             }
         }
     }
@@ -108,7 +139,10 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     /// Reads and checks one group's whole file.
-    static func check(_ item: BackupManifest.Item, _ folder: BackupFolder) throws(KraftError) {
+    @discardableResult
+    static func check(
+        _ item: BackupManifest.Item, _ folder: BackupFolder
+    ) throws(KraftError) -> BackupFacts {
         var check = BackupCheck()
         func spoilt(_ reason: String) -> KraftError {
             KraftError(.storage, "\(item.file): \(reason)")
@@ -131,11 +165,13 @@ struct RestoreCommand: AsyncParsableCommand {
         guard BackupManifest.Item(facts) == item else {
             throw spoilt("not the file described by the manifest")
         }
+        return facts
     }
 
     /// With another routing, keys would be looked up in the wrong groups.
     static func check(_ manifest: BackupManifest, fits cluster: ClusterClient) throws(KraftError) {
-        guard manifest.router == cluster.sharding.router,
+        let routing = BootstrapRouting(kind: manifest.router, groupCount: 1)
+        guard routing?.kind.rawValue == cluster.sharding.router,
             manifest.routedGroups == cluster.sharding.names
         else {
             throw KraftError(

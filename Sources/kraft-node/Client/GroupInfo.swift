@@ -68,6 +68,8 @@ struct ClusterInfo: Decodable {
     var clusterId: String
     var localId: UInt32
     var members: [MemberInfo]
+    var format: Int?
+    var lagging: [UInt32]?
 }
 
 struct MemberInfo: Decodable {
@@ -78,6 +80,8 @@ struct MemberInfo: Decodable {
     var leads: Int
     var replicas: Int
     var maintenance: Bool?
+    var version: String?
+    var format: Int?
 }
 
 struct DepartureInfo: Decodable {

@@ -12,12 +12,17 @@ struct StatusCommand: AsyncParsableCommand {
         let health = try await client.send(.get, "/v1/health").json(HealthInfo.self)
         print("cluster \(info.clusterId), seen from node \(info.localId): \(health.status)")
         for reason in health.reasons { print("  \(reason)") }
-        var table = TextTable("node", "address", "status", "leads", "replicas")
+        var table = TextTable("node", "address", "status", "leads", "replicas", "version", "format")
         for member in info.members {
             table.add(
                 "\(member.id)", member.addr ?? "-", member.status, "\(member.leads)",
-                "\(member.replicas)")
+                "\(member.replicas)", member.version ?? "-", member.format.map { "\($0)" } ?? "-")
         }
         for line in table.lines { print(line) }
+        guard let format = info.format else { return }
+        let lagging = (info.lagging ?? []).map { "node \($0)" }.joined(separator: ", ")
+        print(
+            "the cluster uses format \(format)"
+                + (lagging.isEmpty ? "" : " until it has reached an upgraded \(lagging)"))
     }
 }

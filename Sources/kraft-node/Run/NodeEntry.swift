@@ -21,9 +21,7 @@ struct NodeEntry: Equatable {
             join = []
             guard !peers.isEmpty else { throw NodeEntry.missing }
         } else if !peers.isEmpty {
-            record = NodeRecord(
-                origin: .founder(peers),
-                routing: .init(kind: settings.router, groupCount: settings.groupCount))
+            record = NodeRecord(origin: .founder(peers), routing: settings.routing)
         } else if !join.isEmpty {
             record = NodeRecord(origin: .joined, routing: nil)
         } else {
@@ -36,7 +34,7 @@ struct NodeEntry: Equatable {
         guard case .founder = record.origin, let routing = record.routing else { return .unknown }
         return Founding(
             members: record.voters(flags: peers),
-            settings: "router \(routing.kind.rawValue), \(routing.groupCount) groups")
+            settings: "router \(routing.name), \(routing.groupCount) groups")
     }
 
     private static var missing: NodeFailure {

@@ -25,7 +25,8 @@ extension NodeRunner {
         if !voters.isEmpty, let routing = entry.record.routing {
             let held = Set(names)
             names += routing.groups.filter { !held.contains($0) }
-            if settings.placement == .automatic, !held.contains(.directory),
+            if entry.record.placement(given: settings.placement) == .automatic,
+                !held.contains(.directory),
                 voters.prefix(NodeRunner.directoryVoterLimit).contains(settings.node)
             {
                 names.append(.directory)

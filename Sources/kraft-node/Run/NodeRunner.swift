@@ -13,7 +13,7 @@ struct NodeRunner {
     /// Events that the process reacts to.
     private enum Event: Sendable {
         case listening(AdminServer.Addresses)
-        case learned(BootstrapRouting)
+        case learned(BootstrapRouting, isManualByDefault: Bool)
         case asked(signal: Int32)
         case httpEnded(reason: String)
         case fenced(reason: String)
@@ -59,16 +59,20 @@ struct NodeRunner {
 
     private func enter() throws(NodeFailure) -> NodeEntry {
         let stored: NodeRecord?
-        do throws(KraftError) { stored = try file.read() } catch { throw NodeFailure(error) }
+        do throws(KraftError) {
+            try file.migrate()
+            stored = try file.read()
+        } catch {
+            throw NodeFailure(error)
+        }
         let entry = try NodeEntry(settings, stored: stored)
-        let wanted = BootstrapRouting(kind: settings.router, groupCount: settings.groupCount)
         if case .founder = entry.record.origin, let routing = entry.record.routing,
-            routing != wanted
+            routing != settings.routing, routing != settings.routing.withWholeKeys
         {
             logger.warning(
                 "the data folder's router and groups take precedence over the settings",
                 metadata: [
-                    "router": "\(routing.kind.rawValue)", "groups": "\(routing.groupCount)",
+                    "router": "\(routing.name)", "groups": "\(routing.groupCount)",
                 ])
         }
         return entry
@@ -84,7 +88,7 @@ struct NodeRunner {
         configuration.advertise = settings.advertise?.description
         configuration.logger = logger
         // If the system chooses the port, it is announced once it is known.
-        configuration.info = info(http: settings.reachableHTTP(), entry.record.routing)
+        configuration.info = info(http: settings.reachableHTTP(), entry.record)
         configuration.machines = MachineProvider { $0 == .directory ? Directory() : nil }
             .or(MachineProvider { _ in NodeRunner.makeStore() })
         if let lease = settings.leaseMilliseconds {
@@ -95,12 +99,15 @@ struct NodeRunner {
         return configuration
     }
 
-    private func info(http: String?, _ routing: BootstrapRouting?) -> String {
+    private func info(http: String?, _ record: NodeRecord) -> String {
         NodeInfo(
             http: http,
-            routing: routing.map { .init(router: $0.kind.rawValue, groupCount: $0.groupCount) },
-            hasDirectory: settings.placement == .automatic, datacenter: settings.datacenter,
-            commandVersion: NodeInfo.neededReplies
+            routing: record.routing.map { .init(router: $0.name, groupCount: $0.groupCount) },
+            // A node that joins learns the default placement together with the routing.
+            hasDirectory: record.routing != nil
+                && record.placement(given: settings.placement) == .automatic,
+            datacenter: settings.datacenter, version: KraftNode.shortVersion,
+            isManualByDefault: record.isManualByDefault
         ).text
     }
 
@@ -138,7 +145,7 @@ struct NodeRunner {
             }
             if record.routing == nil {
                 tasks.addTask {
-                    if let routing = await learnRouting(manager) { post.yield(.learned(routing)) }
+                    if let learned = await learnRouting(manager) { post.yield(learned) }
                 }
             }
             let failure = await waitForEnd(manager, server, record, events)
@@ -170,8 +177,8 @@ struct NodeRunner {
                 if let http { server.setAddress(http) }
                 await tell(manager, http, record)
                 announce(addresses, peer: manager.boundAddress ?? settings.listen.description)
-            case .learned(let routing):
-                record.routing = routing
+            case .learned(let routing, let isManualByDefault):
+                (record.routing, record.isManualByDefault) = (routing, isManualByDefault)
                 do throws(KraftError) {
                     try file.write(record)
                     server.settle(try NodeRunner.router(routing))
@@ -182,7 +189,7 @@ struct NodeRunner {
                 logger.notice(
                     "learned the cluster's routing",
                     metadata: [
-                        "router": "\(routing.kind.rawValue)", "groups": "\(routing.groupCount)",
+                        "router": "\(routing.name)", "groups": "\(routing.groupCount)",
                     ])
             case .asked(let signal):
                 logger.info("shutting down", metadata: ["signal": "\(signal)"])
@@ -203,7 +210,7 @@ struct NodeRunner {
         _ manager: KraftMultiRaft, _ http: String?, _ record: NodeRecord
     ) async {
         do throws(KraftError) {
-            try await manager.setInfo(info(http: http, record.routing))
+            try await manager.setInfo(info(http: http, record))
         } catch {
             // Then other nodes can't forward requests to this one. Everything else works.
             logger.warning(
@@ -212,14 +219,14 @@ struct NodeRunner {
     }
 
     /// Learns the cluster's routing from the first node that reports it.
-    private func learnRouting(_ manager: KraftMultiRaft) async -> BootstrapRouting? {
+    private func learnRouting(_ manager: KraftMultiRaft) async -> Event? {
         while !Task.isCancelled {
             for peer in await manager.peers() where !peer.hasLeft {
-                let told = NodeInfo(peer.info).routing
-                if let routing = told.flatMap({
+                let told = NodeInfo(peer.info)
+                if let routing = told.routing.flatMap({
                     BootstrapRouting(kind: $0.router, groupCount: $0.groupCount)
                 }) {
-                    return routing
+                    return .learned(routing, isManualByDefault: told.isManualByDefault)
                 }
             }
             try? await Task.sleep(for: .milliseconds(50))

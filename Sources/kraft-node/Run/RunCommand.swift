@@ -45,7 +45,12 @@ struct RunCommand: AsyncParsableCommand {
     @Option(help: "Peer ports of a running cluster to join: host:port,host:port,…")
     var join: String?
     @Option(help: "Number of groups. (default: 8)") var groups: String?
-    @Option(help: "hash, consistent-hash, range or prefix. (default: hash)") var router: String?
+    @Option(
+        help: """
+            hash, consistent-hash, range or prefix; hash-whole-keys and consistent-hash-whole-keys \
+            ignore a {tag} in a key. (default: hash)
+            """)
+    var router: String?
     @Option(
         help: "Who places replicas and leaders: manual or automatic. (default: automatic)")
     var placement: String?

@@ -5,17 +5,38 @@ import KraftMultiRaft
 struct BootstrapRouting: Equatable {
     var kind: Router.Kind
     var groupCount: Int
+    /// Always `tags` for the kinds that don't hash.
+    let hashing: KeyHashing
 
-    init(kind: Router.Kind, groupCount: Int) {
+    private static let wholeKeysSuffix = "-whole-keys"
+
+    init(kind: Router.Kind, groupCount: Int, hashing: KeyHashing = .tags) {
         (self.kind, self.groupCount) = (kind, groupCount)
+        self.hashing = kind == .hash || kind == .consistentHash ? hashing : .tags
     }
 
     /// Created from the text of a file or another node; nil if it is invalid.
-    init?(kind: String, groupCount: Int?) {
-        guard let kind = Router.Kind(rawValue: kind), kind != .custom, let groupCount,
+    ///
+    /// - `kind`: a `name`.
+    init?(kind name: String, groupCount: Int?) {
+        let isWhole = name.hasSuffix(BootstrapRouting.wholeKeysSuffix)
+        let plain = name.dropLast(isWhole ? BootstrapRouting.wholeKeysSuffix.count : 0)
+        guard let kind = Router.Kind(rawValue: String(plain)), kind != .custom, let groupCount,
             (1...NodeSettings.groupLimit).contains(groupCount)
         else { return nil }
-        self.init(kind: kind, groupCount: groupCount)
+        self.init(kind: kind, groupCount: groupCount, hashing: isWhole ? .wholeKeys : .tags)
+        guard self.name == name else { return nil }
+    }
+
+    /// The router's name in flags, files and messages. A version that can't hash whole keys doesn't
+    /// know the names of such routers, so it never looks for a key in the wrong group.
+    var name: String {
+        kind.rawValue + (hashing == .wholeKeys ? BootstrapRouting.wholeKeysSuffix : "")
+    }
+
+    /// The same kind and groups, with keys placed as format 2 did.
+    var withWholeKeys: BootstrapRouting {
+        BootstrapRouting(kind: kind, groupCount: groupCount, hashing: .wholeKeys)
     }
 
     /// `kv-0`, `kv-1`, …
@@ -31,8 +52,9 @@ struct BootstrapRouting: Equatable {
     func router() throws(RoutingError) -> Router {
         let groups = groups
         return switch kind {
-        case .hash: try .hash(groups: groups)
-        case .consistentHash: try .consistentHash(groups: groups.map { RingGroup($0) })
+        case .hash: try .hash(groups: groups, hashing: hashing)
+        case .consistentHash:
+            try .consistentHash(groups: groups.map { RingGroup($0) }, hashing: hashing)
         case .range: try .range(BootstrapRouting.ranges(among: groups))
         case .prefix: try BootstrapRouting.prefixes(of: groups)
         case .custom: preconditionFailure("a custom router has no bootstrap form")

@@ -1,4 +1,5 @@
 import Foundation
+import KraftLoop
 import KraftMultiRaft
 
 /// The file `routing` in the data folder. It records how the node entered its cluster, and how the
@@ -7,11 +8,14 @@ import KraftMultiRaft
 ///
 /// Each line has a name and a value: `router hash`, `groups 8`, and either `peers
 /// 1=host:port,2=host:port` on a founder of the cluster or `joined` on a later node, which may not
-/// know the other two yet. The file is written completely and durably, or not at all.
+/// know the other two yet. `manual` if that is the default placement. The file is written completely and durably, or not at all.
 struct NodeRecord: Equatable {
     var origin: Origin
     /// Nil while a node that joined doesn't know it yet.
     var routing: BootstrapRouting?
+    /// The cluster began in format 2, where only its operators placed replicas. They continue to,
+    /// unless they ask for something else.
+    var isManualByDefault = false
 
     enum Origin: Equatable {
         /// It founded the cluster together with these nodes, which are the first voters of its
@@ -26,12 +30,17 @@ struct NodeRecord: Equatable {
         return (founders.isEmpty ? peers : founders).keys.sorted()
     }
 
+    /// - `given`: what the settings say.
+    func placement(given: NodeSettings.Placement?) -> NodeSettings.Placement {
+        given ?? (isManualByDefault ? .manual : .automatic)
+    }
+
     // MARK: Text
 
     var text: String {
         var lines: [String] = []
         if let routing {
-            lines += ["router \(routing.kind.rawValue)", "groups \(routing.groupCount)"]
+            lines += ["router \(routing.name)", "groups \(routing.groupCount)"]
         }
         switch origin {
         case .founder(let peers) where peers.isEmpty: break
@@ -40,6 +49,7 @@ struct NodeRecord: Equatable {
             lines.append("peers " + list.joined(separator: ","))
         case .joined: lines.append("joined")
         }
+        if isManualByDefault { lines.append("manual") }
         return lines.joined(separator: "\n") + "\n"
     }
 
@@ -49,7 +59,8 @@ struct NodeRecord: Equatable {
         for line in text.split(separator: "\n") {
             let space = line.firstIndex(of: " ") ?? line.endIndex
             let name = line[..<space]
-            guard ["router", "groups", "peers", "joined"].contains(name), fields[name] == nil
+            guard ["router", "groups", "peers", "joined", "manual"].contains(name),
+                fields[name] == nil
             else { return nil }
             fields[name] = line[space...].dropFirst()
         }
@@ -62,6 +73,7 @@ struct NodeRecord: Equatable {
         case (nil, nil): routing = nil
         default: return nil
         }
+        isManualByDefault = fields["manual"] != nil
         if fields["joined"] != nil {
             guard fields["peers"] == nil else { return nil }
             origin = .joined
@@ -79,8 +91,9 @@ struct NodeRecord: Equatable {
         }
     }
 
-    init(origin: Origin, routing: BootstrapRouting?) {
+    init(origin: Origin, routing: BootstrapRouting?, isManualByDefault: Bool = false) {
         (self.origin, self.routing) = (origin, routing)
+        self.isManualByDefault = isManualByDefault
     }
 }
 
@@ -104,6 +117,27 @@ struct NodeRecordFile {
             throw KraftError(.storage, "\(path): damaged; expected router, groups and peers")
         }
         return record
+    }
+
+    /// If the folder's log has format 2, records what that implies: keys are placed by their whole
+    /// hash, and replicas by hand. Call this before the log is opened, because that converts it.
+    ///
+    /// Throws `storage`, also for a folder of a newer version.
+    func migrate() throws(KraftError) {
+        guard try LogFolder.isEarly(directory) else { return }
+        let lock: FolderLock?
+        do throws(LoopError) { lock = try FolderLock.take(Folder(directory)) } catch {
+            throw KraftError(.storage, error.description)
+        }
+        guard let lock else {
+            throw KraftError(.conflict, "data folder \(directory) is in use by another process")
+        }
+        defer { lock.release() }
+        // A node that has ended before it wrote the record has no groups.
+        guard var record = try read(), !record.isManualByDefault else { return }
+        record.routing = record.routing?.withWholeKeys
+        record.isManualByDefault = true
+        try write(record)
     }
 
     /// Writes and syncs a new file, renames it into place and syncs the folder. This process must

@@ -19,7 +19,9 @@ struct NodeSettings: Equatable {
     var join: [String]
     var groupCount: Int
     var router: Router.Kind
-    var placement: Placement
+    var hashing: KeyHashing
+    /// Nil if it isn't given: see `NodeRecord.placement`.
+    var placement: Placement?
     /// Where the node is, so that the replicas of a group can be in different places.
     var datacenter: String?
     /// Nil means no leases.
@@ -34,6 +36,11 @@ struct NodeSettings: Equatable {
         case manual
         /// The cluster itself, by its directory.
         case automatic
+    }
+
+    /// The routing of a cluster that this node founds.
+    var routing: BootstrapRouting {
+        BootstrapRouting(kind: router, groupCount: groupCount, hashing: hashing)
     }
 
     static let groupLimit = 10_000
@@ -75,14 +82,13 @@ struct NodeSettings: Equatable {
         ) { text in
             Int(text).flatMap { (1...NodeSettings.groupLimit).contains($0) ? $0 : nil }
         }
-        router = try reader.value(
+        let routing = try reader.value(
             .router, default: "hash", "hash, consistent-hash, range or prefix"
-        ) { text in
-            Router.Kind(rawValue: text).flatMap { $0 == .custom ? nil : $0 }
+        ) { BootstrapRouting(kind: $0, groupCount: 1) }
+        (router, hashing) = (routing.kind, routing.hashing)
+        placement = try reader.optional(.placement, "manual or automatic") {
+            Placement(rawValue: $0)
         }
-        placement = try reader.value(
-            .placement, default: Placement.automatic.rawValue, "manual or automatic"
-        ) { Placement(rawValue: $0) }
         datacenter = try reader.optional(.datacenter, "1 to 64 of A-Z a-z 0-9 . _ -") {
             NodeInfo.isDatacenter($0) ? $0 : nil
         }

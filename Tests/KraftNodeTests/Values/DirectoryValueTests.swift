@@ -96,7 +96,7 @@ private func entries(_ count: UInt32, hasLeft: NodeID? = nil) -> [DirectoryEntri
     }
 
     @Test func `the first leader enters nodes and groups, once all groups are reported`() throws {
-        let router = try Router.hash(groups: names)
+        let router = try Router.hash(groups: names, hashing: .tags)
         var (directory, reports) = (Directory(), Reports())
         func missing() -> [DirectoryCommand] {
             DirectoryEntries.missing(in: directory, entries(3), reports, router)
@@ -114,7 +114,7 @@ private func entries(_ count: UInt32, hasLeft: NodeID? = nil) -> [DirectoryEntri
     }
 
     @Test func `nodes forget who led a group that the directory doesn't list any more`() throws {
-        let router = try Router.hash(groups: names)
+        let router = try Router.hash(groups: names, hashing: .tags)
         var (directory, reports) = (Directory(), Reports())
         for name in names + [.directory] {
             reports.take(NodeReport(1, groups: [name]), [GroupReport(group(name))])
@@ -156,7 +156,7 @@ private func entries(_ count: UInt32, hasLeft: NodeID? = nil) -> [DirectoryEntri
 
 @Suite struct ShortagesTests {
     @Test func `health tells which groups have too few living replicas, and since when`() throws {
-        let router = try Router.hash(groups: names)
+        let router = try Router.hash(groups: names, hashing: .tags)
         var (directory, reports) = (Directory(), Reports())
         for name in names {
             reports.take(NodeReport(1, groups: [name]), [GroupReport(group(name))])

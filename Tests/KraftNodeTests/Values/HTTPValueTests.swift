@@ -351,7 +351,7 @@ struct StaleRouteTests {
 
     @Test("teach the directory newer epochs only")
     func learning() throws {
-        let directory = RoutingDirectory(try .hash(groups: [group]))
+        let directory = RoutingDirectory(try .hash(groups: [group], hashing: .tags))
         let all = KeyPart(allOf: .slots(1))
         func learn(_ epoch: UInt64) -> Bool {
             directory.learn([Claim(group: group, epoch: Epoch(epoch), part: all)])

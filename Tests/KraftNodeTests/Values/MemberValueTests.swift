@@ -137,7 +137,7 @@ struct NodeInfoTests {
             NodeInfo(http: "[::1]:8001", routing: .init(router: "hash", groupCount: 8)),
             NodeInfo(routing: .init(router: "consistent-hash", groupCount: 10_000)),
             NodeInfo(http: "a:1", hasDirectory: true, datacenter: "eu-1"),
-            NodeInfo(http: "a:1", commandVersion: 1),
+            NodeInfo(http: "a:1", version: "0.1.0-abc", isManualByDefault: true),
         ] {
             #expect(NodeInfo(info.text) == info)
         }

@@ -205,14 +205,3 @@ struct DepartureTests {
         #expect(look([(1, "voter", "replicate"), (4, "witness", "replicate")]).heirs(of: 1) == [])
     }
 }
-
-@Suite("Commands that older versions can't read")
-struct CommandVersionTests {
-    @Test("are sent only if no node is known to run such a version")
-    func known() {
-        let new = NodeInfo(http: "h:2", commandVersion: 1).text
-        #expect(NodeInfo.canRead(1, [peer(2, info: new), peer(3, info: "")]))
-        #expect(NodeInfo.canRead(1, [peer(2, info: new), peer(3, hasLeft: true)]))
-        #expect(!NodeInfo.canRead(1, [peer(2, info: new), peer(3)]))
-    }
-}

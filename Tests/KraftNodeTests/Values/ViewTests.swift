@@ -351,10 +351,11 @@ struct ClusterViewTests {
                 writesPerSecond: 0)
         }
         let view = ShardingView(
-            router: try .hash(groups: names), groups: [names[0]: shard(150), names[1]: shard(50)])
+            router: try .hash(groups: names, hashing: .tags),
+            groups: [names[0]: shard(150), names[1]: shard(50)])
         #expect(view.imbalance == 0.5)
         #expect(view.json.text.contains(#""name":"a","ring_share":0.5,"leader":1,"replicas":[1]"#))
-        let empty = ShardingView(router: try .hash(groups: names), groups: [:])
+        let empty = ShardingView(router: try .hash(groups: names, hashing: .tags), groups: [:])
         #expect(empty.imbalance == 0)
         let ranges = try Router.range([
             KeyRange("", to: "m/", group: names[0]), KeyRange("m/", to: nil, group: names[1]),
@@ -366,7 +367,7 @@ struct ClusterViewTests {
 
     @Test func `other nodes fill in what this one doesn't have, a group's leader best`() throws {
         let names = ["a", "b", "c"].map { GroupName($0)! }
-        let router = try Router.hash(groups: names)
+        let router = try Router.hash(groups: names, hashing: .tags)
         func shard(_ bytes: Int?) -> ShardingView.Shard {
             .init(
                 leader: 2, replicas: [1, 2, 3],
@@ -397,7 +398,7 @@ struct ClusterViewTests {
 
     @Test func `each group shows which keys it owns, and at which epoch`() throws {
         let names = ["a", "b"].map { GroupName($0)! }
-        let router = try Router.hash(groups: names)
+        let router = try Router.hash(groups: names, hashing: .tags)
         let half = try #require(router.part(of: names[1]))
         let plain = GroupView(status: group("b"), digest: nil, owned: half).json.text
         #expect(plain.contains(#""epoch":1,"owns":"slots 1 to 2 of 2""#))

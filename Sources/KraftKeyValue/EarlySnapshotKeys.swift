@@ -1,0 +1,35 @@
+import KraftMachines
+
+/// Finds the keys in the pieces of a snapshot of layout 1, without keeping them: see
+/// `StoreSnapshot`. Finds none in other layouts, and stops at bytes that no store has written.
+package struct EarlySnapshotKeys {
+    /// How much of a value is still to come; nil before the first piece.
+    private var skipped: Int?
+    package private(set) var hasEnded = false
+
+    package init() {}
+
+    /// - `visit`: gets each key. Its bytes are valid only during the call.
+    package mutating func take(
+        _ piece: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) -> Void
+    ) {
+        guard !hasEnded else { return }
+        guard var rest = skipped else {
+            (skipped, hasEnded) = (0, piece.first != 1)
+            return
+        }
+        var reader = ByteReader(piece)
+        do {
+            while rest < reader.remaining {
+                _ = try reader.read(count: rest)
+                let keyCount = Int(try reader.read(UInt16.self))
+                rest = Int(try reader.read(UInt32.self))
+                _ = try reader.read(UInt64.self)
+                visit(try reader.read(count: keyCount))
+            }
+            skipped = rest - reader.remaining
+        } catch {
+            hasEnded = true
+        }
+    }
+}

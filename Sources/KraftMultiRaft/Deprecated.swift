@@ -1,0 +1,26 @@
+import KraftRouting
+
+// Programs that import `KraftMultiRaft` instead of `Kraft` have stored keys where routers without tags
+// look for them. The compiler prefers these functions to those of KraftRouting. It prefers those of
+// `Kraft` to these, because they have one argument less.
+
+extension Router {
+    @available(
+        *, deprecated, message: "add `hashing: .wholeKeys`, so that keys stay where they are"
+    )
+    public static func hash(
+        groups: [GroupName], slots: Int? = nil, version: Epoch = .first, _: Void = ()
+    ) throws(RoutingError) -> Router {
+        try hash(groups: groups, slots: slots, version: version, hashing: .wholeKeys)
+    }
+
+    @available(
+        *, deprecated, message: "add `hashing: .wholeKeys`, so that keys stay where they are"
+    )
+    public static func consistentHash(
+        groups: [RingGroup], virtualNodes: Int = 150, version: Epoch = .first, _: Void = ()
+    ) throws(RoutingError) -> Router {
+        try consistentHash(
+            groups: groups, virtualNodes: virtualNodes, version: version, hashing: .wholeKeys)
+    }
+}
