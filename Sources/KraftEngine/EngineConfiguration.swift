@@ -24,6 +24,8 @@ public struct EngineConfiguration: Sendable {
     /// How the cluster is founded, if this node's folder is new. After that, the folder records it.
     /// Nodes that were founded differently refuse each other.
     public var founding = Founding.unknown
+    /// Whether `founding` was only taken from the list of peers, which a later node has too.
+    package var isFoundingAssumed = false
     public var timing = Timing()
     public var log = LogLimits()
     public var limits = Limits()

@@ -72,6 +72,7 @@ extension KraftConfiguration {
         engine.info = info
         engine.address = advertised(bound: nil) ?? listen
         engine.seeds = join
+        engine.isFoundingAssumed = founding == nil
         engine.founding =
             founding
             ?? (join.isEmpty && !peers.isEmpty ? Founding(members: nodes) : .unknown)

@@ -24,7 +24,8 @@ public struct KraftConfiguration: Sendable {
     public var join: [String] = []
     /// How the cluster is founded, if the data folder is new. Nodes that were founded differently
     /// refuse each other, so that no two parts of a cluster hold different data. Nil means all
-    /// nodes in `peers`, or `unknown` if there are none or the node is to `join` a cluster.
+    /// nodes in `peers`, or `unknown` if there are none or the node is to `join` a cluster. With
+    /// nil, a new node also adopts the founding of a cluster that has added it.
     public var founding: Founding?
     /// Makes the state machines of groups that add this node while it runs. If nil, such a group
     /// stores entries and votes here, but applies nothing until `createGroup` provides its machine.

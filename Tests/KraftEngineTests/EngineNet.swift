@@ -34,7 +34,8 @@ struct EngineNet {
     /// - `address`: `node-` and `node`, if nil.
     mutating func start(
         _ node: NodeID, id: NodeID? = nil, peers: [NodeID] = [], seeds: [String] = [],
-        founding: Founding = .unknown, address: String? = nil, newest: FormatVersion = .newest
+        founding: Founding = .unknown, address: String? = nil, newest: FormatVersion = .newest,
+        isAssumed: Bool = false
     ) throws {
         lives += 1
         var configuration = EngineConfiguration(
@@ -45,6 +46,7 @@ struct EngineNet {
         configuration.seeds = seeds
         configuration.founding = founding
         configuration.newestFormat = newest
+        configuration.isFoundingAssumed = isAssumed
         configuration.log.segmentSizeBytes = 64 << 10
         configuration.limits.commandSizeBytes = 8 << 10
         var folder = folders[node] ?? LogMemory()

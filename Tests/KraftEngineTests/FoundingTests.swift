@@ -67,6 +67,45 @@ struct FoundingTests {
         #expect(net.connected(to: 3) == [1, 2])
     }
 
+    /// Starts two clusters: the founders, and others who list everybody. Then the founders add the
+    /// others, one by one.
+    private func add(_ later: [NodeID], to founders: [NodeID], isAssumed: Bool) throws -> EngineNet
+    {
+        var net = EngineNet()
+        try start(&net, founders, Founding(members: founders))
+        let all = Founding(members: founders + later)
+        for node in later {
+            let peers = all.members.filter { $0 != node }
+            try net.start(node, peers: peers, founding: all, isAssumed: isAssumed)
+        }
+        for node in later {
+            net.run(for: .seconds(5))
+            try net.act(founders[0]) { engine, now throws(KraftError) in
+                try engine.join(node, address: "node-\(node)", token: 6, now: now)
+            }
+        }
+        net.run(for: .seconds(20))
+        return net
+    }
+
+    @Test(
+        "Nodes that are added later may list all nodes as their peers",
+        arguments: [[4], [4, 5], [5, 4], [1, 2]] as [[NodeID]])
+    func addedLater(later: [NodeID]) throws {
+        let founders = Array([1, 2, 3, 4, 5].filter { !later.contains($0) }.prefix(3))
+        let net = try add(later, to: founders, isAssumed: true)
+        for node in founders + later {
+            #expect(net.connected(to: node) == (founders + later).filter { $0 != node }.sorted())
+            #expect(net.conflict(on: node) == nil)
+        }
+    }
+
+    @Test("A node keeps a founding that it was told, or whose majority it has met")
+    func notAddedLater() throws {
+        #expect(try add([4], to: [1, 2, 3], isAssumed: false).connected(to: 4) == [])
+        #expect(try add([3, 4, 5], to: [1, 2], isAssumed: true).connected(to: 3) == [4, 5])
+    }
+
     /// Proposes to a new group of the node alone.
     private func refused(
         _ net: inout EngineNet, on node: NodeID, _ refusal: Completion.Refusal

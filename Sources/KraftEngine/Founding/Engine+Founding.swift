@@ -23,9 +23,25 @@ extension Engine {
         return reason
     }
 
+    /// Whether this node took itself for a founder, but has been added to the sender's cluster.
+    /// It believes that only until it has met a majority of its own founders, with whom it might
+    /// commit entries. The sender must have this node in its roster.
+    func wasAddedLater(toClusterOf hello: Hello) -> Bool {
+        let own = lives.record.founding.members
+        guard configuration.isFoundingAssumed, own.contains(configuration.node),
+            hello.founding.isKnown, !hello.founding.members.contains(configuration.node)
+        else { return false }
+        let met = own.count { $0 == configuration.node || roster.identity(of: $0).lives > 0 }
+        return met * 2 <= own.count
+    }
+
     /// A node that has just joined adopts the founding of the others.
     mutating func learnFounding(_ founding: Founding) {
         guard !lives.record.founding.isKnown, founding.isKnown else { return }
+        adopt(founding)
+    }
+
+    mutating func adopt(_ founding: Founding) {
         lives.learn(founding)
         _ = writeRecord(.boot, lives.record)
     }

@@ -57,6 +57,7 @@ extension Engine {
         guard isWelcome(handshake, claim, tell: true, now: now) else { return }
         var answer = ownHello(to: hello.node, nonce: nonce)
         answer.isBulk = hello.isBulk
+        if claim.isLink, wasAddedLater(toClusterOf: hello) { answer.founding = hello.founding }
         // It is let in although it had another folder before.
         if answer.remembersAnother(than: hello.store) { answer.known = PeerIdentity() }
         let block = sendFrame(
@@ -69,6 +70,7 @@ extension Engine {
     private mutating func proved(_ handshake: Handshake, _ claim: Handshake.Claim, now: Instant) {
         // Much may have changed since the first frame. A node that dials again will be told.
         guard isWelcome(handshake, claim, tell: claim.isJoin, now: now) else { return }
+        if claim.isLink, wasAddedLater(toClusterOf: claim.hello) { adopt(claim.hello.founding) }
         if !claim.hello.isBulk || claim.isJoin,
             let objection = foundingObjection(to: claim.hello)
         {

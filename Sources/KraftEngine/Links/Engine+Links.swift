@@ -175,6 +175,11 @@ extension Engine {
             hadFolder(hello.known.store, now: now)
             return linkRefused(place, reason, now: now)
         }
+        if wasAddedLater(toClusterOf: hello) {
+            // The next hello names the right founding.
+            adopt(hello.founding)
+            return dropLink(place, now: now)
+        }
         let objection = foundingObjection(to: hello)
         if objection != nil || isCall(place) {
             // The other side must learn this, too, or where this node is. It believes that only with

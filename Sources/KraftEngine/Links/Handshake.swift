@@ -13,6 +13,8 @@ struct Handshake {
         var hello: Hello
         /// The sender asks to become a member.
         var isJoin: Bool
+
+        var isLink: Bool { !isJoin && !hello.isBulk }
     }
 
     let connection: ConnectionID
