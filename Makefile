@@ -46,7 +46,8 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
-	chaos-bank chaos-placement soak mutants dialogues check clean
+	chaos-bank chaos-placement soak mutants dialogues check clean \
+	releases add-release
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -58,6 +59,7 @@ setup-guard: setup
 	@scripts/setup valgrind
 
 setup-tests: setup-guard
+	@scripts/setup jq
 	@scripts/setup-peers redis-server
 
 build: setup ## builds everything, tests and benchmarks too
@@ -98,8 +100,17 @@ lint: ## checks format, imports, purity of the values, scripts, and that all mut
 	@scripts/check-manifest
 
 format: ## formats the Swift sources in place
-	@swift format -i --parallel --recursive Package.swift Sources Tests Benchmarks \
+	@swift format -i --parallel --recursive Package.swift Sources Tests/*Tests Benchmarks \
 		$(wildcard Examples/*/Package.swift Examples/*/Sources Examples/*/Tests)
+
+releases: build ## checks that the programs and data of earlier releases still work
+	@scripts/setup jq python3
+	@scripts/check-releases $(BIN)
+
+add-release: setup ## adds a release to Tests/Releases: COMMIT=… [PROGRAM=folder]
+	@test -n "$(COMMIT)" || { echo "make add-release: COMMIT=… is missing" >&2; exit 64; }
+	@scripts/setup jq python3
+	@scripts/add-release $(COMMIT) $(PROGRAM)
 
 docs: build ## makes the documentation site in .build/docs; fails if a link leads nowhere
 	@scripts/setup jq

@@ -1,0 +1,227 @@
+"""The public interface of a built tree, from its manifest and the compiler's symbol graphs."""
+
+import json
+import re
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from releases.declarations import normalized
+
+# No products, but the guides import them.
+SHARED_MODULES = ["KraftEngine", "KraftRouting", "RaftCore"]
+# The engine's insides. Members that mention them aren't offered to users.
+INSIDES = {"Engine", "Effects", "Event", "ApplyWork", "Raft", "RaftEffects"}
+# Offered, although no signature mentions it.
+ALSO_OFFERED = {"StandardWireFormat"}
+# The compiler adds these conformances by itself.
+IMPLICIT = {"Copyable", "Escapable", "BitwiseCopyable", "SendableMetatype"}
+TYPE_KINDS = {"struct", "class", "enum", "protocol"}
+
+
+@dataclass
+class Symbol:
+    module: str
+    path: list[str]
+    kind: str
+    declaration: str
+    mentions: set[str]
+    """The identifiers of the types in the declaration."""
+    condition: str
+    """The constraints of its extension, which the declaration may omit."""
+    is_inherited: bool
+    is_requirement: bool = False
+    is_restated: bool = False
+    protocols: set[str] = field(default_factory=set)
+
+    @property
+    def name(self) -> str:
+        return ".".join(self.path)
+
+    @property
+    def owner(self) -> str:
+        return ".".join(self.path[:-1])
+
+
+def run(*command: str | Path) -> str:
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        sys.exit(f"release-symbols: {command[0]} failed:\n{result.stderr}")
+    return result.stdout
+
+
+def parse(symbol: Any, module: str) -> Symbol:
+    fragments = symbol["declarationFragments"]
+    text = "".join(part["spelling"] for part in fragments if part["kind"] != "internalParam")
+    constraints = symbol.get("swiftExtension", {}).get("constraints", [])
+    return Symbol(
+        module=module,
+        path=symbol["pathComponents"],
+        kind=symbol["kind"]["identifier"].removeprefix("swift."),
+        declaration=normalized(text),
+        mentions={part["preciseIdentifier"] for part in fragments if "preciseIdentifier" in part},
+        condition=", ".join(sorted(f"{each['lhs']}: {each['rhs']}" for each in constraints)),
+        is_inherited="::SYNTHESIZED::" in symbol["identifier"]["precise"],
+    )
+
+
+class Interface:
+    def __init__(self, tree: Path, build: Path) -> None:
+        self.tree = tree
+        self.flags = run(Path(__file__).parent.parent / "module-flags", build).splitlines()
+        with tempfile.TemporaryDirectory() as folder:
+            dump = ["swift", "package", "--scratch-path", folder, "--package-path", str(tree)]
+            self.manifest = json.loads(run(*dump, "dump-package"))
+        products = self.manifest["products"]
+        self.libraries: dict[str, set[str]] = {
+            each["name"]: self.needed(each["targets"])
+            for each in products
+            if "library" in each["type"]
+        }
+        self.by_identifier: dict[str, Symbol] = {}
+        self.load(set().union(*self.libraries.values()))
+        self.symbols = list(self.by_identifier.values())
+        types = {symbol.name for symbol in self.symbols if symbol.kind in TYPE_KINDS}
+        self.aliases: dict[str, str] = {}
+        for symbol in self.symbols:
+            target = symbol.declaration.partition(" = ")[2]
+            if symbol.kind == "typealias" and target in types and symbol.name not in types:
+                self.aliases[symbol.name] = target
+
+    def needed(self, names: Iterable[str]) -> set[str]:
+        """These modules, and all in Sources that they depend on."""
+        found: set[str] = set()
+        for target in self.manifest["targets"]:
+            if target["name"] in names and (self.tree / "Sources" / target["name"]).is_dir():
+                below = [next(iter(each.values()))[0] for each in target["dependencies"]]
+                found |= {target["name"]} | self.needed(below)
+        return found
+
+    def load(self, modules: set[str]) -> None:
+        triple = json.loads(run("swiftc", "-print-target-info"))["target"]["triple"]
+        with tempfile.TemporaryDirectory() as folder:
+            for module in sorted(modules):
+                extract = ["swift-symbolgraph-extract", "-module-name", module, "-target", triple]
+                run(*extract, *self.flags, "-output-dir", folder)
+            graphs = [json.loads(path.read_text()) for path in sorted(Path(folder).iterdir())]
+        ours = {each["identifier"]["precise"] for graph in graphs for each in graph["symbols"]}
+        for graph in graphs:
+            for symbol in graph["symbols"]:
+                identifier = symbol["identifier"]["precise"]
+                # What comes from the standard library's protocols isn't ours to keep.
+                if identifier.partition("::")[0] in ours:
+                    self.by_identifier[identifier] = parse(symbol, graph["module"]["name"])
+        for relation in (each for graph in graphs for each in graph["relationships"]):
+            source = self.by_identifier.get(relation["source"])
+            if source and relation["kind"] == "requirementOf":
+                source.is_requirement = True
+            elif source and relation["kind"] == "overrides":
+                source.is_restated = True
+            elif source and relation["kind"] == "conformsTo":
+                target = self.by_identifier.get(relation["target"])
+                name = target.name if target else relation["targetFallback"].partition(".")[2]
+                source.protocols |= {name} - IMPLICIT
+
+    def visible(self, module: str, names: list[str]) -> set[str]:
+        """The top-level names that a file can use if it imports only this module."""
+        with tempfile.TemporaryDirectory() as folder:
+            file = Path(folder) / "Probe.swift"
+            uses = "".join(f"func use{n}() {{ _ = {name}.self }}\n" for n, name in enumerate(names))
+            file.write_text(f"import {module}\n{uses}")
+            command = ["swiftc", "-typecheck", *self.flags, str(file)]
+            errors = subprocess.run(command, capture_output=True, text=True, check=False).stderr
+        if re.search(r"^(\S+swift:1:\d+|<unknown>:0): error|^error: ", errors, re.MULTILINE):
+            return set()
+        # Other errors say that the name was found: a generic type without arguments, for example.
+        return set(names) - set(re.findall(r"cannot find '(\w+)' in scope", errors))
+
+    def products(self) -> list[str]:
+        products = self.manifest["products"]
+        lines = [f"product {each['name']}: {next(iter(each['type']))}" for each in products]
+        for product, modules in self.libraries.items():
+            offered = modules & {product, *SHARED_MODULES}
+            lines += [f"product {product}: module {module}" for module in offered]
+        return lines
+
+    def declarations(self, symbols: list[Symbol]) -> list[str]:
+        members: dict[str, list[Symbol]] = {}
+        for symbol in symbols:
+            members.setdefault(symbol.owner, []).append(symbol)
+        lines: list[str] = []
+        for symbol in symbols:
+            if symbol.kind in TYPE_KINDS:
+                lines += self.type_lines(symbol, members)
+            elif symbol.kind == "enum.case":
+                lines.append(f"case {symbol.owner}: {symbol.declaration}")
+            elif symbol.kind != "associatedtype":
+                lines.append(f"member {symbol.owner or '-'}: {symbol.declaration}")
+        return lines
+
+    def type_lines(self, symbol: Symbol, members: dict[str, list[Symbol]]) -> list[str]:
+        generics = re.search(r"<.*", symbol.declaration) if symbol.kind != "protocol" else None
+        lines = [f"type {symbol.name}: {symbol.kind}{generics[0] if generics else ''}"]
+        lines += [f"conforms {symbol.name}: {protocol}" for protocol in symbol.protocols]
+        if symbol.kind == "enum" and "@nonexhaustive" not in symbol.declaration:
+            cases = [each for each in members.get(symbol.name, []) if each.kind == "enum.case"]
+            names = sorted(each.path[-1].partition("(")[0] for each in cases)
+            lines.append(f"exhaustive {symbol.name}: {' '.join(names)}".rstrip())
+        if symbol.kind == "protocol":
+            owners = [symbol.name, *symbol.protocols]
+            own = [each for owner in owners for each in members.get(owner, [])]
+            defaults = {e.declaration for e in own if not e.is_requirement and not e.condition}
+            for each in own:
+                if each.is_requirement and not each.is_restated:
+                    has_default = each.declaration in defaults or " = " in each.declaration
+                    kind = "optional" if has_default else "required"
+                    lines.append(f"{kind} {symbol.name}: {each.declaration}")
+        return lines
+
+    def offered_symbols(self) -> list[Symbol]:
+        """What the products declare or export by name, and the types reachable from that."""
+        whole = {*self.libraries, "KraftRouting"}
+        sources = [path for name in whole for path in self.tree.glob(f"Sources/{name}/*.swift")]
+        exported = re.compile(r"^@_exported import \w+ \w+\.(\w+)", re.MULTILINE)
+        names = {name for path in sources for name in exported.findall(path.read_text())}
+        names |= ALSO_OFFERED
+        ours = {s.name for s in self.symbols if s.kind in TYPE_KINDS | {"typealias"}}
+        offered: list[Symbol] = []
+        waiting = self.symbols
+        count = -1
+        while count != len(offered):
+            count = len(offered)
+            rest: list[Symbol] = []
+            for symbol in waiting:
+                top = symbol.path[0].partition("(")[0]
+                mentioned = symbol.mentions & self.by_identifier.keys()
+                reached = {self.by_identifier[each].path[0] for each in mentioned}
+                if symbol.kind == "protocol":
+                    reached |= symbol.protocols & ours
+                # Conformances of standard types, such as that of `Int64` to `BinaryCodable`.
+                is_foreign = bool(symbol.owner) and top not in ours
+                if INSIDES & {top, *reached} or (symbol.is_inherited and not is_foreign):
+                    continue
+                if symbol.module in whole or top in names or is_foreign:
+                    offered.append(symbol)
+                    names |= {top, *reached}
+                else:
+                    rest.append(symbol)
+            waiting = rest
+        return offered
+
+    def offer(self) -> list[str]:
+        """The lines of symbols.txt."""
+        symbols = self.offered_symbols()
+        names = sorted({each.name.partition("(")[0] for each in symbols if not each.owner})
+        names = [name for name in names if name.isidentifier()]
+        lines = self.declarations(symbols)
+        lines.sort(key=lambda line: (line.split(" ")[1], line))
+        imports = [
+            f"import {module}: {name}"
+            for module in sorted({*self.libraries, *SHARED_MODULES})
+            for name in sorted(self.visible(module, names))
+        ]
+        return list(dict.fromkeys(sorted(self.products()) + imports + lines))
