@@ -6,7 +6,8 @@ import KraftRouting
 
 extension Router {
     @available(
-        *, deprecated, message: "add `hashing: .wholeKeys`, so that keys stay where they are"
+        *, deprecated,
+        message: "this hashes whole keys, not their tags: say so with `hashing: .wholeKeys`"
     )
     public static func hash(
         groups: [GroupName], slots: Int? = nil, version: Epoch = .first, _: Void = ()
@@ -15,7 +16,8 @@ extension Router {
     }
 
     @available(
-        *, deprecated, message: "add `hashing: .wholeKeys`, so that keys stay where they are"
+        *, deprecated,
+        message: "this hashes whole keys, not their tags: say so with `hashing: .wholeKeys`"
     )
     public static func consistentHash(
         groups: [RingGroup], virtualNodes: Int = 150, version: Epoch = .first, _: Void = ()

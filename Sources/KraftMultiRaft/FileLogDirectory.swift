@@ -15,7 +15,7 @@ struct FileLogDirectory: LogDirectory {
 
     init(dataFolder: Folder) throws(KraftError) {
         folder = Folder(dataFolder.path(of: FileLogDirectory.folderName))
-        _ = try FileLogDirectory(lookingAt: folder).oldestFormat()
+        try FileLogDirectory(lookingAt: folder).checkedHeaders()
         do throws(LoopError) {
             snapshots = try SnapshotFolder(dataFolder: dataFolder)
             try folder.make()
@@ -59,15 +59,17 @@ struct FileLogDirectory: LogDirectory {
         }
     }
 
-    /// The oldest format among the segments; nil if none can be read. Reads only their headers. Throws
-    /// `storage` if a newer version has written one.
-    func oldestFormat() throws(KraftError) -> FormatVersion? {
+    /// The first block of each segment that can be read. Throws `storage` if a newer version has
+    /// written one.
+    @discardableResult
+    func checkedHeaders() throws(KraftError) -> [[UInt8]] {
         let headers = ((try? segmentNumbers()) ?? []).compactMap { number in
             try? [UInt8](unsafeUninitializedCapacity: Block.alignment) { buffer, count in
                 count = try File(path(of: number), .read).read(into: .init(buffer), at: 0)
             }
         }
-        return try FormatVersion.oldest(among: headers)
+        _ = try FormatVersion.oldest(among: headers)
+        return headers
     }
 
     func load(segment number: UInt64) throws(KraftError) -> Block {

@@ -14,7 +14,7 @@ package enum LogFolder {
         of path: String, pause: () -> Void
     ) throws(KraftError) -> LogReport? {
         guard let folder = find(path) else { return nil }
-        _ = try FileLogDirectory(lookingAt: folder).oldestFormat()
+        try FileLogDirectory(lookingAt: folder).checkedHeaders()
         var looks = 1
         while true {
             var directory = FileLogDirectory(lookingAt: folder)
@@ -31,11 +31,12 @@ package enum LogFolder {
         }
     }
 
-    /// Whether the log of a data folder has format 2, at least in part. The next start converts it.
-    /// Throws `storage` if a newer version has written it.
-    package static func isEarly(_ path: String) throws(KraftError) -> Bool {
+    /// The owner of a data folder's log if that has format 2, at least in part; otherwise nil. The
+    /// owner's next start converts it. Throws `storage` if a newer version has written it.
+    package static func earlyOwner(_ path: String) throws(KraftError) -> LogReport.Owner? {
         let folder = Folder(Folder(path).path(of: FileLogDirectory.folderName))
-        return try FileLogDirectory(lookingAt: folder).oldestFormat() == .early
+        let headers = try FileLogDirectory(lookingAt: folder).checkedHeaders()
+        return headers.compactMap(FormatVersion.earlyOwner).first
     }
 
     /// Reads the snapshots that the log refers to.

@@ -66,6 +66,7 @@ final class NodeRuntime: Sendable {
         let lock = try lockFolder(configuration)
         let folder = Folder(configuration.dataDirectory)
         var directory = try FileLogDirectory(dataFolder: folder)
+        let isEarly = try LogFolder.earlyOwner(configuration.dataDirectory) != nil
         var dice = SystemRandomNumberGenerator()
         let bootID = UInt64.random(in: 1...(.max), using: &dice)
         var settings = configuration.engine
@@ -78,6 +79,9 @@ final class NodeRuntime: Sendable {
         let engine = try Engine(
             settings, directory: &directory, boot: bootID, seed: dice.next(),
             now: Instant(nanoseconds: EventLoop.clock), wire: configuration.wireFormat)
+        if isEarly {
+            logger.notice("the log was converted from format 2; the old version can't open it now")
+        }
         let transport =
             configuration.makeTransport?()
             ?? TCPTransport(inboundLimit: configuration.inboundConnectionLimit)

@@ -22,8 +22,14 @@ public struct KeyHashing: Hashable, Sendable {
 
     @inline(__always)
     func hash(_ key: UnsafeRawBufferPointer) -> UInt64 {
-        hasOpeningBrace(key) && hasTags ? keyHash(tag(of: key)) : keyHash(key)
+        hasTags ? placingHash(key) : keyHash(key)
     }
+}
+
+/// The hash of the key's tag, or of the key if it has none.
+@inline(__always)
+func placingHash(_ key: UnsafeRawBufferPointer) -> UInt64 {
+    hasOpeningBrace(key) ? keyHash(tag(of: key)) : keyHash(key)
 }
 
 private func tag(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {

@@ -42,9 +42,9 @@ struct FormatTests {
     func rising() throws {
         var net = try oldCluster()
         try restart(&net, 2, .newest)
-        #expect(refusal(&net, on: 2)?.hasSuffix("upgraded node 1, node 3") == true)
+        #expect(refusal(&net, on: 2)?.hasSuffix(": node 1, node 3") == true)
         try restart(&net, 1, .newest)
-        #expect(refusal(&net, on: 2)?.hasSuffix("upgraded node 3") == true)
+        #expect(refusal(&net, on: 2)?.hasSuffix(": node 3") == true)
         #expect(try format(&net, 1) == .oldest && net.connected(to: 3) == [1, 2])
         try restart(&net, 3, .newest)
         for node in FormatTests.all { #expect(refusal(&net, on: node) == nil) }
@@ -61,7 +61,26 @@ struct FormatTests {
         try restart(&net, 2, .oldest)
         try restart(&net, 1, .oldest)
         #expect(net.connected(to: 2) == [1, 3])
-        #expect(refusal(&net, on: 3)?.hasSuffix("upgraded node 1, node 2") == true)
+        #expect(refusal(&net, on: 3)?.hasSuffix(": node 1, node 2") == true)
+    }
+
+    @Test("A node that has missed the arrival of an older one doesn't mark its folder")
+    func unknownNode() throws {
+        var net = EngineNet()
+        try net.start(1, peers: [2], newest: .oldest)
+        try net.start(2, peers: [1], newest: .oldest)
+        net.run(for: .seconds(2))
+        net.stop(1)
+        try net.start(3, seeds: ["node-2"], newest: .oldest)
+        net.run(for: .seconds(8))
+        net.stop(2)
+        try net.start(2, peers: [1])
+        try net.start(1, peers: [2])
+        net.run(for: .seconds(2))
+        net.stop(1)
+        try net.start(1, peers: [2], newest: .oldest)
+        net.run(for: .seconds(2))
+        #expect(net.connected(to: 1) == [2, 3])
     }
 
     @Test("Once the format has risen, an older program refuses the folder and leaves it unchanged")
@@ -96,7 +115,7 @@ struct FormatTests {
         var net = EngineNet()
         try restart(&net, 1, .newest)
         try restart(&net, 2, .newest)
-        #expect(refusal(&net, on: 1)?.hasSuffix("upgraded node 3") == true)
+        #expect(refusal(&net, on: 1)?.hasSuffix(": node 3") == true)
         try net.act(1) { engine, now throws(KraftError) in try engine.leave(3, token: 1, now: now) }
         net.run(for: .seconds(1))
         #expect(refusal(&net, on: 1) == nil && refusal(&net, on: 2) == nil)

@@ -5,6 +5,9 @@ package struct BackupSessions {
 
     package init() {}
 
+    /// Whether no session is open.
+    package var isEmpty: Bool { table.count == 0 }
+
     /// Adds the sessions of a snapshot that has been read up to its pieces.
     package mutating func add(_ scan: SnapshotScan) throws(SnapshotDecoder.Damage) {
         guard let sessions = try scan.state().sessions else { return }

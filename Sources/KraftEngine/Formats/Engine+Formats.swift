@@ -35,7 +35,7 @@ extension Engine {
         throw KraftError(
             .conflict,
             "\(feature) needs format \(format), but the cluster uses format \(formats.inUse)"
-                + (nodes.isEmpty ? "" : " until it has reached an upgraded \(nodes)"))
+                + (nodes.isEmpty ? "" : "; not upgraded or not reached: \(nodes)"))
     }
 
     // MARK: Rising
@@ -47,8 +47,9 @@ extension Engine {
         for place in peers.indices where !roster[place].hasLeft {
             isAlone = false
             let report = peers[place].report
-            // A node that is away may come back with an older program.
-            let newest = peers[place].isReady ? report.newestFormat : nil
+            // A node that is away may come back with an older program. One that hasn't told its
+            // formats hasn't sent its roster either, which may name further nodes.
+            let newest = peers[place].isReady && report.hasToldFormats ? report.newestFormat : nil
             readable = min(readable, newest ?? report.folderFormat)
             marked = min(marked, report.folderFormat)
         }
@@ -91,6 +92,7 @@ extension Engine {
     mutating func onFormats(_ place: Int, _ told: NodeMessage.Formats, now: Instant) {
         guard objection(toFormat: told.inUse) == nil else { return dropLink(place, now: now) }
         peers[place].report.folderFormat = told.folder
+        peers[place].report.hasToldFormats = true
         use(told.inUse)
     }
 

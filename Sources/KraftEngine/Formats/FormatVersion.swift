@@ -46,6 +46,13 @@ extension FormatVersion {
         return nil
     }
 
+    /// Whose segment of format 2 begins with this block; nil if it is no such segment.
+    package static func earlyOwner(of header: [UInt8]) -> LogReport.Owner? {
+        guard let header = header.withUnsafeBytes(SegmentHeader.decode), header.format == .early
+        else { return nil }
+        return LogReport.Owner(node: header.node, clusterID: header.clusterID)
+    }
+
     /// Throws `storage` unless a program whose newest format is `newest` can open a log of this one.
     package func checkReadable(by newest: FormatVersion = .newest) throws(KraftError) {
         if self > newest {

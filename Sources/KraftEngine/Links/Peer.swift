@@ -36,6 +36,7 @@ struct Peer {
         report.info = hello.info
         report.newestFormat = hello.formats.upperBound
         report.folderFormat = hello.formats.lowerBound
+        report.hasToldFormats = false
         report.stranger = nil
         dialPause = pause
         liveness.connected(now: now)
@@ -118,6 +119,8 @@ struct PeerReport {
     var newestFormat: FormatVersion?
     /// Its data folder is marked with this format or a later one.
     var folderFormat = FormatVersion.oldest
+    /// On this connection.
+    var hasToldFormats = false
     /// Who was refused last under the peer's id since the peer was connected, and when.
     var stranger: Stranger?
     var strangerRefusedAt = Instant.zero

@@ -84,11 +84,11 @@ struct BackupKeys {
         return stores
     }
 
-    /// The sessions of all files, if a file has a key that its group doesn't own among these parts.
-    /// Nil if all keys are in their places.
-    func sessions(
-        ifMisplacedAmong parts: [(group: String, part: KeyPart)]
-    ) throws(KraftError) -> BackupSessions? {
+    /// The sessions of all files, and whether a file has a key that its group doesn't own among these
+    /// parts.
+    func survey(
+        _ parts: [(group: String, part: KeyPart)]
+    ) throws(KraftError) -> (sessions: BackupSessions, isMisplaced: Bool) {
         var sessions = BackupSessions()
         var isMisplaced = false
         for item in manifest.groups {
@@ -101,7 +101,7 @@ struct BackupKeys {
                 throw KraftError(.storage, "\(item.file): \(error)")
             }
         }
-        return isMisplaced ? sessions : nil
+        return (sessions, isMisplaced)
     }
 
     private func read(

@@ -80,7 +80,7 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     /// One of the two clusters may hash whole keys, and the other one their tags. Returns the backup's
-    /// sessions if that puts a key into another group; otherwise nil.
+    /// sessions if that puts a key or a retry into another group; otherwise nil.
     ///
     /// - `isEarly`: the backup has format 2.
     private func sessionsToUnite(
@@ -90,11 +90,13 @@ struct RestoreCommand: AsyncParsableCommand {
         let named = BootstrapRouting(kind: manifest.router, groupCount: manifest.routedGroups.count)
         guard let old = isEarly ? named?.withWholeKeys : named,
             let new = cluster.sharding.bootstrap,
-            old != new, old.withWholeKeys == new.withWholeKeys,
-            let sessions = try keys.sessions(
-                ifMisplacedAmong: BackupKeys.parts(of: cluster.sharding))
+            old != new, old.withWholeKeys == new.withWholeKeys
         else { return nil }
+        let (sessions, isMisplaced) = try keys.survey(BackupKeys.parts(of: cluster.sharding))
+        // A session may have written a key with a tag that has been deleted since.
+        guard isMisplaced || !sessions.isEmpty else { return nil }
         guard manifest.groups.count == manifest.routedGroups.count else {
+            guard isMisplaced else { return nil }
             throw KraftError(
                 .conflict,
                 "the backup has only some groups, and keys with braces that belong to others here: "

@@ -22,7 +22,7 @@ struct StatusCommand: AsyncParsableCommand {
         guard let format = info.format else { return }
         let lagging = (info.lagging ?? []).map { "node \($0)" }.joined(separator: ", ")
         print(
-            "the cluster uses format \(format)"
-                + (lagging.isEmpty ? "" : " until it has reached an upgraded \(lagging)"))
+            "format \(format) is in use"
+                + (lagging.isEmpty ? "" : "; not upgraded or not reached: \(lagging)"))
     }
 }

@@ -6,6 +6,8 @@ struct NodeEntry: Equatable {
     var record: NodeRecord
     /// Whether the record still has to be written.
     var isNew: Bool
+    /// Whether it has to be written again.
+    var isChanged = false
     var peers: [NodeID: String]
     var join: [String]
 
@@ -16,6 +18,9 @@ struct NodeEntry: Equatable {
         isNew = stored == nil
         if let stored {
             record = stored
+            // The cluster gets a directory, which later starts must not forget.
+            if settings.placement == .automatic { record.isManualByDefault = false }
+            isChanged = record != stored
             guard case .founder(let founders) = stored.origin else { return }
             if peers.isEmpty { peers = founders }
             join = []

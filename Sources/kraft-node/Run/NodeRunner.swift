@@ -41,7 +41,7 @@ struct NodeRunner {
             let manager = try KraftMultiRaft(configuration(entry))
             try await manager.start()
             do throws(KraftError) {
-                if entry.isNew { try file.write(entry.record) }
+                if entry.isNew || entry.isChanged { try file.write(entry.record) }
                 try await openGroups(manager, entry)
                 signals.serve()
                 let failure = try await serve(manager, entry.record, events, post)
@@ -60,7 +60,7 @@ struct NodeRunner {
     private func enter() throws(NodeFailure) -> NodeEntry {
         let stored: NodeRecord?
         do throws(KraftError) {
-            try file.migrate()
+            try file.migrate { $0.node == settings.node && $0.clusterID == settings.clusterID }
             stored = try file.read()
         } catch {
             throw NodeFailure(error)
@@ -178,7 +178,9 @@ struct NodeRunner {
                 await tell(manager, http, record)
                 announce(addresses, peer: manager.boundAddress ?? settings.listen.description)
             case .learned(let routing, let isManualByDefault):
-                (record.routing, record.isManualByDefault) = (routing, isManualByDefault)
+                (record.routing, record.isManualByDefault) = (
+                    routing, isManualByDefault && settings.placement != .automatic
+                )
                 do throws(KraftError) {
                     try file.write(record)
                     server.settle(try NodeRunner.router(routing))

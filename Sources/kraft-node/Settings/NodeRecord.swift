@@ -14,7 +14,7 @@ struct NodeRecord: Equatable {
     /// Nil while a node that joined doesn't know it yet.
     var routing: BootstrapRouting?
     /// The cluster began in format 2, where only its operators placed replicas. They continue to,
-    /// unless they ask for something else.
+    /// until they ask for something else.
     var isManualByDefault = false
 
     enum Origin: Equatable {
@@ -122,9 +122,11 @@ struct NodeRecordFile {
     /// If the folder's log has format 2, records what that implies: keys are placed by their whole
     /// hash, and replicas by hand. Call this before the log is opened, because that converts it.
     ///
+    /// - `isOwner`: whether the log will be opened. If not, the old version may still need the file.
+    ///
     /// Throws `storage`, also for a folder of a newer version.
-    func migrate() throws(KraftError) {
-        guard try LogFolder.isEarly(directory) else { return }
+    func migrate(if isOwner: (LogReport.Owner) -> Bool = { _ in true }) throws(KraftError) {
+        guard let owner = try LogFolder.earlyOwner(directory), isOwner(owner) else { return }
         let lock: FolderLock?
         do throws(LoopError) { lock = try FolderLock.take(Folder(directory)) } catch {
             throw KraftError(.storage, error.description)

@@ -22,6 +22,18 @@ struct NodeRecordTests {
         #expect(NodeRecord(record.text) == record)
     }
 
+    @Test("of format 2 keeps its hashing, and manual placement until it is told otherwise once")
+    func converted() throws {
+        let text = "router consistent-hash-whole-keys\ngroups 64\njoined\nmanual\n"
+        let stored = try #require(NodeRecord(text))
+        #expect(stored.text == text && stored.routing == routing.withWholeKeys)
+        let same = try NodeEntry(settings(), stored: stored)
+        #expect(!same.isChanged && same.record.placement(given: nil) == .manual)
+        let told = try NodeEntry(settings([(.placement, "automatic")]), stored: stored)
+        #expect(told.isChanged && told.record.placement(given: nil) == .automatic)
+        #expect(NodeRecord("router range-whole-keys\ngroups 1\n") == nil)
+    }
+
     @Test("older folders are understood")
     func old() {
         #expect(
