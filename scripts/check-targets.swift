@@ -1,4 +1,3 @@
-
 // scripts/check appends this file to a copy of Package.swift. It keeps only the tests of values and
 // the targets that they need.
 do {
