@@ -39,10 +39,15 @@ struct QueryParameters: Sendable, Equatable {
             .flatMap { String(validating: $0, as: UTF8.self) }
     }
 
+    /// A `+` before a number is its sign, not a space.
+    private func number(_ name: String) -> String? {
+        self[name].map { $0.hasPrefix(" ") ? "+" + $0.dropFirst() : $0 }
+    }
+
     /// How long the request may take.
     func timeout() throws(HTTPFault) -> Duration {
         let limit = QueryParameters.timeoutLimitMilliseconds
-        guard let text = self["timeout_ms"] else {
+        guard let text = number("timeout_ms") else {
             return .milliseconds(QueryParameters.timeoutDefaultMilliseconds)
         }
         guard let milliseconds = Int(text), (1...limit).contains(milliseconds) else {
@@ -62,7 +67,7 @@ struct QueryParameters: Sendable, Equatable {
     }
 
     func unsigned(_ name: String) throws(HTTPFault) -> UInt64? {
-        guard let text = self[name] else { return nil }
+        guard let text = number(name) else { return nil }
         guard let value = UInt64(text) else {
             throw .badRequest("\(name): must be a whole number from 0 on")
         }
@@ -70,7 +75,7 @@ struct QueryParameters: Sendable, Equatable {
     }
 
     func signed(_ name: String) throws(HTTPFault) -> Int64? {
-        guard let text = self[name] else { return nil }
+        guard let text = number(name) else { return nil }
         guard let value = Int64(text) else {
             throw .badRequest("\(name): must be a signed 64-bit decimal number")
         }

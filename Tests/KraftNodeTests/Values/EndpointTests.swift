@@ -148,6 +148,7 @@ struct QueryParametersTests {
         #expect(try found.timeout() == .milliseconds(250))
         #expect(try parameters("").timeout() == .seconds(5))
         #expect(try parameters("").signed("by") == nil)
+        #expect(try parameters("by=+5").signed("by") == 5)
     }
 
     @Test(
