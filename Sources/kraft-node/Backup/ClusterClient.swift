@@ -125,7 +125,7 @@ struct NodeList: ExpressibleByArgument, Equatable {
         let parts = argument.split(separator: ",", omittingEmptySubsequences: false)
         urls = []
         for part in parts {
-            let isURL = part.hasPrefix("http://")
+            let isURL = part.hasPrefix("http://") || DeprecatedHTTPS.covers(part)
             let url = isURL ? String(part) : "http://\(part)"
             guard !part.isEmpty, URLComponents(string: url)?.host != nil else { return nil }
             urls.append(url.hasSuffix("/") ? String(url.dropLast()) : url)

@@ -44,10 +44,14 @@ struct NodeClient {
         let answer: Answer
         do {
             // The node answers by its deadline. Allow a little more for the network.
-            let response = try await HTTPClient.shared.send(
-                request, timeout: .milliseconds(timeoutMilliseconds + 2_000))
-            answer = Answer(
-                status: response.status, headers: response.headers, body: response.body)
+            let timeout = Duration.milliseconds(timeoutMilliseconds + 2_000)
+            if DeprecatedHTTPS.covers(url) {
+                answer = try DeprecatedHTTPS.send(request, timeout: timeout)
+            } else {
+                let response = try await HTTPClient.shared.send(request, timeout: timeout)
+                answer = Answer(
+                    status: response.status, headers: response.headers, body: response.body)
+            }
         } catch {
             if !isQuiet { complain("\(url) can't be reached: \(error)") }
             throw NodeExit.unreachable
@@ -80,7 +84,7 @@ struct ClientOptions: ParsableArguments {
     }
 
     func validate() throws {
-        guard url.hasPrefix("http://") else {
+        guard url.hasPrefix("http://") || DeprecatedHTTPS.covers(url) else {
             throw ValidationError("url: must begin with http:// (there is no TLS here)")
         }
         guard (1...600_000).contains(timeout) else {
