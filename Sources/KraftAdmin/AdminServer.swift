@@ -158,10 +158,12 @@ public final class AdminServer: Sendable {
         }
     }
 
-    /// Accepts no more connections, and answers new requests with `unavailable`. `run` returns.
+    /// Accepts no more connections, and answers new requests with `unavailable`. Waits up to 1.5
+    /// seconds for transactions that are under way. Then `run` returns.
     /// Answers in progress are sent before the manager has shut down.
     public func stop() async {
         if let port = state.withLock({ $0.port }) { port.loop.execute { port.stop() } }
+        await state.withLock { $0.transactions }?.drain()
         stopping.continuation.finish()
     }
 

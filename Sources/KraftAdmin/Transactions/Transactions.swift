@@ -41,6 +41,8 @@ final class Transactions: LoopServer, @unchecked Sendable {
     private static let retryMilliseconds: UInt64 = 10
     private static let settleMilliseconds: UInt64 = 20
     private static let settleLimit = 1_000
+    /// How long a shutdown waits for transactions that are under way.
+    private static let drainTimeout = Duration.milliseconds(1_500)
 
     private let driver: NodeDriver
     private let node: NodeID
@@ -55,6 +57,8 @@ final class Transactions: LoopServer, @unchecked Sendable {
     private var nextNumber: UInt64 = 0
     private let process = UInt64.random(in: .min ... .max)
     private var sweeper: LoopTimer?
+    /// Once the node is about to shut down: the number of the last transaction that it carries out.
+    private var lastNumber: UInt64?
     private var hasEnded = false
 
     init(
@@ -97,7 +101,7 @@ final class Transactions: LoopServer, @unchecked Sendable {
     }
 
     private func objection(to transaction: Transaction) -> KraftError? {
-        guard driver.acceptsRequests, !hasEnded else {
+        guard driver.acceptsRequests, !hasEnded, lastNumber == nil else {
             return KraftError(.unavailable, "the node is shutting down")
         }
         guard directory.current != nil else {
@@ -348,6 +352,27 @@ extension Transactions {
             if !isTaken {
                 continuation.resume(returning: Transactions.shutDown)
             }
+        }
+    }
+
+    /// Refuses further transactions, and waits a moment for those that are under way. A node that is
+    /// shutting down can't send their next commands, so they would end with an unknown outcome.
+    func drain() async {
+        let deadline = ContinuousClock.now + Transactions.drainTimeout
+        while await refuseFurtherOnes(), .now < deadline {
+            try? await Task.sleep(for: .milliseconds(5))
+        }
+    }
+
+    /// Returns whether earlier ones are still under way.
+    private func refuseFurtherOnes() async -> Bool {
+        await withCheckedContinuation { continuation in
+            let isTaken = driver.loop.execute { [self] in
+                let last = lastNumber ?? nextNumber
+                lastNumber = last
+                continuation.resume(returning: running.keys.contains { $0 <= last })
+            }
+            if !isTaken { continuation.resume(returning: false) }
         }
     }
 
