@@ -33,6 +33,7 @@ COUNT ?=
 OPERATIONS ?= 100000
 SECONDS_OF_CHAOS ?= 900
 CHAOS_ARGS ?=
+UPGRADE_FROM ?= 2546421e
 TEST_SECONDS ?= 900
 BENCH_SECONDS ?= 300
 # The first build of the example takes minutes, because it has packages of its own.
@@ -47,7 +48,7 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
 	chaos-bank chaos-placement soak mutants dialogues check clean \
-	releases add-release
+	releases add-release upgrade
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -185,6 +186,12 @@ chaos-placement: setup ## nodes join and leave, groups split, merge and move, no
 	swift build $(CONFIG) --product kraft-chaos
 	@$(BIN)/kraft-chaos --placement --seconds $(SECONDS_OF_CHAOS) $(if $(SEED),--seed $(SEED)) \
 		$(CHAOS_ARGS)
+
+upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FROM=2546421e
+	@scripts/upgrade --build $(UPGRADE_FROM)
+	swift build $(CONFIG) --product kraft-node
+	swift build $(CONFIG) --product kraft-chaos
+	@scripts/upgrade $(BIN) $(UPGRADE_FROM) $(if $(SEED),--seed $(SEED)) $(CHAOS_ARGS)
 
 soak: build ## new seeds, states and fuzz rounds for MINUTES=10 each, or seeds FROM=1 COUNT=…
 	@$(BIN)/kraft-sim $(if $(COUNT),$(FROM) $(COUNT),--minutes $(MINUTES))

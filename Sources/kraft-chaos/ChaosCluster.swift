@@ -21,6 +21,8 @@ final class ChaosCluster: Sendable {
     private let httpPorts: [UInt16]
     private let redisPorts: [UInt16]
     private let running = Mutex<[Int: Running]>([:])
+    /// Of the nodes that don't run `executable`.
+    private let programs = Mutex<[Int: URL]>([:])
     private let roster: Mutex<Roster>
 
     private struct Running: @unchecked Sendable {
@@ -73,8 +75,7 @@ final class ChaosCluster: Sendable {
     func exitCode(_ node: Int) -> Int32? {
         running.withLock { running in
             guard let process = running[node]?.process, !process.isRunning else { return nil }
-            return process.terminationReason == .exit
-                ? process.terminationStatus : 128 + process.terminationStatus
+            return process.exitCode
         }
     }
 
@@ -83,14 +84,20 @@ final class ChaosCluster: Sendable {
         try await waitUntilReady()
     }
 
-    private static var executable: URL {
+    /// The `kraft-node` that was built with this tool.
+    static var executable: URL {
         URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
             .deletingLastPathComponent().appendingPathComponent("kraft-node")
     }
 
+    func program(of node: Int) -> URL { programs.withLock { $0[node] } ?? ChaosCluster.executable }
+
+    /// Sets the `kraft-node` with which a node is started from now on.
+    func use(_ program: URL, on node: Int) { programs.withLock { $0[node] = program } }
+
     private func launch(_ node: Int) throws {
         let process = Process()
-        process.executableURL = ChaosCluster.executable
+        process.executableURL = program(of: node)
         let peers = (1...founders).map { peer in
             let port = peer == node ? peerPorts[node - 1] : network.port(from: node, to: peer)
             return "\(peer)=127.0.0.1:\(port)"
@@ -144,7 +151,7 @@ final class ChaosCluster: Sendable {
         }
     }
 
-    private func logTail(_ node: Int) -> String {
+    func logTail(_ node: Int) -> String {
         String((try? String(contentsOf: logFile(node), encoding: .utf8))?.suffix(1_000) ?? "")
     }
 
@@ -200,14 +207,17 @@ final class ChaosCluster: Sendable {
         Foundation.kill(process, isStopped ? SIGSTOP : SIGCONT)
     }
 
-    func terminate(_ node: Int) async {
-        guard let node = take(node) else { return }
+    /// Returns the node's exit code; nil if it wasn't started.
+    @discardableResult
+    func terminate(_ node: Int) async -> Int32? {
+        guard let node = take(node) else { return nil }
         node.process.terminate()
         for _ in 0..<1_200 where node.process.isRunning {
             try? await Task.sleep(for: .milliseconds(10))
         }
         if node.process.isRunning { Foundation.kill(node.process.processIdentifier, SIGKILL) }
         node.process.waitUntilExit()
+        return node.process.exitCode
     }
 
     func restart(_ node: Int) async {
@@ -239,6 +249,13 @@ final class ChaosCluster: Sendable {
         for node in 1...count { kill(node) }
         network.close()
         try? FileManager.default.removeItem(at: folder)
+    }
+}
+
+extension Process {
+    /// As a shell reports it.
+    fileprivate var exitCode: Int32 {
+        terminationReason == .exit ? terminationStatus : 128 + terminationStatus
     }
 }
 

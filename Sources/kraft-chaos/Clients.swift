@@ -3,7 +3,8 @@ import KraftHTTPClient
 import KraftTestKit
 
 /// One client. It sends one request at a time to any node and records the outcome. After an unknown
-/// outcome it continues as another process, as a history requires.
+/// outcome it continues as another process, as a history requires. In a session, it sends the request
+/// again instead.
 final class ChaosClient: @unchecked Sendable {
     enum Result {
         case answered(KeyValueModel.Answer)
@@ -17,6 +18,7 @@ final class ChaosClient: @unchecked Sendable {
     private let usesLeases: Bool
     private let keysMove: Bool
     private var random: SeededGenerator
+    private var session: ClientSession?
     private var process: Int
     private var writes = 0
     private let number: Int
@@ -26,7 +28,7 @@ final class ChaosClient: @unchecked Sendable {
 
     init(
         number: Int, seed: UInt64, cluster: ChaosCluster, book: HistoryBook, keys: Int,
-        usesLeases: Bool, keysMove: Bool = false,
+        usesLeases: Bool, keysMove: Bool = false, session: ClientSession? = nil,
         name: @escaping @Sendable (_ key: Int) -> String = { "chaos-\($0)" }
     ) {
         self.number = number
@@ -37,6 +39,7 @@ final class ChaosClient: @unchecked Sendable {
         self.keys = keys
         self.usesLeases = usesLeases
         self.keysMove = keysMove
+        self.session = session
         random = SeededGenerator(seed: seed &* 1_000_003 &+ UInt64(number))
     }
 
@@ -100,11 +103,12 @@ final class ChaosClient: @unchecked Sendable {
     private static let timeoutMilliseconds = 1_500
 
     private func request(
-        _ operation: KeyValueModel.Operation, _ consistency: ReadPromise?, _ key: String,
-        _ node: Int
-    ) -> HTTPClientRequest {
+        _ operation: KeyValueModel.Operation, _ consistency: ReadPromise?, _ key: String
+    ) -> (method: HTTPMethod, path: String, body: [UInt8]?) {
         var path = "/v1/kv/\(key)"
-        var query = "?timeout_ms=\(ChaosClient.timeoutMilliseconds)"
+        let timeout =
+            session == nil ? ChaosClient.timeoutMilliseconds : ClientSession.timeoutMilliseconds
+        var query = "?timeout_ms=\(timeout)"
         var method = HTTPMethod.get
         var body: [UInt8]?
         switch operation {
@@ -124,18 +128,25 @@ final class ChaosClient: @unchecked Sendable {
             path += "/increment"
             query += "&by=\(by)"
         }
-        return HTTPClientRequest(
-            method, cluster.url(node) + path + query, body: body.map { .bytes($0) } ?? .none)
+        return (method, path + query, body)
     }
 
     private func send(
         _ operation: KeyValueModel.Operation, _ consistency: ReadPromise?, _ key: String,
         _ node: Int
     ) async -> (Result, HistoryBook.Server) {
-        let request = request(operation, consistency, key, node)
+        let (method, path, body) = request(operation, consistency, key)
         do throws(HTTPClientError) {
-            let response = try await HTTPClient.shared.send(
-                request, timeout: .milliseconds(ChaosClient.timeoutMilliseconds + 1_000))
+            let response: HTTPClientAnswer?
+            if session == nil {
+                response = try await HTTPClient.shared.send(
+                    HTTPClientRequest(
+                        method, cluster.url(node) + path, body: body.map { .bytes($0) } ?? .none),
+                    timeout: .milliseconds(ChaosClient.timeoutMilliseconds + 1_000))
+            } else {
+                response = await session?.send(method, path, body: body)
+            }
+            guard let response else { return (.unknown, HistoryBook.Server()) }
             let answer = Answer(
                 status: response.status, headers: response.headers, bytes: response.body)
             return (result(operation, answer), answer.server)

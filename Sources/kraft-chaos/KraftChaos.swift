@@ -12,8 +12,9 @@ struct KraftChaos: AsyncParsableCommand {
     @Option(
         help: """
             The maximum number of client operations; with --bank, of acknowledged transactions; with \
-            --splits or --placement, of acknowledged writes. (default: 100000; with --splits \
-            10000000; with --placement none)
+            --splits or --placement, of acknowledged writes. With --upgrade-from, the requests \
+            between two steps. (default: 100000; with --splits 10000000; with --placement none; \
+            with --upgrade-from 2000)
             """)
     var operations: Int?
     @Option(help: "The maximum duration of faults and load, in seconds.") var seconds = 600
@@ -43,6 +44,11 @@ struct KraftChaos: AsyncParsableCommand {
             killed, stopped and isolated, and groups are split, merged and moved.
             """)
     var bank = false
+    @Option(
+        help: ArgumentHelp(
+            "Instead, begin with this kraft-node, and upgrade the cluster node by node.",
+            valueName: "path"))
+    var upgradeFrom: String?
     @Option(help: "With --splits: how many splits, and how many merges.") var changes = 100
     @Option(help: "With --splits or --placement: writes per second that the clients aim at.")
     var rate = 5_500
@@ -61,8 +67,12 @@ struct KraftChaos: AsyncParsableCommand {
             (1...86_400).contains(seconds), (0...10_000).contains(leaseMs),
             (1...10_000).contains(changes), (1...1_000_000).contains(rate)
         else { throw ValidationError("a number is out of bounds") }
-        if [splits, disks, placement, bank].count(where: { $0 }) > 1 {
-            throw ValidationError("only one of --splits, --disks, --placement and --bank")
+        if [splits, disks, placement, bank, upgradeFrom != nil].count(where: { $0 }) > 1 {
+            throw ValidationError(
+                "only one of --splits, --disks, --placement, --bank and --upgrade-from")
+        }
+        if let upgradeFrom, !FileManager.default.isExecutableFile(atPath: upgradeFrom) {
+            throw ValidationError("--upgrade-from: '\(upgradeFrom)' is not an executable file")
         }
     }
 
@@ -80,14 +90,21 @@ struct KraftChaos: AsyncParsableCommand {
 
     private func test() async throws {
         let started = ContinuousClock.now
+        let load = splits || placement ? "\(rate) writes/s wanted" : "\(clients) clients"
         say(
-            "chaos: seed \(seed), \(nodes) nodes, \(groups) groups"
-                + (splits || placement ? ", \(rate) writes/s wanted" : ", \(clients) clients"))
+            "chaos: seed \(seed), \(nodes) nodes, \(groups) groups, "
+                + (upgradeFrom.map { "beginning with \($0)" } ?? load))
         let cluster = try ChaosCluster(
             nodes: nodes, founders: placement ? KraftChaos.placementFounders : nil, groups: groups,
             leaseMilliseconds: leaseMs, flags: flags)
         let stops = endOnSignal { cluster.destroy() }
         defer { withExtendedLifetime(stops) { cluster.destroy() } }
+        if let upgradeFrom {
+            return try await UpgradeRun(
+                cluster: cluster, old: URL(fileURLWithPath: upgradeFrom), seed: seed,
+                operations: operations ?? 2_000, seconds: seconds, historyPath: history
+            ).run()
+        }
         try await cluster.start()
 
         if splits || placement {
@@ -131,6 +148,7 @@ struct KraftChaos: AsyncParsableCommand {
 
     /// Of the nodes.
     private var flags: [String] {
+        if upgradeFrom != nil { return UpgradeRun.nodeFlags }
         if placement { return ["--router", "range", "--placement", "automatic"] }
         return ["--placement", "manual"] + (splits || bank ? ["--router", "range"] : [])
     }

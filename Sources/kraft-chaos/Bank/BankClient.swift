@@ -30,8 +30,19 @@ final class BankClient: Sendable {
         }
     }
 
-    /// Looks at each bank once, when nothing else happens any more.
-    func readBack() async throws -> BankBook {
+    /// Looks at each bank once, when nothing else happens any more, and reports what differs from the
+    /// book. Returns how many accounts have a key.
+    func audit(_ book: inout BankBook) async throws -> Int {
+        let last = try await readBack()
+        for (account, value) in last.seen.sorted(by: { $0.key < $1.key }) {
+            if let problem = book.problem(account, value) { totals.report(problem) }
+        }
+        book.add(last)
+        // An account that was never changed has no key.
+        return last.seen.values.count { $0 != 0 }
+    }
+
+    private func readBack() async throws -> BankBook {
         try await withCheckedThrowingContinuation { continuation in
             Thread.detachNewThread { [self] in
                 continuation.resume(with: Result { try readAll() })

@@ -61,13 +61,7 @@ struct BankRun {
 
         try await cluster.heal()
         do {
-            let last = try await makeClient(clients).readBack()
-            for (account, value) in last.seen.sorted(by: { $0.key < $1.key }) {
-                if let problem = book.problem(account, value) { totals.report(problem) }
-            }
-            book.add(last)
-            // An account that was never changed has no key.
-            let existing = last.seen.values.count { $0 != 0 }
+            let existing = try await makeClient(clients).audit(&book)
             try await check.settle(existing: existing, totals)
         } catch let trouble as ChaosCluster.Trouble {
             totals.report(trouble.description)

@@ -48,6 +48,9 @@ struct CounterBook: Sendable {
         return "\(counters[counter].name): increment \(expected) was answered with \(value)"
     }
 
+    /// An increment took effect, but its answer has no value.
+    mutating func acknowledged(_ place: Int) { counters[current[place]].acknowledged += 1 }
+
     /// Nobody knows whether an increment took effect: continues with a new counter.
     mutating func abandon(_ place: Int) {
         counters[current[place]].isOpen = true

@@ -118,7 +118,7 @@ final class KeyspaceOperator: Sendable {
     }
 
     /// Returns false if the order was declined.
-    private func carryOut(_ change: KeyChange, through node: inout Int) async -> Bool {
+    func carryOut(_ change: KeyChange, through node: inout Int) async -> Bool {
         let deadline = ContinuousClock.now + KeyspaceOperator.patience
         var (wasOrdered, last) = (false, "no answer")
         while ContinuousClock.now < deadline {

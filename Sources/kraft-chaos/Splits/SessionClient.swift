@@ -1,76 +1,72 @@
 import Foundation
-import KraftHTTPClient
 
-/// Increments counters within a session, over HTTP. It sends each command again, through another node,
-/// until it knows the outcome. So no outcome stays unknown, wherever the key has moved meanwhile.
+/// Increments counters within a session. So no outcome stays unknown, wherever the key has moved
+/// meanwhile.
 struct SessionClient {
     private static let counters = 8
-    /// How long a command is repeated after the end.
-    private static let patience: Duration = .seconds(60)
+    /// How many counters a transaction increments.
+    private static let transactionCounters = 3
 
     let number: Int
     let cluster: ChaosCluster
     let totals: CounterTotals
+    var attempts = Attempts()
+    /// If set, every second command is a transaction, and is counted here.
+    var transactions: CounterTotals?
 
-    private struct Session: Decodable { var session: String }
     private struct Sum: Decodable { var value: Int }
 
-    func run(while isWanted: @Sendable () -> Bool) async -> CounterBook {
+    func run(while isWanted: @escaping @Sendable () -> Bool) async -> CounterBook {
         var book = CounterBook(client: "s\(number)", count: SessionClient.counters)
-        guard let session = await open(while: isWanted) else { return book }
-        var sequence = 0
+        guard var session = await ClientSession(cluster, attempts, while: isWanted) else {
+            totals.report("no session was opened: \(attempts.errors.suffix(2))")
+            return book
+        }
+        var place = 0
         while isWanted() {
-            let place = sequence % book.count
-            sequence += 1
-            guard let value = await increment(book.name(place), session, sequence, isWanted) else {
-                book.abandon(place)
+            place = (place + 1) % book.count
+            guard await increment(place, &book, &session), await transact(place, &book, &session)
+            else {
+                totals.report("a command of a session got no answer: \(attempts.errors.suffix(2))")
                 break
-            }
-            totals.add(acknowledged: 1, unknown: 0, refused: [])
-            if let problem = book.acknowledged(place, value: value) {
-                totals.report("in a session: \(problem)")
             }
         }
         return book
     }
 
-    private func open(while isWanted: () -> Bool) async -> String? {
-        while isWanted() {
-            let node = Int.random(in: 1...cluster.count)
-            let answer = try? await cluster.ask(.post, "/v1/sessions?ttl_ms=3600000", of: node)
-            if let answer, answer.status == 201,
-                let session = try? JSONDecoder().decode(Session.self, from: Data(answer.body.utf8))
-            {
-                return session.session
-            }
-            try? await Task.sleep(for: .milliseconds(50))
+    /// Returns false if the outcome is unknown.
+    private func increment(
+        _ place: Int, _ book: inout CounterBook, _ session: inout ClientSession
+    ) async -> Bool {
+        let path = "/v1/kv/\(book.name(place))/increment"
+        guard let answer = await session.send(.post, path),
+            let sum = try? JSONDecoder().decode(Sum.self, from: Data(answer.body))
+        else {
+            book.abandon(place)
+            return false
         }
-        return nil
+        totals.add(acknowledged: 1, unknown: 0, refused: [])
+        if let problem = book.acknowledged(place, value: sum.value) {
+            totals.report("in a session: \(problem)")
+        }
+        return true
     }
 
-    /// The counter's value right after the increment. Nil if there is no answer, which is reported.
-    private func increment(
-        _ key: String, _ session: String, _ sequence: Int, _ isWanted: () -> Bool
-    ) async -> Int? {
-        let path = "/v1/kv/\(key)/increment?timeout_ms=2000"
-        var (deadline, last) = (ContinuousClock.now + SessionClient.patience, "no answer")
-        while ContinuousClock.now < deadline {
-            if isWanted() { deadline = .now + SessionClient.patience }
-            let node = Int.random(in: 1...cluster.count)
-            let answer = try? await cluster.ask(
-                .post, path, of: node,
-                fields: [("Kraft-Session", session), ("Kraft-Sequence", "\(sequence)")])
-            if let answer {
-                if answer.status == 200 {
-                    return (try? JSONDecoder().decode(Sum.self, from: Data(answer.body.utf8)))?
-                        .value
-                }
-                last = "\(answer.status) \(answer.body)"
-                if answer.status == 409 { break }
-            }
-            try? await Task.sleep(for: .milliseconds(10))
+    /// Increments the counters that follow a place, so that the next commands check the result.
+    /// Returns false if the outcome is unknown.
+    private func transact(
+        _ place: Int, _ book: inout CounterBook, _ session: inout ClientSession
+    ) async -> Bool {
+        guard let transactions else { return true }
+        let places = (1...SessionClient.transactionCounters).map { (place + $0) % book.count }
+        let writes = places.map { #"{"increment":{"key":"\#(book.name($0))"}}"# }
+        let body = #"{"writes":[\#(writes.joined(separator: ","))]}"#
+        guard await session.send(.post, "/v1/txn", body: Array(body.utf8))?.status == 200 else {
+            for place in places { book.abandon(place) }
+            return false
         }
-        totals.report("\(key): command \(sequence) of a session got no answer: \(last)")
-        return nil
+        transactions.add(acknowledged: 1, unknown: 0, refused: [])
+        for place in places { book.acknowledged(place) }
+        return true
     }
 }

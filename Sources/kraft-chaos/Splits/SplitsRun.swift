@@ -1,7 +1,6 @@
 import ArgumentParser
 import Foundation
 import KraftConsole
-import KraftTestKit
 
 /// Clients write while groups are split, merged and moved, and their leaders are killed. At the end each
 /// acknowledged write must be there once, each key in one group, and each group on as many nodes as it should
@@ -22,13 +21,11 @@ struct SplitsRun {
     private static let sessionClients = 2
     /// The whole history of a few keys is checked for linearizability, too.
     private static let historyClients = 2
-    private static let historyKeys = 24
-    private static let historyLimit = 200_000
 
     func run() async throws {
         let check = try await KeyspaceCheck(cluster)
         let totals = CounterTotals()
-        let book = HistoryBook(limit: SplitsRun.historyLimit)
+        let history = SpreadHistory(cluster: cluster, seed: seed)
         let keys = KeyspaceOperator(cluster: cluster, changes: changes, seed: seed)
         let roster = changes == nil ? RosterOperator(cluster: cluster, seed: seed) : nil
         let nemesis = LeaderNemesis(cluster: cluster, seed: seed)
@@ -50,9 +47,9 @@ struct SplitsRun {
                 tasks.addTask { await client.run(while: isWanted) }
             }
             for number in 0..<SplitsRun.historyClients {
-                let client = historyClient(number, book)
+                let client = history.client(number)
                 tasks.addTask {
-                    await client.run { isWanted() && !book.isFull }
+                    await client.run { isWanted() && !history.book.isFull }
                     return nil
                 }
             }
@@ -88,8 +85,9 @@ struct SplitsRun {
         }
 
         try await cluster.heal()
-        let isLinearizable = try await checkHistory(book)
-        try await compare(check, books, totals)
+        let isLinearizable = try await history.check(
+            reader: SplitsRun.historyClients, path: historyPath)
+        try await compare(check, books, history, totals)
         for problem in totals.problems { say("WRONG: \(problem)") }
         let isRight = totals.problems.isEmpty && isLinearizable && totals.acknowledged > 0
         let name = roster == nil ? "splits" : "placement"
@@ -102,39 +100,12 @@ struct SplitsRun {
         guard isRight else { throw ExitCode(1) }
     }
 
-    private func historyClient(_ number: Int, _ book: HistoryBook) -> ChaosClient {
-        ChaosClient(
-            number: number, seed: seed, cluster: cluster, book: book, keys: SplitsRun.historyKeys,
-            usesLeases: false, keysMove: true, name: SplitsRun.historyKey)
-    }
-
-    private static let historyKey: @Sendable (Int) -> String = { SpreadKey.name($0, of: "history") }
-
-    private func checkHistory(_ book: HistoryBook) async throws -> Bool {
-        book.raiseLimit(by: SplitsRun.historyKeys)
-        let reader = historyClient(SplitsRun.historyClients, book)
-        let nodes = cluster.members
-        for key in 0..<SplitsRun.historyKeys {
-            await reader.read(key: key, through: nodes[key % nodes.count])
-        }
-        let history = book.history
-        if !historyPath.isEmpty {
-            var text = ""
-            history.forEachJSONLine { text += $0 + "\n" }
-            try text.write(toFile: historyPath, atomically: true, encoding: .utf8)
-        }
-        let checked = LinearizabilityChecker(KeyValueModel(keysMove: true)).check(history)
-        say("history of \(SplitsRun.historyKeys) keys: \(checked)")
-        return checked.verdict == .linearizable
-    }
-
     private func compare(
-        _ check: KeyspaceCheck, _ books: [CounterBook], _ totals: CounterTotals
+        _ check: KeyspaceCheck, _ books: [CounterBook], _ history: SpreadHistory,
+        _ totals: CounterTotals
     ) async throws {
         do {
-            let existing =
-                try await check.read(books, totals)
-                + check.count((0..<SplitsRun.historyKeys).map(SplitsRun.historyKey))
+            let existing = try await check.read(books, totals) + check.count(history.keys)
             try await check.settle(existing: existing, totals)
         } catch let trouble as ChaosCluster.Trouble {
             totals.report(trouble.description)

@@ -28,6 +28,15 @@ extension ProcessTests {
                 expecting: ": strictly serializable, nothing lost")
         }
 
+        @Test("nodes are restarted one after the other, and clients in sessions see no error")
+        func upgrade() async throws {
+            try await run(
+                [
+                    "--upgrade-from", NodeProcess.executable, "--operations", "300", "--seconds",
+                    "120",
+                ], within: .seconds(180), expecting: ": linearizable, all replicas equal")
+        }
+
         private func run(
             _ arguments: [String], within limit: Duration,
             expecting verdict: String = ": linearizable"
