@@ -60,7 +60,7 @@ setup-guard: setup
 	@scripts/setup valgrind
 
 setup-tests: setup-guard
-	@scripts/setup jq
+	@scripts/setup jq python3-h11
 	@scripts/setup-peers redis-server
 
 build: setup ## builds everything, tests and benchmarks too

@@ -64,10 +64,6 @@ let package = Package(
             name: "CKraftVersion", path: "CSources/CKraftVersion",
             cSettings: [.define("KRAFT_COMMIT", to: "\"\(commit)\"")]),
 
-        // llhttp, the HTTP parser of Node.js.
-        .target(
-            name: "CLLHTTP", path: "CSources/CLLHTTP", exclude: ["README.md", "LICENSE"]),
-
         // Values: no IO, clock, dice or tasks.
         .target(name: "RaftCore", exclude: ["README.md"], swiftSettings: busy),
         .target(
@@ -100,9 +96,7 @@ let package = Package(
             name: "KraftReports", dependencies: ["KraftDirectory", "KraftEngine", "RaftCore"],
             exclude: ["README.md"], swiftSettings: ours),
 
-        .target(
-            name: "KraftHTTP", dependencies: ["CLLHTTP"], exclude: ["README.md"],
-            swiftSettings: ours),
+        .target(name: "KraftHTTP", exclude: ["README.md"], swiftSettings: ours),
 
         .target(
             name: "KraftRedis", dependencies: ["KraftKeyValue", "KraftBase"],
@@ -185,14 +179,14 @@ let package = Package(
         .executableTarget(
             name: "kraft-chaos",
             dependencies: [
-                "KraftTestKit", "KraftConsole", "KraftHTTPClient",
+                "KraftTestKit", "KraftConsole", "KraftHTTPClient", "KraftLoop",
                 argumentParser,
             ], exclude: ["README.md"], swiftSettings: ours),
 
         .executableTarget(
             name: "kraft-bench",
             dependencies: [
-                "KraftMultiRaft", "KraftKeyValue", "KraftDirectory",
+                "KraftMultiRaft", "KraftKeyValue", "KraftDirectory", "KraftLoop",
                 argumentParser,
                 .product(
                     name: "Histogram", package: "hdrhistogram-swift",
@@ -216,7 +210,7 @@ let package = Package(
             swiftSettings: ours),
         .testTarget(
             name: "KraftHTTPTests", dependencies: ["KraftHTTP", "KraftTestKit"],
-            swiftSettings: ours),
+            exclude: ["h11_oracle.py"], swiftSettings: ours),
         .testTarget(
             name: "KraftRedisTests", dependencies: ["KraftRedis", "KraftKeyValue", "KraftTestKit"],
             swiftSettings: ours),

@@ -71,7 +71,7 @@ function allowed(target) {
     if (target == "KraftAdmin")
         return " KraftMultiRaft KraftKeyValue KraftEngine KraftRouting RaftCore KraftLoop " \
             "KraftHTTP KraftRedis KraftDirectory KraftReports "
-    if (target == "KraftHTTP") return " CLLHTTP "
+    if (target == "KraftHTTP") return " "
     if (target == "KraftRedis") return " KraftKeyValue KraftBase RaftCore "
     if (target == "KraftHTTPClient") return " KraftHTTP KraftLoop "
     if (target == "KraftClient")
@@ -84,15 +84,16 @@ function allowed(target) {
         return " KraftSwarm KraftTestKit KraftKeyValue KraftEngine KraftRouting RaftCore " \
             "KraftConsole "
     if (target == "kraft-explore") return " RaftCore KraftConsole "
-    if (target == "kraft-chaos") return " KraftTestKit KraftHTTPClient KraftConsole "
+    if (target == "kraft-chaos") return " KraftTestKit KraftHTTPClient KraftConsole KraftLoop "
     if (target == "kraft-bench")
-        return " KraftMultiRaft KraftKeyValue KraftDirectory KraftEngine KraftRouting RaftCore "
+        return " KraftMultiRaft KraftKeyValue KraftDirectory KraftEngine KraftRouting RaftCore " \
+            "KraftLoop "
     if (target == "kraft-guard") return " KraftEngine KraftRouting RaftCore "
     return ""
 }
 
 function is_ours(module) {
-    return module ~ /^(RaftCore|Kraft[A-Za-z]*|CKraftUV|CLibuv|CXXHash|CLLHTTP)$/ \
+    return module ~ /^(RaftCore|Kraft[A-Za-z]*|CKraftUV|CLibuv|CXXHash)$/ \
         || module ~ /^kraft_(node|bench|guard)$/
 }
 

@@ -1,12 +1,8 @@
-import CLLHTTP
-
 /// The first line and the header fields of a request or response, as received.
 public struct HTTPHead: Sendable {
     /// The methods that servers usually tell apart.
     public enum Method: UInt8, Sendable {
-        // The numbers are llhttp's.
-        case delete = 0
-        case get, head, post, put
+        case delete, get, head, post, put
     }
 
     private struct Field: Sendable {
@@ -19,25 +15,32 @@ public struct HTTPHead: Sendable {
     private var text: [UInt8] = []
     private var targetCount = 0
     private var fields: [Field] = []
-    private var valueStart = 0
 
-    private(set) var methodNumber: UInt8 = 0
+    /// Nil for other methods.
+    public private(set) var method: Method?
+    /// The name of a method that isn't a `Method`.
+    private var otherMethodName = ""
     /// The status of a response; 0 for a request.
-    public private(set) var status = 0
+    public internal(set) var status = 0
     /// Whether the connection can be used for another message.
-    public private(set) var isKeptAlive = true
+    public internal(set) var isKeptAlive = true
     /// HTTP/1.0 closes connections unless both sides agree to keep them.
-    public private(set) var isVersion10 = false
+    public internal(set) var isVersion10 = false
     /// The length of the body, if the head names one.
-    public private(set) var contentLength: Int?
-    public private(set) var isChunked = false
+    public internal(set) var contentLength: Int?
+    public internal(set) var isChunked = false
 
     public var hasBody: Bool { isChunked || (contentLength ?? 0) > 0 }
 
-    /// Nil for other methods.
-    public var method: Method? { Method(rawValue: methodNumber) }
     public var methodName: String {
-        String(cString: llhttp_method_name(llhttp_method_t(rawValue: numericCast(methodNumber))))
+        switch method {
+        case .delete: "DELETE"
+        case .get: "GET"
+        case .head: "HEAD"
+        case .post: "POST"
+        case .put: "PUT"
+        case nil: otherMethodName
+        }
     }
 
     // MARK: Reading
@@ -104,40 +107,39 @@ public struct HTTPHead: Sendable {
 
     // MARK: Writing, by the parser
 
-    var byteCount: Int { text.count }
-
     mutating func removeAll() {
         // Don't keep the memory of a huge head forever.
         let isSmall = text.count <= 4_096
         text.removeAll(keepingCapacity: isSmall)
         fields.removeAll(keepingCapacity: isSmall)
-        targetCount = 0
-        contentLength = nil
+        (targetCount, status, contentLength) = (0, 0, nil)
+        (method, otherMethodName) = (nil, "")
+        (isKeptAlive, isVersion10, isChunked) = (true, false, false)
     }
 
-    mutating func addToTarget(_ bytes: UnsafeRawBufferPointer) {
-        text.append(contentsOf: bytes)
+    mutating func begin(method name: UnsafeRawBufferPointer, target: UnsafeRawBufferPointer) {
+        if name.is("GET") {
+            method = .get
+        } else if name.is("PUT") {
+            method = .put
+        } else if name.is("POST") {
+            method = .post
+        } else if name.is("DELETE") {
+            method = .delete
+        } else if name.is("HEAD") {
+            method = .head
+        } else {
+            otherMethodName = String(decoding: name, as: UTF8.self)
+        }
+        text.append(contentsOf: target)
         targetCount = text.count
     }
 
-    mutating func add(_ bytes: UnsafeRawBufferPointer) { text.append(contentsOf: bytes) }
-
-    mutating func endName() { valueStart = text.count }
-
-    mutating func endValue() {
-        let start = fields.last?.end ?? Int32(targetCount)
+    mutating func add(name: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer) {
+        let start = Int32(text.count)
+        text.append(contentsOf: name)
+        text.append(contentsOf: value)
         fields.append(
-            Field(nameStart: start, valueStart: Int32(valueStart), end: Int32(text.count)))
-    }
-
-    mutating func end(_ parser: UnsafeMutablePointer<llhttp_t>) {
-        methodNumber = parser.pointee.method
-        status = Int(parser.pointee.status_code)
-        isKeptAlive = llhttp_should_keep_alive(parser) != 0
-        isVersion10 = parser.pointee.http_major == 1 && parser.pointee.http_minor == 0
-        isChunked = UInt32(parser.pointee.flags) & UInt32(F_CHUNKED.rawValue) != 0
-        if UInt32(parser.pointee.flags) & UInt32(F_CONTENT_LENGTH.rawValue) != 0 {
-            contentLength = Int(clamping: parser.pointee.content_length)
-        }
+            Field(nameStart: start, valueStart: start + Int32(name.count), end: Int32(text.count)))
     }
 }

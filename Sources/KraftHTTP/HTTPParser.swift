@@ -1,6 +1,7 @@
-import CLLHTTP
-
-/// Splits a byte stream into messages, one event at a time.
+/// Splits a byte stream into messages, one event at a time (RFC 9112).
+///
+/// The events don't depend on how the bytes are cut. An offer to upgrade the connection is an
+/// ordinary field: this server has no other protocol, so HTTP/1.1 continues.
 struct HTTPParser: ~Copyable {
     enum Kind { case requests, responses }
 
@@ -15,189 +16,185 @@ struct HTTPParser: ~Copyable {
         case failed
     }
 
-    /// The limits of a message head. Larger heads are refused.
-    static let headSizeLimitBytes = 80 << 10
-    static let fieldCountLimit = 1_000
-
-    private let state: UnsafeMutablePointer<llhttp_t>
-    /// Has a stable address, because llhttp's callbacks write to it.
-    private let findings: UnsafeMutablePointer<HTTPFindings>
-    private var hasFailed = false
-
-    init(_ kind: Kind) {
-        state = .allocate(capacity: 1)
-        findings = .allocate(capacity: 1)
-        findings.initialize(to: HTTPFindings())
-        llhttp_init(
-            state, kind == .requests ? HTTP_REQUEST : HTTP_RESPONSE, HTTPParser.callbacks)
-        state.pointee.data = UnsafeMutableRawPointer(findings)
+    /// What comes next.
+    private enum State {
+        /// A message. The last one is kept until the first byte of the next arrives.
+        case idle
+        case emptyLines
+        case firstLine
+        case field
+        /// `remainingBytes` of a body with a length.
+        case body
+        case bodyUntilClose
+        case chunkSize
+        /// `remainingBytes` of a chunk.
+        case chunk
+        case chunkEnd
+        case trailer
+        case failed
     }
 
-    deinit {
-        findings.deinitialize(count: 1)
-        findings.deallocate()
-        state.deallocate()
-    }
+    /// The limit of a head, and of the trailers: 80 KiB of text, and room for the separators.
+    static let headSizeLimitBytes = 84 << 10
+    /// The limit of the line that begins a chunk, with its extensions.
+    static let chunkLineLimitBytes = 16 << 10
 
-    var head: HTTPHead { _read { yield findings.pointee.head } }
+    private let kind: Kind
+    private var state = State.idle
+    private var lines = HTTPLineSplitter()
+    private var heads = HTTPHeadParser()
+    private var remainingBytes = 0
 
     /// The part of the body that was kept and hasn't been taken yet.
-    var body: [UInt8] {
-        _read { yield findings.pointee.body }
-        _modify { yield &findings.pointee.body }
-    }
-
+    var body: [UInt8] = []
     /// How many bytes of the body are kept at most. The rest is dropped.
-    var bodyLimit: Int {
-        get { findings.pointee.bodyLimit }
-        set { findings.pointee.bodyLimit = newValue }
-    }
-
+    var bodyLimit = 0
     /// How many bytes of the body have arrived.
-    var bodyCount: Int { findings.pointee.bodyCount }
-
+    private(set) var bodyCount = 0
     /// Set for responses to HEAD requests. They have no body, whatever their heads say.
-    var skipsBodies: Bool {
-        get { findings.pointee.skipsBodies }
-        set { findings.pointee.skipsBodies = newValue }
-    }
+    var skipsBodies = false
+
+    init(_ kind: Kind) { self.kind = kind }
+
+    var head: HTTPHead { _read { yield heads.head } }
 
     /// Parses up to the next event, and removes the parsed bytes from `bytes`. After `head`, call
     /// it again even without further bytes, because the message may already be complete.
     mutating func parse(_ bytes: inout UnsafeRawBufferPointer) -> Event {
-        guard !hasFailed else { return .failed }
         while true {
-            // llhttp compares pointers, so it needs one even if there are no bytes.
-            let start = (bytes.baseAddress ?? UnsafeRawPointer(findings))
-                .assumingMemoryBound(to: CChar.self)
-            let error = llhttp_execute(state, start, bytes.count)
-            guard error != HPE_OK else {
-                bytes = UnsafeRawBufferPointer(rebasing: bytes[bytes.count...])
-                return .starved
-            }
-            let isUpgrade = error == HPE_PAUSED_UPGRADE
-            guard isUpgrade || error == HPE_PAUSED, let position = llhttp_get_error_pos(state)
-            else {
-                hasFailed = true
-                return .failed
-            }
-            let used = min(max(0, position - start), bytes.count)
-            bytes = UnsafeRawBufferPointer(rebasing: bytes[used...])
-            if isUpgrade {
-                // This server offers no other protocol, so the connection continues with HTTP/1.1.
-                llhttp_resume_after_upgrade(state)
-                continue
-            }
-            llhttp_resume(state)
-            return findings.pointee.isInBody ? .head : .end
+            guard let event = step(&bytes) else { continue }
+            if event == .failed { state = .failed }
+            return event
         }
     }
 
     /// The stream has ended. Returns `end` if this completes a message.
     mutating func finish() -> Event {
-        guard !hasFailed, findings.pointee.isInBody else { return .starved }
-        let error = llhttp_finish(state)
-        return error == HPE_OK || error == HPE_PAUSED ? .end : .failed
+        switch state {
+        case .idle, .emptyLines, .firstLine, .field, .failed: .starved
+        case .bodyUntilClose: endMessage()
+        case .body where remainingBytes == 0: endMessage()
+        case .body, .chunkSize, .chunk, .chunkEnd, .trailer: .failed
+        }
     }
 
-    // Written once, before it is used.
-    private nonisolated(unsafe) static let callbacks: UnsafePointer<llhttp_settings_t> = {
-        let callbacks = UnsafeMutablePointer<llhttp_settings_t>.allocate(capacity: 1)
-        llhttp_settings_init(callbacks)
-        callbacks.pointee.on_message_begin = { HTTPFindings.of($0).pointee.begin() }
-        callbacks.pointee.on_url = {
-            HTTPFindings.of($0).pointee.target(.init(start: $1, count: $2))
-        }
-        callbacks.pointee.on_header_field = {
-            HTTPFindings.of($0).pointee.field(.init(start: $1, count: $2))
-        }
-        callbacks.pointee.on_header_value = {
-            HTTPFindings.of($0).pointee.field(.init(start: $1, count: $2))
-        }
-        callbacks.pointee.on_header_field_complete = { HTTPFindings.of($0).pointee.endName() }
-        callbacks.pointee.on_header_value_complete = { HTTPFindings.of($0).pointee.endValue() }
-        callbacks.pointee.on_headers_complete = { HTTPFindings.of($0).pointee.endHead($0) }
-        callbacks.pointee.on_body = {
-            HTTPFindings.of($0).pointee.body(.init(start: $1, count: $2))
-        }
-        callbacks.pointee.on_message_complete = { HTTPFindings.of($0).pointee.endMessage() }
-        return UnsafePointer(callbacks)
-    }()
-}
-
-/// What llhttp has found. Each method implements one of its callbacks and returns its error code.
-private struct HTTPFindings {
-    var head = HTTPHead()
-    var body: [UInt8] = []
-    var bodyLimit = 0
-    var bodyCount = 0
-    var isInBody = false
-    var skipsBodies = false
-
-    private static let proceed: Int32 = 0
-    private static let tooLarge = Int32(HPE_USER.rawValue)
-    private static let pause = Int32(HPE_PAUSED.rawValue)
-
+    /// Reads one line or one run of the body. Nil if there is nothing to report yet.
     @inline(__always)
-    static func of(_ parser: UnsafeMutablePointer<llhttp_t>?) -> UnsafeMutablePointer<HTTPFindings>
-    {
-        guard let data = parser?.pointee.data else { preconditionFailure("a parser without data") }
-        return data.assumingMemoryBound(to: HTTPFindings.self)
-    }
-
-    mutating func begin() -> Int32 {
-        head.removeAll()
-        body.removeAll(keepingCapacity: body.capacity <= 4_096)
-        (bodyCount, bodyLimit, isInBody) = (0, 0, false)
-        return HTTPFindings.proceed
-    }
-
-    mutating func target(_ bytes: UnsafeRawBufferPointer) -> Int32 {
-        guard head.byteCount + bytes.count <= HTTPParser.headSizeLimitBytes else {
-            return HTTPFindings.tooLarge
+    private mutating func step(_ bytes: inout UnsafeRawBufferPointer) -> Event? {
+        switch state {
+        case .failed: return .failed
+        case .idle:
+            guard !bytes.isEmpty else { return .starved }
+            beginMessage()
+        case .emptyLines:
+            // Some clients send a line end after a body (section 2.2).
+            guard lines.skipLineEnds(&bytes) else { return .failed }
+            guard !bytes.isEmpty else { return .starved }
+            state = .firstLine
+        case .bodyUntilClose:
+            keep(bytes.count, of: &bytes)
+            return .starved
+        case .body, .chunk:
+            let count = min(remainingBytes, bytes.count)
+            keep(count, of: &bytes)
+            remainingBytes -= count
+            guard remainingBytes == 0 else { return .starved }
+            guard state == .chunk else { return endMessage() }
+            // The CRLF after a chunk has usually arrived with it.
+            guard bytes.count >= 2, bytes[0] == .cr, bytes[1] == .lf else {
+                expect(.chunkEnd, withinBytes: 2)
+                return nil
+            }
+            bytes.advance(by: 2)
+            expect(.chunkSize, withinBytes: HTTPParser.chunkLineLimitBytes)
+        case .firstLine, .field, .chunkSize, .chunkEnd, .trailer:
+            switch lines.next(&bytes) {
+            case .line(let line): return read(line)
+            case .joined(let line): return line.withUnsafeBytes { read($0) }
+            case .starved: return .starved
+            case .failed: return .failed
+            }
         }
-        head.addToTarget(bytes)
-        return HTTPFindings.proceed
+        return nil
     }
 
-    /// A part of a name or a value. Fields after a chunked body (trailers) are ignored.
-    mutating func field(_ bytes: UnsafeRawBufferPointer) -> Int32 {
-        guard !isInBody else { return HTTPFindings.proceed }
-        guard head.byteCount + bytes.count <= HTTPParser.headSizeLimitBytes,
-            head.fieldCount < HTTPParser.fieldCountLimit
-        else { return HTTPFindings.tooLarge }
-        head.add(bytes)
-        return HTTPFindings.proceed
+    private mutating func read(_ line: UnsafeRawBufferPointer) -> Event? {
+        var cursor = HTTPCursor(line)
+        switch state {
+        case .firstLine:
+            state = .field
+            let isValid =
+                kind == .requests ? heads.readRequestLine(line) : heads.readStatusLine(line)
+            return isValid ? nil : .failed
+        case .field where line.isEmpty: return endHead()
+        case .field: return heads.readField(line) ? nil : .failed
+        case .chunkSize:
+            guard let size = cursor.chunkSize() else { return .failed }
+            remainingBytes = size
+            if size > 0 {
+                state = .chunk
+            } else {
+                expect(.trailer, withinBytes: HTTPParser.headSizeLimitBytes)
+            }
+        case .chunkEnd:
+            // The budget has left room for nothing but the CRLF.
+            expect(.chunkSize, withinBytes: HTTPParser.chunkLineLimitBytes)
+        case .trailer where line.isEmpty: return endMessage()
+        case .trailer:
+            // Trailers are checked and dropped, so they can't pose as fields of the head.
+            guard let field = cursor.field(), !HTTPHeadParser.isFraming(field.name) else {
+                return .failed
+            }
+        case .idle, .emptyLines, .body, .bodyUntilClose, .chunk, .failed:
+            preconditionFailure("no line is expected")
+        }
+        return nil
     }
 
-    mutating func endName() -> Int32 {
-        if !isInBody { head.endName() }
-        return HTTPFindings.proceed
+    private mutating func expect(_ next: State, withinBytes limit: Int) {
+        state = next
+        lines.budgetBytes = limit
     }
 
-    mutating func endValue() -> Int32 {
-        if !isInBody { head.endValue() }
-        return HTTPFindings.proceed
+    private mutating func beginMessage() {
+        heads.removeAll()
+        if !body.isEmpty { body.removeAll(keepingCapacity: body.capacity <= 4_096) }
+        (bodyCount, bodyLimit, remainingBytes) = (0, 0, 0)
+        expect(.emptyLines, withinBytes: HTTPParser.headSizeLimitBytes)
     }
 
-    mutating func endHead(_ parser: UnsafeMutablePointer<llhttp_t>?) -> Int32 {
-        guard let parser else { return HTTPFindings.tooLarge }
-        head.end(parser)
-        isInBody = true
-        // The flag has the same effect as the return value 1, but also allows a pause.
-        if skipsBodies { parser.pointee.flags |= UInt16(F_SKIPBODY.rawValue) }
-        return HTTPFindings.pause
+    /// Decides where the body ends (section 6.3).
+    private mutating func endHead() -> Event {
+        guard heads.end() else { return .failed }
+        let status = heads.head.status
+        state = .body
+        if kind == .responses, skipsBodies || status < 200 || status == 204 || status == 304 {
+            return .head
+        }
+        if heads.head.isChunked {
+            expect(.chunkSize, withinBytes: HTTPParser.chunkLineLimitBytes)
+        } else if let length = heads.head.contentLength {
+            remainingBytes = length
+        } else if kind == .responses {
+            state = .bodyUntilClose
+            heads.endConnection()
+        }
+        return .head
     }
 
-    mutating func body(_ bytes: UnsafeRawBufferPointer) -> Int32 {
-        let room = max(0, bodyLimit - bodyCount)
-        bodyCount += bytes.count
-        if room > 0 { body.append(contentsOf: bytes.prefix(room)) }
-        return HTTPFindings.proceed
+    /// Moves `count` bytes to the body, as far as it has room.
+    @inline(__always)
+    private mutating func keep(_ count: Int, of bytes: inout UnsafeRawBufferPointer) {
+        let kept = min(count, bodyLimit - bodyCount)
+        if kept > 0 {
+            body.append(contentsOf: UnsafeRawBufferPointer(start: bytes.baseAddress, count: kept))
+        }
+        bodyCount += count
+        bytes.advance(by: count)
     }
 
-    mutating func endMessage() -> Int32 {
-        isInBody = false
-        return HTTPFindings.pause
+    private mutating func endMessage() -> Event {
+        state = .idle
+        return .end
     }
 }

@@ -94,6 +94,11 @@ public struct HTTPServerStream: ~Copyable {
                 // The request has already been answered.
                 phase = .ended
                 return .none
+            case (.failed, .collecting) where parser.bodyCount > bodyLimit:
+                // The limit was exceeded first, as it would be if the bytes had come one by one.
+                isLast = true
+                phase = .decision
+                return .tooLarge
             case (.failed, _):
                 isLast = true
                 phase = .decision
@@ -166,8 +171,10 @@ public struct HTTPServerStream: ~Copyable {
     }
 
     /// Some clients wait up to a second for an interim response before they send the body.
+    /// HTTP/1.0 has no interim responses (RFC 9110, section 10.1.1).
     private var isWaitedFor: Bool {
-        parser.head.hasBody && parser.head["expect"]?.lowercased() == "100-continue"
+        parser.head.hasBody && !parser.head.isVersion10
+            && parser.head["expect"]?.lowercased() == "100-continue"
     }
 
     /// The part of a streamed body that has arrived since the last call.

@@ -126,6 +126,19 @@ struct HTTPServerStreamTests {
             serve("GET /a HTTP/1.1\r\nExpect: 100-continue\r\n\r\n") == answer("200 OK", "GET /a "))
     }
 
+    @Test("an HTTP/1.0 client doesn't get 100 Continue")
+    func noContinueInVersion10() {
+        let head = "PUT /a HTTP/1.0\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n"
+        #expect(serve(head) == "")
+        #expect(serve(head + "a") == answer("200 OK", "PUT /a a", "Connection: close\r\n"))
+    }
+
+    @Test("a body that is too large and then malformed is too large", arguments: [1, Int.max])
+    func tooLargeThenMalformed(partSize: Int) {
+        let text = "PUT /a HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nabc"
+        #expect(serve(text, partSize: partSize, limit: 1).hasPrefix("HTTP/1.1 413"))
+    }
+
     @Test("connections end when the client wants it, and by default in HTTP/1.0")
     func keepAlive() {
         let close = "Connection: close\r\n"
