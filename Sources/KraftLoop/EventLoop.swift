@@ -35,7 +35,7 @@ package final class EventLoop: @unchecked Sendable {
     private let check: UnsafeMutablePointer<uv_check_t>
     private let inbox = Mutex(Inbox())
 
-    private var thread = uv_thread_t()
+    private var thread = kraft_thread()
     /// Holds the thread back until `thread` is set.
     private let startGate = UnsafeMutablePointer<uv_sem_t>.allocate(capacity: 1)
     private var isStarted = false
@@ -108,14 +108,14 @@ package final class EventLoop: @unchecked Sendable {
         precondition(!isStarted, "an event loop is started once")
         isStarted = true
         let context = Unmanaged.passRetained(self)
-        var id = uv_thread_t()
-        let status = uv_thread_create(&id, loopThread, context.toOpaque())
+        var started = kraft_thread()
+        let status = uv_thread_create(&started.id, loopThread, context.toOpaque())
         guard status == 0 else {
             context.release()
             isStarted = false
             throw LoopError(status, "start a thread")
         }
-        thread = id
+        thread = started
         uv_sem_post(startGate)
     }
 
@@ -135,8 +135,8 @@ package final class EventLoop: @unchecked Sendable {
     /// Waits for the thread to end. Call it once, and not on the loop.
     package func join() {
         precondition(!isOnLoop, "an event loop can't wait for itself")
-        var id = thread
-        uv_thread_join(&id)
+        var ending = thread
+        uv_thread_join(&ending.id)
     }
 
     private func closeOwnHandles() {
@@ -166,10 +166,7 @@ package final class EventLoop: @unchecked Sendable {
         atExit = []
     }
 
-    package var isOnLoop: Bool {
-        var (mine, other) = (thread, uv_thread_self())
-        return uv_thread_equal(&mine, &other) != 0
-    }
+    package var isOnLoop: Bool { kraft_thread_is_current(thread) != 0 }
 
     package func preconditionOnLoop() {
         precondition(isOnLoop || !isStarted, "must be called on the loop")

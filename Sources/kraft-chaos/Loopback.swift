@@ -1,4 +1,5 @@
 import Foundation
+import KraftLoop
 
 /// Plain loopback sockets.
 enum Loopback {
@@ -17,8 +18,7 @@ enum Loopback {
 
     /// A non-blocking listener. Port 0 picks a free port. Nil if the port is taken.
     static func listen(on port: UInt16) -> Int32? {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | 0o4000, 0)
-        guard descriptor >= 0 else { return nil }
+        guard let descriptor = nonBlockingSocket() else { return nil }
         var one: Int32 = 1
         setsockopt(
             descriptor, SOL_SOCKET, SO_REUSEADDR, &one, socklen_t(MemoryLayout<Int32>.size))
@@ -33,8 +33,7 @@ enum Loopback {
 
     /// Starts a non-blocking connection.
     static func connect(to port: UInt16) -> Int32? {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | 0o4000, 0)
-        guard descriptor >= 0 else { return nil }
+        guard let descriptor = nonBlockingSocket() else { return nil }
         let result = onAddress(port) { Foundation.connect(descriptor, $0, $1) }
         guard result == 0 || errno == EINPROGRESS else {
             Foundation.close(descriptor)
@@ -52,6 +51,16 @@ enum Loopback {
             }
         }
         return UInt16(bigEndian: address.sin_port)
+    }
+
+    private static func nonBlockingSocket() -> Int32? {
+        let descriptor = socket(AF_INET, Platform.streamSocketType, 0)
+        guard descriptor >= 0 else { return nil }
+        guard fcntl(descriptor, F_SETFL, O_NONBLOCK) == 0 else {
+            Foundation.close(descriptor)
+            return nil
+        }
+        return descriptor
     }
 
     private static func onAddress(

@@ -107,8 +107,12 @@ final class Fleet {
     private var cpuSeconds: Double {
         var usage = rusage()
         var total = 0.0
-        for who in [RUSAGE_CHILDREN.rawValue, RUSAGE_SELF.rawValue] {
-            getrusage(__rusage_who_t(who), &usage)
+        for who in [RUSAGE_CHILDREN, RUSAGE_SELF] {
+            #if canImport(Glibc)
+                getrusage(__rusage_who_t(who.rawValue), &usage)
+            #else
+                getrusage(who, &usage)
+            #endif
             for time in [usage.ru_utime, usage.ru_stime] {
                 total += Double(time.tv_sec) + Double(time.tv_usec) / 1e6
             }

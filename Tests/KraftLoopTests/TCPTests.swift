@@ -99,7 +99,7 @@ struct TCPTests {
     @Test func `close gives up on a peer that never reads`() async throws {
         try await EventLoop.with { loop in
             // Listens, but nobody ever takes the connection up.
-            let silent = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+            let silent = socket(AF_INET, Platform.streamSocketType, 0)
             defer { _ = close(silent) }
             #expect(listen(silent, 1) == 0)
             var address = sockaddr_in()

@@ -1,4 +1,5 @@
 import Foundation
+import KraftLoop
 
 /// Measures the cost of a durable write on the disk itself: 4 KiB and fdatasync, one after the
 /// other, into a file whose blocks are already allocated.
@@ -28,7 +29,7 @@ struct DiskProbe {
         var now = monotonicClock()
         while now < end {
             try write(block, descriptor, at: number % DiskProbe.blockCount * DiskProbe.blockSize)
-            guard fdatasync(descriptor) == 0 else {
+            guard Platform.syncData(descriptor) else {
                 throw BenchFailure("fdatasync failed in \(folder)")
             }
             let done = monotonicClock()

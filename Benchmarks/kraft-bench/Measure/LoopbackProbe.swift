@@ -1,4 +1,5 @@
 import Foundation
+import KraftLoop
 
 /// Measures the cost of a round trip on the machine's own network: 64 bytes over TCP on loopback
 /// and back, one after the other, between two threads.
@@ -49,14 +50,14 @@ struct LoopbackProbe {
 
     /// Returns both ends of a connection.
     private static func connect() throws -> (Int32, Int32) {
-        let listener = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        let listener = socket(AF_INET, Platform.streamSocketType, 0)
         guard listener >= 0 else { throw BenchFailure("no socket for a probe") }
         defer { close(listener) }
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
         address.sin_addr = in_addr(s_addr: UInt32(0x7F00_0001).bigEndian)
         var size = socklen_t(MemoryLayout<sockaddr_in>.size)
-        let client = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        let client = socket(AF_INET, Platform.streamSocketType, 0)
         let isConnected = withUnsafeMutablePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { address in
                 // Port 0 picks a free one.

@@ -64,7 +64,11 @@ struct ProcessUsage: Codable, Sendable {
 
     static func current() -> ProcessUsage {
         var usage = rusage()
-        getrusage(RUSAGE_SELF.rawValue, &usage)
+        #if canImport(Glibc)
+            getrusage(RUSAGE_SELF.rawValue, &usage)
+        #else
+            getrusage(RUSAGE_SELF, &usage)
+        #endif
         return ProcessUsage(
             userMicroseconds: microseconds(usage.ru_utime),
             systemMicroseconds: microseconds(usage.ru_stime), residentBytes: resident(),

@@ -34,9 +34,13 @@ final class Pacer: Sendable {
     func stop() { isOver.store(true, ordering: .relaxed) }
 
     private static func sleep(until clock: UInt64) {
-        var time = timespec()
-        time.tv_sec = Int(clock / 1_000_000_000)
-        time.tv_nsec = Int(clock % 1_000_000_000)
-        _ = clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &time, nil)
+        #if os(Linux)
+            var time = timespec()
+            time.tv_sec = Int(clock / 1_000_000_000)
+            time.tv_nsec = Int(clock % 1_000_000_000)
+            _ = clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &time, nil)
+        #else
+            Thread.sleep(forTimeInterval: Double(clock - min(clock, monotonicClock())) / 1e9)
+        #endif
     }
 }

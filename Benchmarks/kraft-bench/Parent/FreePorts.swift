@@ -1,4 +1,5 @@
 import Foundation
+import KraftLoop
 
 /// Finds loopback ports on which nothing listens at the moment.
 enum FreePorts {
@@ -16,7 +17,7 @@ enum FreePorts {
     }
 
     private static func isFree(_ port: UInt16) -> Bool {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        let descriptor = socket(AF_INET, Platform.streamSocketType, 0)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
         var address = sockaddr_in()

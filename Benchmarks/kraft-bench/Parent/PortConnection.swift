@@ -1,4 +1,5 @@
 import Foundation
+import KraftLoop
 
 /// A blocking connection to one of a node's ports, for one thread.
 final class PortConnection {
@@ -12,7 +13,7 @@ final class PortConnection {
     private var part = [UInt8](repeating: 0, count: 16 << 10)
 
     init(port: UInt16) throws {
-        descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        descriptor = socket(AF_INET, Platform.streamSocketType, 0)
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
         address.sin_port = port.bigEndian

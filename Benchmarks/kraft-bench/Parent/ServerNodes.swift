@@ -64,14 +64,18 @@ struct ServerNodes: Sendable {
         try? PortConnection(port: port).get(path)
     }
 
-    /// The CPU time that all nodes have used.
+    /// The CPU time that all nodes have used. 0 on systems other than Linux.
     var cpuMicroseconds: UInt64 {
-        processes.reduce(0) { sum, process in
-            var (clock, time) = (clockid_t(), timespec())
-            guard clock_getcpuclockid(process, &clock) == 0, clock_gettime(clock, &time) == 0
-            else { return sum }
-            return sum + UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_nsec) / 1_000
-        }
+        #if os(Linux)
+            processes.reduce(0) { sum, process in
+                var (clock, time) = (clockid_t(), timespec())
+                guard clock_getcpuclockid(process, &clock) == 0, clock_gettime(clock, &time) == 0
+                else { return sum }
+                return sum + UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_nsec) / 1_000
+            }
+        #else
+            0
+        #endif
     }
 
     // MARK: Groups

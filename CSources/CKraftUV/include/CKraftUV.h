@@ -6,6 +6,17 @@
 #include <sys/socket.h>
 #include <uv.h>
 
+// A thread's id is a number on Linux and a pointer on macOS. In a struct, Swift can start with zero
+// for both.
+struct kraft_thread {
+    uv_thread_t id;
+};
+
+static inline int kraft_thread_is_current(struct kraft_thread thread) {
+    uv_thread_t current = uv_thread_self();
+    return uv_thread_equal(&thread.id, &current);
+}
+
 #pragma clang assume_nonnull begin
 
 // Allocation: each function returns NULL and sets `status` to a libuv error if it fails. `context`

@@ -1,11 +1,12 @@
 import Foundation
+import KraftLoop
 
 /// A plain TCP connection to a loopback port, for bytes that no client would send.
 struct RawSocket: ~Copyable {
     private let descriptor: Int32
 
     init(port: UInt16) throws {
-        descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        descriptor = socket(AF_INET, Platform.streamSocketType, 0)
         var patience = timeval(tv_sec: 5, tv_usec: 0)
         let size = socklen_t(MemoryLayout<timeval>.size)
         setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &patience, size)
