@@ -50,7 +50,7 @@ struct UpgradeRun {
         async let accounts = together(UpgradeRun.bankClients) {
             await bankClient($0).run(while: isWanted)
         }
-        async let recorded = together(UpgradeRun.historyClients) { number in
+        async let recorded: [Void] = together(UpgradeRun.historyClients) { number in
             guard let session = await ClientSession(cluster, attempts, while: isWanted) else {
                 return
             }
