@@ -24,8 +24,8 @@ struct PinnedBytesTests {
         let messages = WireSamples.messages.filter { $0[0] & 0x7F <= MessageTag.folders.rawValue }
         let binding = ConnectionNonces(dialler: 1, acceptor: 2).fromDialler
         let frame = WireSamples.frame(.hello, hello.encoded(), binding: binding)
-        #expect(checksum(messages) == 0)
-        #expect(checksum([frame]) == 0)
+        #expect(checksum(messages) == 13_608_158_530_278_804_465)
+        #expect(checksum([frame]) == 1_898_500_322_309_293_565)
     }
 
     @Test("Segments and records of format 3, which a node writes until all are upgraded")
@@ -41,6 +41,8 @@ struct PinnedBytesTests {
             .checkpoint, encoded(try #require(WireSamples.checkpoint)), index: 1, term: 1, count: 0)
         log.add(.nodeLists, encoded(WireSamples.nodeLists), index: 0, term: 0, count: 0)
         log.write()
-        #expect(checksum(log.memory.segments.sorted { $0.key < $1.key }.map(\.value)) == 0)
+        #expect(
+            checksum(log.memory.segments.sorted { $0.key < $1.key }.map(\.value))
+                == 8_050_952_519_236_307_403)
     }
 }

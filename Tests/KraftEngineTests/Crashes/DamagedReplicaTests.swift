@@ -9,9 +9,9 @@ import Testing
 struct DamagedReplicaTests {
     @Test("One neither votes nor acknowledges, until others have replaced it")
     func silent() throws {
-        let damaged = try (1...8).count { seed in try isDamaged(seed: seed) }
+        let damaged = try (1...32).count { seed in try isDamaged(seed: seed) }
         // Of the sums of sectors nothing hangs as long as what they sum up is whole.
-        #expect(damaged > 3)
+        #expect(damaged > 7)
     }
 
     /// False if what rots matters to nobody.

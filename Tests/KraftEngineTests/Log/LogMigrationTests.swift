@@ -153,6 +153,8 @@ struct LogMigrationTests {
         }
         var configuration = EngineConfiguration(node: 1, clusterID: "test", peers: [])
         configuration.log = log.limits
+        // The whole log stays in memory, so nothing has to be read back.
+        configuration.log.cacheSizeBytes = 1 << 20
         configuration.limits.commandSizeBytes = 8 << 10
         var now = Instant.zero
         var engine = try Engine(configuration, directory: &log.memory, boot: 1, seed: 1, now: now)
