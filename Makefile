@@ -89,7 +89,10 @@ release: setup ## one file that needs no Swift toolchain to run: .build/kraft-no
 test: setup-tests lint build ## lint, all tests, quick benchmark, guards, example; time limits
 	@scripts/test $(BIN) $(TEST_SECONDS) $(BENCH_SECONDS) $(EXAMPLE_SECONDS) $(CONFIG)
 
-check: setup lint ## lint and the tests of values, without the long searches: for between commits
+check: setup ## lint and the tests of values, without the long searches: for between commits
+	@scripts/setup-lint
+	@scripts/lint --changed
+	@scripts/mutate --check
 	@scripts/check $(TEST_SECONDS) $(STRICT)
 
 lint: ## checks format, imports, purity of the values, scripts, and that all mutants apply

@@ -26,7 +26,7 @@ import Testing
             """)
         #expect(sum(" done") > 0 && sum("killed") > 0)
         // The two seeds of a debug build are too few for that.
-        for kind in ["split", "merge", "leave"] where !_isDebugAssertConfiguration() {
+        for kind in ["split", "merge", "leave"] where PlanRunTests.count > 2 {
             #expect(counts["\(kind) done"] > 0, "\(kind)")
         }
     }

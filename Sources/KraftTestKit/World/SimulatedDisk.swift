@@ -362,6 +362,18 @@ final class SimulatedDisk: LogDirectory {
         return true
     }
 
+    /// Flips a bit where the log first has these bytes. Returns whether it has them.
+    func decay(within bytes: [UInt8]) -> Bool {
+        for place in segments.indices {
+            guard let found = segments[place].durable.firstRange(of: bytes) else { continue }
+            segments[place].durable[found.lowerBound + random.below(bytes.count)] ^= 1
+            segments[place].cached = segments[place].durable
+            isDecayed = true
+            return true
+        }
+        return false
+    }
+
     private func usedSectors(_ place: Int) -> [Int] {
         let bytes = segments[place].durable
         return (0..<bytes.count / SimulatedDisk.sectorSize).filter { sector in

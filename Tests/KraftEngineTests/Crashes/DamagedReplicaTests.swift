@@ -7,15 +7,10 @@ import Testing
 
 @Suite("Damaged replicas")
 struct DamagedReplicaTests {
-    @Test("One neither votes nor acknowledges, until others have replaced it")
-    func silent() throws {
-        let damaged = try (1...32).count { seed in try isDamaged(seed: seed) }
-        // Of the sums of sectors nothing hangs as long as what they sum up is whole.
-        #expect(damaged > 7)
-    }
-
-    /// False if what rots matters to nobody.
-    private func isDamaged(seed: UInt64) throws -> Bool {
+    @Test(
+        "One neither votes nor acknowledges, until others have replaced it",
+        arguments: UInt64(1)...8)
+    func silent(seed: UInt64) throws {
         let name = try #require(GroupName("trio"))
         let life = try CrashableCluster(seed: seed)
         try life.create([name.string], on: [1, 2, 3])
@@ -26,22 +21,18 @@ struct DamagedReplicaTests {
         }
         let after = CrashableCluster(after: life, .kept, seed: seed << 20)
         after.toleratesDamage = true
-        #expect(after.disks[0].decay(.flippedBit))
+        // The padding of a command.
+        #expect(after.disks[0].decay(within: Array(repeating: UInt8(2 * seed + 1), count: 100)))
         #expect(try after.startVictim(.any))
-        let isDamaged = after.nodes[0].engine.rare.damagesFound > 0
+        try #require(after.nodes[0].engine.rare.damagesFound > 0)
         try after.startOthers()
-        guard isDamaged else { return false }
         // It may have acknowledged what it lost: of the two that talk only one may be counted.
         after.isolate(2, true)
         for _ in 0..<100 {
             try after.run(milliseconds: 100)
-            guard after.leader(of: name) == nil else {
-                Issue.record("it voted")
-                return true
-            }
+            try #require(after.leader(of: name) == nil, "it voted")
         }
         after.isolate(2, false)
         try CrashProof.expectLife(of: after)
-        return true
     }
 }

@@ -25,15 +25,22 @@ struct BackupKeysTests {
         return store
     }
 
+    private static func session(of group: String) -> SessionID {
+        SessionID(UInt64(group.utf8.last ?? 1))
+    }
+
     /// A group's backup.
     private func file(
         _ name: String, epoch: Epoch = Epoch(2), _ store: KeyValueStore = KeyValueStore()
     ) throws -> [UInt8] {
+        // Each group has a session of its own.
+        var sessions = SessionTable()
+        _ = sessions.open(BackupKeysTests.session(of: name), ttl: 60_000, at: LogIndex(2))
         let state = EngineState(
             name: try #require(GroupName(name)), incarnation: 1, epoch: epoch,
             configuration: .init(
                 index: LogIndex(1), membership: try #require(Membership(voters: [1]))),
-            sessions: nil)
+            sessions: sessions)
         var encoded = ByteWriter()
         state.encode(into: &encoded)
         let position = EntryPosition(index: LogIndex(200), term: Term(3))
@@ -102,6 +109,20 @@ struct BackupKeysTests {
         }
     }
 
+    @Test func `the sessions of all files are united, even if no key is misplaced`() throws {
+        try withBackup([("kv-0", KeyValueStore()), ("kv-1", KeyValueStore())]) { keys in
+            let found = try keys.survey(BackupKeys.parts(of: sharding(["kv-0", "kv-1"])))
+            #expect(!found.isMisplaced)
+            var scan = SnapshotScan()
+            try BackupKeys.replacing(
+                contentOf: file("kv-0"), with: KeyValueStore(), after: keys.lastVersion,
+                sessions: found.sessions
+            ).withUnsafeBytes { try scan.receive($0) }
+            #expect(
+                try scan.state().sessions?.ids == ["kv-0", "kv-1"].map(BackupKeysTests.session))
+        }
+    }
+
     @Test func `a key in two files is noticed`() throws {
         let (lower, upper) = (try store(0..<20), try store(19..<40))
         try withBackup([("kv-0", lower), ("kv-1", upper)]) { keys in
@@ -142,6 +163,45 @@ struct BackupKeysTests {
                 }
                 #expect(hasRefused == isRefused, "epoch \(epoch), parts of \(partSize)")
             }
+        }
+    }
+
+    /// A backup with these pieces, whose engine state starts with this version.
+    private func file(pieces: [[UInt8]], stateVersion: UInt8 = 2) throws -> [UInt8] {
+        var scan = SnapshotScan()
+        try file("kv-0", epoch: .first).withUnsafeBytes { try scan.receive($0) }
+        var encoder = SnapshotEncoder(name: try #require(scan.name))
+        var file = ByteWriter()
+        encoder.begin(engineState: [stateVersion] + scan.engineState.dropFirst(), into: &file)
+        for piece in pieces { piece.withUnsafeBytes { encoder.piece($0, into: &file) } }
+        encoder.end(into: &file)
+        return file.bytes
+    }
+
+    @Test(arguments: [("plain", false), ("own{tag}", false), ("other{tag}", true)])
+    func `a state of format 2 is refused alone if another group owns a key with braces`(
+        key: String, isRefused: Bool
+    ) throws {
+        var record = ByteWriter()
+        record.write(UInt16(key.utf8.count))
+        record.write(UInt32(1))
+        record.write(UInt64(5))
+        record.write(raw: Array("\(key)v".utf8))
+        var check = MovedKeysCheck { $0.starts(with: "own".utf8) }
+        let bytes = try file(pieces: [[1], record.bytes])
+        #expect(((try? check.take(bytes)) == nil) == isRefused)
+    }
+
+    @Test func `a backup of a newer version says so, and isn't called damaged`() throws {
+        var newer = try file("kv-0")
+        let name = try facts(of: newer).name
+        newer.replaceSubrange(
+            ..<SnapshotFormat.preambleSize,
+            with: SnapshotFormat.preamble(name, version: SnapshotFormat.version + 1))
+        for bytes in [newer, try file(pieces: [], stateVersion: 200)] {
+            let error = try #require(throws: SnapshotDecoder.Damage.self) { try facts(of: bytes) }
+            #expect("\(error)".contains("written by a newer version"))
+            #expect(!"\(error)".contains("damaged"))
         }
     }
 

@@ -68,9 +68,10 @@ struct BackupManifestTests {
         bytes = try manifest.encoded()
         #expect(throws: KraftError.self) { try BackupManifest(bytes) }
         manifest = try sample()
-        manifest.version = 2
+        manifest.version = BackupManifest.currentVersion + 1
         bytes = try manifest.encoded()
-        #expect(throws: KraftError.self) { try BackupManifest(bytes) }
+        let error = #expect(throws: KraftError.self) { try BackupManifest(bytes) }
+        #expect(error?.message.contains("written by a newer version") == true)
     }
 
     @Test("nodes are named by their HTTP ports, or by URLs")
