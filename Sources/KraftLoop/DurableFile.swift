@@ -23,11 +23,11 @@ package final class DurableFile: Sendable {
     /// Opens an existing file.
     package init(_ path: String) throws(LoopError) {
         file = try File(path, .write)
-        direct = kraft_open_direct(path, 1)
+        direct = OpenFiles.open { kraft_open_direct(path, 1) }
         isDirect = Atomic(direct >= 0)
     }
 
-    deinit { if direct >= 0 { _ = close(direct) } }
+    deinit { if direct >= 0 { OpenFiles.close(direct) } }
 
     /// Writes all pieces one after the other. After an error the content of that part of the file
     /// is unknown: don't write there again.

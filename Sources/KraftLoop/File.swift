@@ -28,11 +28,11 @@ package final class File: Sendable {
             case .reuse: O_RDWR | O_CREAT
             }
         self.path = path
-        descriptor = kraft_open(path, flags, 0o644)
-        guard descriptor >= 0 else { throw LoopError(descriptor, "open \(path)") }
+        descriptor = OpenFiles.open { kraft_open(path, flags, 0o644) }
+        guard descriptor >= 0 else { throw LoopError(opening: descriptor, "open \(path)") }
     }
 
-    deinit { _ = close(descriptor) }
+    deinit { if descriptor >= 0 { OpenFiles.close(descriptor) } }
 
     package func size() throws(LoopError) -> Int {
         var status = stat()

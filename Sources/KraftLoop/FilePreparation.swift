@@ -36,6 +36,10 @@ package final class FilePreparation: @unchecked Sendable {
     /// Bypasses the page cache, if the file system supports that; otherwise negative.
     private var direct: Int32 = -1
     private var offset = 0
+    /// The old file has become the temporary one.
+    private var isRecycled = false
+    /// The file has its name, which may not be durable yet.
+    private var isNamed = false
 
     /// Does nothing until `advance` is called.
     ///
@@ -56,7 +60,16 @@ package final class FilePreparation: @unchecked Sendable {
     deinit { closeDirect() }
 
     /// Writes about this many more bytes. Returns true when the file is complete.
+    ///
+    /// After an error with `isOutOfFiles`, the call can be repeated.
     package func advance(by byteCount: Int) throws(LoopError) -> Bool {
+        if !isNamed { isNamed = try fill(by: byteCount) }
+        if isNamed { try folder.sync() }
+        return isNamed
+    }
+
+    /// Returns true when the file has got its name.
+    private func fill(by byteCount: Int) throws(LoopError) -> Bool {
         do throws(LoopError) {
             if file == nil { try begin() }
             guard let file else { preconditionFailure("there is no file to continue") }
@@ -70,22 +83,21 @@ package final class FilePreparation: @unchecked Sendable {
             }
         } catch {
             // Otherwise the unfinished file would keep a full disk full.
-            _ = unlink(temporary)
+            if !error.isOutOfFiles { _ = unlink(temporary) }
             throw error
         }
-        try folder.sync()
         return true
     }
 
     private func begin() throws(LoopError) {
-        let isRecycled = recycled.map { rename($0, temporary) == 0 } ?? false
+        if !isRecycled, let recycled { isRecycled = rename(recycled, temporary) == 0 }
         // Otherwise a retry every second would fill what little space is left each time.
         if !isRecycled, let free = folder.freeSizeBytes, free < sizeBytes + spareBytes {
             throw LoopError(LoopError.noSpace, "make \(path)")
         }
         let file = try File(temporary, .reuse)
         if try file.size() > sizeBytes { try file.truncate(to: sizeBytes) }
-        direct = kraft_open_direct(temporary, 0)
+        direct = OpenFiles.open { kraft_open_direct(temporary, 0) }
         self.file = file
     }
 
@@ -105,7 +117,7 @@ package final class FilePreparation: @unchecked Sendable {
     }
 
     private func closeDirect() {
-        if direct >= 0 { _ = close(direct) }
+        if direct >= 0 { OpenFiles.close(direct) }
         direct = -1
     }
 }

@@ -41,8 +41,17 @@ package struct Folder: Sendable {
 
     /// The names in the folder, sorted, without `.` and `..`.
     package func names() throws(LoopError) -> [String] {
-        guard let stream = opendir(path) else { throw LoopError(-errno, "open folder \(path)") }
-        defer { closedir(stream) }
+        let descriptor = OpenFiles.open { kraft_open(path, O_RDONLY | O_DIRECTORY, 0) }
+        guard descriptor >= 0 else { throw LoopError(opening: descriptor, "open folder \(path)") }
+        guard let stream = fdopendir(descriptor) else {
+            let error = LoopError(-errno, "open folder \(path)")
+            OpenFiles.close(descriptor)
+            throw error
+        }
+        defer {
+            closedir(stream)
+            OpenFiles.refill()
+        }
         var names: [String] = []
         while true {
             errno = 0

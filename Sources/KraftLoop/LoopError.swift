@@ -16,11 +16,19 @@ package struct LoopError: Error, Hashable, Sendable, CustomStringConvertible {
     package var operation: String
     /// Whether a sync failed. Earlier writes may then be lost, and the file can't be trusted.
     package var isOfSync = false
+    /// Whether a file couldn't be opened for lack of descriptors. Nothing was written, so the operation
+    /// can be repeated.
+    package private(set) var isOutOfFiles = false
 
     package init(_ code: Int32, _ operation: String, isOfSync: Bool = false) {
         self.code = code
         self.operation = operation
         self.isOfSync = isOfSync
+    }
+
+    init(opening code: Int32, _ operation: String) {
+        self.init(code, operation)
+        isOutOfFiles = OpenFiles.isShortage(code)
     }
 
     package var reason: String {

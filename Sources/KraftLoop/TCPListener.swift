@@ -9,8 +9,13 @@ package final class TCPListener: LoopResource {
         /// If there are too many connections, further ones wait in the kernel instead of being
         /// closed.
         package var letsWait = false
+        /// Connections are also too many if they would take descriptors that others need more.
+        package var callers = OpenFiles.Caller.client
         package init() {}
     }
+
+    /// How often a connection that waits looks for room. Descriptors become free without notice.
+    private static let retryMilliseconds: UInt64 = 100
 
     private let loop: EventLoop
     private let limits: Limits
@@ -19,7 +24,8 @@ package final class TCPListener: LoopResource {
     /// Connections accepted here that are still open.
     private(set) var connectionCount = 0
     /// A connection is waiting for room.
-    package private(set) var hasWaiting = false
+    package var hasWaiting: Bool { retry != nil }
+    private var retry: LoopTimer?
     /// The address on which it listens, with the actual port.
     package private(set) var bound = NetworkAddress(host: "", port: 0)
 
@@ -71,6 +77,7 @@ package final class TCPListener: LoopResource {
         guard let tcp else { return }
         self.tcp = nil
         accept = nil
+        stopWaiting()
         kraft_uv_stop_listening(tcp)
         uv_close(kraft_uv_handle(tcp), freeHandle)
         loop.release(self)
@@ -79,19 +86,31 @@ package final class TCPListener: LoopResource {
     fileprivate func accepts(status: Int32) {
         guard let tcp, status == 0 else { return }
         loop.openTurn()
+        let hasRoom = connectionCount < limits.connections && OpenFiles.hasRoom(for: limits.callers)
         // libuv reports no further connections until this one is accepted.
-        hasWaiting = limits.letsWait && connectionCount >= limits.connections
-        guard !hasWaiting else { return }
+        guard hasRoom || !limits.letsWait else { return wait() }
+        stopWaiting()
         // If there is no memory or file handle for it, the connection stays in the backlog.
         guard let connection = try? TCPConnection(loop) else { return }
-        guard connection.take(from: tcp), connectionCount < limits.connections,
-            let delegate = accept?(connection)
+        guard connection.take(from: tcp), hasRoom, let delegate = accept?(connection)
         else { return connection.closeNow() }
         connectionCount += 1
         connection.open(delegate) { [self] in
             connectionCount -= 1
             if hasWaiting { accepts(status: 0) }
         }
+    }
+
+    private func wait() {
+        guard retry == nil else { return }
+        retry = LoopTimer(loop, everyMilliseconds: TCPListener.retryMilliseconds) { [self] in
+            accepts(status: 0)
+        }
+    }
+
+    private func stopWaiting() {
+        retry?.stop()
+        retry = nil
     }
 }
 

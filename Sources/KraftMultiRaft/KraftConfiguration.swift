@@ -60,7 +60,8 @@ public struct KraftConfiguration: Sendable {
     /// fail with `overloaded`.
     public var submissionLimit = 262_144
     public var submissionSizeLimitBytes = 64 << 20
-    /// The limit of inbound connections. Further ones are closed on arrival.
+    /// The limit of inbound connections of each port. Further ones are closed on arrival, and so are
+    /// those that would take the process's last file descriptors.
     public var inboundConnectionLimit = 1_024
     /// Makes the transport between nodes. Nil means TCP on the node's own event loop.
     public var makeTransport: (@Sendable () -> any Transport)?

@@ -1,9 +1,14 @@
 import KraftLoop
 
 /// Carries out the engine's log effects on the loop's thread pool. Loop-confined.
+///
+/// An operation that finds no file descriptor waits for one, and doesn't fail. To the engine the disk
+/// then hangs, so other nodes lead meanwhile.
 final class LogFiles {
     /// The number of segment files kept open.
     private static let openLimit = 8
+    /// The pause before a file is opened again for which there was no descriptor.
+    private static let retryMilliseconds: UInt64 = 50
 
     private let loop: EventLoop
     private let directory: FileLogDirectory
@@ -14,6 +19,10 @@ final class LogFiles {
     private var preparing: Preparing?
     private var loggedBytes = 0
     private var isGivingUp = false
+    /// The number of operations that have found no descriptor, and haven't ended yet.
+    private var postponedCount = 0
+    /// Called with the error when operations begin to wait for descriptors, and with nil at the end.
+    var whenShort: (LoopError?) -> Void = { _ in }
 
     /// A segment that is being prepared.
     private struct Preparing {
@@ -76,7 +85,7 @@ final class LogFiles {
         guard let file = preparing?.file else { return }
         preparing?.isResting = false
         preparing?.pace.zeroedBytes += count
-        loop.work { () -> Result<Bool, LoopError> in
+        work { () -> Result<Bool, LoopError> in
             Result { () throws(LoopError) in try file.advance(by: count) }
         } then: { [self] result in
             switch result {
@@ -138,17 +147,43 @@ final class LogFiles {
         pendingCount += 1
         let known = open.last { $0.number == number }?.file
         let path = directory.path(of: number)
-        loop.work { () -> (file: DurableFile?, result: Result<Value, LoopError>) in
+        work { () -> Result<(file: DurableFile, value: Value), LoopError> in
             do throws(LoopError) {
                 let file = if let known { known } else { try DurableFile(path) }
-                return (file, .success(try body(file)))
+                return .success((file, try body(file)))
             } catch {
-                return (nil, .failure(error))
+                return .failure(error)
             }
         } then: { [self] outcome in
             pendingCount -= 1
-            if known == nil, let file = outcome.file { keep(file, number) }
-            then(outcome.result)
+            if known == nil, case .success(let (file, _)) = outcome { keep(file, number) }
+            then(outcome.map { $0.value })
+        }
+    }
+
+    /// Runs `body` on the pool, as often as it finds no file descriptor.
+    private func work<Value: Sendable>(
+        isRepeated: Bool = false, _ body: @escaping @Sendable () -> Result<Value, LoopError>,
+        then: @escaping (Result<Value, LoopError>) -> Void
+    ) {
+        loop.work(body) { [self] result in
+            guard case .failure(let error) = result, error.isOutOfFiles else {
+                if isRepeated {
+                    postponedCount -= 1
+                    if postponedCount == 0 { whenShort(nil) }
+                }
+                return then(result)
+            }
+            if !isRepeated {
+                postponedCount += 1
+                if postponedCount == 1 { whenShort(error) }
+            }
+            var timer: LoopTimer?
+            timer = LoopTimer(loop, everyMilliseconds: LogFiles.retryMilliseconds) { [self] in
+                timer?.stop()
+                timer = nil
+                work(isRepeated: true, body, then: then)
+            }
         }
     }
 

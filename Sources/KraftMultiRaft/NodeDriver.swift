@@ -89,6 +89,12 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         self.logger = logger
         self.whenFenced = whenFenced
         meter = NodeMeter(node: node, adapter: adapter)
+        files.whenShort = { error in
+            guard let error else { return logger.notice("the log has file descriptors again") }
+            logger.warning(
+                "the log waits for a file descriptor; raise the limit of open files",
+                metadata: ["reason": "\(error)"])
+        }
     }
 
     /// Adds a provider of state machines. It is asked before the others.

@@ -26,6 +26,7 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
         self.delegate = delegate
         var limits = TCPListener.Limits()
         limits.connections = inboundLimit
+        limits.callers = .peer
         do {
             let listener = try TCPListener(loop, parsed, limits: limits) { [unowned self] in
                 accept($0)

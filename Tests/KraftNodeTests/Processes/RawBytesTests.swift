@@ -165,8 +165,9 @@ extension ProcessTests {
                 for _ in 0..<233 { clients.append(try Client(port: port)) }
                 let process = try cluster.process(1).process.processIdentifier
                 // The first 67 are served, the next ones are told why they aren't, and the others wait.
+                // 50 descriptors are spare ones.
                 _ = try await eventually("clients to be accepted") {
-                    openFiles(of: process) > 80 ? true : nil
+                    openFiles(of: process) > 130 ? true : nil
                 }
                 #expect(ping(0))
                 let (refusal, isClosed) = clients[70].socket.readToEnd()
