@@ -272,6 +272,11 @@ public final class AdminServer: Sendable {
         deadline: ContinuousClock.Instant
     ) async throws(HTTPFault) -> HTTPAnswer {
         do throws(HTTPFault) {
+            if let work = try KeyRequest(
+                endpoint, request.parameters, body: request.body, condition: request.condition)
+            {
+                return try await keys.handle(work, session: session, deadline: deadline)
+            }
             return try await answer(
                 endpoint, request.parameters, request.body, session, isForwarded: isForwarded,
                 max(.zero, deadline - .now), deadline)
@@ -281,8 +286,11 @@ public final class AdminServer: Sendable {
                 error.elsewhere == .anyHolder && (directory.owns(name) || name == .directory)
                     ? name : nil
             }
-            return try await relay.pass(
+            var answer = try await relay.pass(
                 request, group: group, instead: error, deadline: deadline)
+            // A deleted key has no tag.
+            if endpoint.isOnKey, request.method != "DELETE" { answer.addMissingTag() }
+            return answer
         }
     }
 
@@ -302,9 +310,6 @@ public final class AdminServer: Sendable {
         _ session: SessionUse?, isForwarded: Bool, _ timeout: Duration,
         _ deadline: ContinuousClock.Instant
     ) async throws(HTTPFault) -> HTTPAnswer {
-        if let request = try KeyRequest(endpoint, parameters, body: body) {
-            return try await keys.handle(request, session: session, deadline: deadline)
-        }
         if endpoint.hasNoFields { _ = try JSONInput.optionalObject(body, known: []) }
         return switch endpoint {
         case .scanKeys: try await scan(try ScanRequest(parameters), deadline)
@@ -548,6 +553,9 @@ public final class AdminServer: Sendable {
         _ parameters: QueryParameters, _ body: [UInt8], _ deadline: ContinuousClock.Instant
     ) async throws(HTTPFault) -> HTTPAnswer {
         let field = try JSONInput.optionalObject(body, known: ["ttl_ms"]).count("ttl_ms")
+        if let field, let other = try parameters.unsigned("ttl_ms"), other != field {
+            throw .badRequest("ttl_ms: given twice, as a parameter and as a field")
+        }
         guard directory.current != nil else { throw notRouted }
         let range = SessionToken.ttlRange
         let ttl =

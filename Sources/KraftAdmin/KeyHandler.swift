@@ -21,21 +21,34 @@ struct KeyHandler: Sendable {
             }
             return try KeyRequest.answer(result.answer, group: group, index: result.index)
         case .write(let command):
-            let (group, result) = try await perform(
-                command.key, deadline: deadline, isRead: false
-            ) { group, epoch, timeout throws(KraftError) in
-                guard let session else {
-                    return try await KeyHandler.propose(
-                        command, group, route: epoch, deadline: deadline)
-                }
-                let result = try await group.proposeIndexed(
-                    command, session: session.token.id, sequence: session.sequence, route: epoch,
-                    timeout: timeout)
-                sessions.used(session.token)
-                return result
+            return try await write(command, request.key, session: session, deadline: deadline)
+        case .guardedWrite(let command):
+            // Before the group is looked for, because a node of format 3 would ignore the condition.
+            guard let objection = await manager.onDriver({ $0.objectionToGuards }) else {
+                throw HTTPFault(.unavailable, "the node is starting or shutting down")
             }
-            return try KeyRequest.answer(result.reply, group: group, index: result.index)
+            if let objection { throw HTTPFault(objection) { _ in nil } }
+            return try await write(command, request.key, session: session, deadline: deadline)
         }
+    }
+
+    private func write(
+        _ command: some BinaryCodable, _ key: KeyValueStore.Key, session: SessionUse?,
+        deadline: ContinuousClock.Instant
+    ) async throws(HTTPFault) -> HTTPAnswer {
+        let (group, result) = try await perform(key, deadline: deadline, isRead: false) {
+            group, epoch, timeout throws(KraftError) in
+            guard let session else {
+                return try await KeyHandler.propose(
+                    command, group, route: epoch, deadline: deadline)
+            }
+            let tag = SessionTag(session: session.token.id, sequence: session.sequence)
+            let result = try await group.proposeIndexed(
+                command, as: tag, route: epoch, timeout: timeout)
+            sessions.used(session.token)
+            return result
+        }
+        return try KeyRequest.answer(result.reply, group: group, index: result.index)
     }
 
     /// Waits until a transaction that may already be committed has reached the key.
@@ -55,13 +68,13 @@ struct KeyHandler: Sendable {
     }
 
     private static func propose(
-        _ command: KeyValueStore.Command, _ group: Group<KeyValueStore>, route: Epoch,
+        _ command: some BinaryCodable, _ group: Group<KeyValueStore>, route: Epoch,
         deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> (index: LogIndex, reply: KeyValueStore.Reply) {
         var pauses = LockPauses()
         while true {
             let result = try await group.proposeIndexed(
-                command, route: route, timeout: max(.zero, deadline - .now))
+                encoding: command, route: route, timeout: max(.zero, deadline - .now))
             guard result.reply == .locked else { return result }
             try await pause(
                 .milliseconds(Int64(pauses.next())), group.name, until: deadline)

@@ -5,17 +5,22 @@ import KraftMultiRaft
 enum KeyRequest: Equatable {
     case read(KeyValueStore.Key, ReadConsistency)
     case write(KeyValueStore.Command)
+    case guardedWrite(GuardedCommand)
 
     var key: KeyValueStore.Key {
         switch self {
         case .read(let key, _): key
         case .write(let command): command.key
+        case .guardedWrite(let guarded): guarded.command.key
         }
     }
 
     /// Nil for endpoints that aren't about a key.
+    ///
+    /// - `condition`: see `RequestHead.condition`.
     init?(
-        _ endpoint: Endpoint, _ parameters: QueryParameters, body: [UInt8]
+        _ endpoint: Endpoint, _ parameters: QueryParameters, body: [UInt8],
+        condition: VersionCondition? = nil
     ) throws(HTTPFault) {
         switch endpoint {
         case .getKey(let key):
@@ -32,6 +37,9 @@ enum KeyRequest: Equatable {
         case .incrementKey(let key):
             self = .write(.increment(key, by: try parameters.signed("by") ?? 1))
         default: return nil
+        }
+        if let condition, case .write(let command) = self {
+            self = .guardedWrite(GuardedCommand(command, if: condition))
         }
     }
 
@@ -79,14 +87,19 @@ enum KeyRequest: Equatable {
             .init(name: "index", value: .unsigned(index.rawValue)),
         ]
         func add(_ name: String, _ value: JSON) { members.append(.init(name: name, value: value)) }
+        var written: LogIndex?
+        func add(_ version: LogIndex) {
+            add("version", .unsigned(version.rawValue))
+            written = version
+        }
         switch reply {
-        case .written(let version): add("version", .unsigned(version.rawValue))
+        case .written(let version): add(version)
         case .deleted(let existed): add("existed", .bool(existed))
         case .appended(let version, let length):
-            add("version", .unsigned(version.rawValue))
+            add(version)
             add("length", .unsigned(length))
         case .incremented(let version, let value):
-            add("version", .unsigned(version.rawValue))
+            add(version)
             add("value", .integer(value))
         case .expirySet(let isSet): add("set", .bool(isSet))
         case .conflict(let conflict):
@@ -105,7 +118,9 @@ enum KeyRequest: Equatable {
                 group, .tooLarge,
                 "value: would be over \(KeyValueStore.valueSizeLimitBytes) bytes")
         }
-        return .json(.object(members))
+        var answer = HTTPAnswer.json(.object(members))
+        if let written { answer.addTag(written) }
+        return answer
     }
 
     static func words(for conflict: KeyValueStore.Conflict) -> String {
@@ -124,13 +139,22 @@ enum KeyRequest: Equatable {
         guard case .value(let value, let version) = answer else {
             throw .inGroup(group, .notFound, "the key has no value")
         }
-        return HTTPAnswer(
+        var found = HTTPAnswer(
             headers: [
                 .init(name: "Content-Type", value: "application/octet-stream"),
                 .init(name: "Kraft-Group", value: group.string),
                 .init(name: "Kraft-Index", value: "\(index)"),
                 .init(name: "Kraft-Version", value: "\(version)"),
             ], body: value)
+        found.addTag(version)
+        return found
+    }
+}
+
+extension NodeDriver {
+    /// Why no `GuardedCommand` may be proposed or forwarded yet; nil if it may.
+    var objectionToGuards: KraftError? {
+        objection(to: "this use of If-Match or If-None-Match", of: FormatVersion(4))
     }
 }
 

@@ -79,6 +79,30 @@ public struct HTTPHead: Sendable {
         return end - begin >= start.utf8CodeUnitCount && matches(start, at: begin)
     }
 
+    /// Whether a field limits what a request may change: it is `If`, `If-…` or `Content-Range`.
+    package func isCondition(at place: Int) -> Bool {
+        let start = Int(fields[place].nameStart)
+        switch (text[start] | 0x20, Int(fields[place].valueStart) - start) {
+        case (UInt8(ascii: "i"), 2): return matches("if", at: start)
+        case (UInt8(ascii: "i"), 3...): return matches("if-", at: start)
+        case (UInt8(ascii: "c"), 13): return matches("content-range", at: start)
+        default: return false
+        }
+    }
+
+    /// Whether a field is a condition, or its name starts with these lower-case letters.
+    package func hasCondition(orNameStartingWith start: StaticString) -> Bool {
+        for place in fields.indices {
+            // The first letter rules out most names.
+            let first = text[Int(fields[place].nameStart)] | 0x20
+            if first == start.utf8Start[0], hasName(at: place, startingWith: start) { return true }
+            if first == UInt8(ascii: "i") || first == UInt8(ascii: "c"), isCondition(at: place) {
+                return true
+            }
+        }
+        return false
+    }
+
     /// The value of a field, by its lower-case name. If there are several fields with this name,
     /// their values are joined by commas.
     public subscript(name: StaticString) -> String? {

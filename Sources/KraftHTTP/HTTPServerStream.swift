@@ -208,11 +208,25 @@ public struct HTTPServerStream: ~Copyable {
         output.append("\r\n")
     }
 
+    /// Adds a field whose value is a number, without making a string.
+    ///
+    /// - `start`, `end`: what stands before and behind the digits: the name, and the line end.
+    package mutating func addField(_ start: StaticString, _ number: UInt64, _ end: StaticString) {
+        output.append(start)
+        output.append(decimal: number)
+        output.append(end)
+    }
+
     /// - `lines`: further fields, already encoded, each with its line end.
     public mutating func endHead(bodyCount: Int, _ lines: [UInt8]) {
         output.append("Content-Length: ")
         output.append(decimal: bodyCount)
         output.append("\r\n")
+        endHead(lines)
+    }
+
+    /// Ends the head of an answer that has no body by its status, such as 304.
+    package mutating func endHead(_ lines: [UInt8]) {
         output.append(contentsOf: lines)
         if isLast {
             output.append("Connection: close\r\n")

@@ -76,6 +76,7 @@ public struct KeyValueStore: StateMachine, Sendable {
     public static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
         if command.first == EditView.mark { return canDecodeEdits(command) }
         return CommandView(command) != nil || TransactionCommand(ofStore: command) != nil
+            || GuardedCommand.view(command) != nil
     }
 
     public mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
@@ -92,6 +93,8 @@ public struct KeyValueStore: StateMachine, Sendable {
                 replies.append(apply(view, at: context))
             } else if let command = TransactionCommand(ofStore: bytes) {
                 replies.append(apply(command, at: context))
+            } else if let (condition, view) = GuardedCommand.view(bytes) {
+                replies.append(apply(view, if: condition, at: context))
             } else {
                 return replies.stop()
             }

@@ -42,6 +42,13 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
     public func proposeIndexed(
         _ command: S.Command, route: Epoch? = nil, timeout: Duration? = nil
     ) async throws(KraftError) -> (index: LogIndex, reply: S.Reply) {
+        try await proposeIndexed(encoding: command, route: route, timeout: timeout)
+    }
+
+    /// The same for anything that the state machine can decode, and answers with a `Reply`.
+    package func proposeIndexed(
+        encoding command: some BinaryCodable, route: Epoch?, timeout: Duration?
+    ) async throws(KraftError) -> (index: LogIndex, reply: S.Reply) {
         let call = ProposeCall(group: name)
         let bytes = ByteWriter(of: command)
         let submission = submission(.propose, call, route: route, timeout: timeout)

@@ -111,6 +111,12 @@ extension NodeDriver {
         return box.withArrangeable(body)
     }
 
+    /// Why the cluster can't use a feature of this format yet; nil if it can.
+    package func objection(to feature: String, of format: FormatVersion) -> KraftError? {
+        do throws(KraftError) { try engine.require(format, for: feature) } catch { return error }
+        return nil
+    }
+
     package func name(of slot: GroupSlot) -> GroupName { engine.name(of: slot) }
 
     /// What a group's clock shows about now.

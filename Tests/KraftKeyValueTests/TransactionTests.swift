@@ -224,6 +224,10 @@ struct TransactionTests {
                 == [.incremented(version: LogIndex(2), value: 5)])
         #expect(store.apply(.put("a", value: [1]), 3) == .locked)
         #expect(store.apply(.put("c", value: [1]), 3) == .locked)
+        // Its condition would fail now, but may hold afterwards.
+        var guarded = ByteWriter()
+        GuardedCommand(.delete("a"), if: .oneOf([LogIndex(2)])).encode(into: &guarded)
+        #expect(store.applyBatch([guarded.bytes], from: 3) == [.locked])
         #expect(store.apply(.put("b", value: [1]), 3) == .written(version: LogIndex(3)))
         #expect(store.answer(.get("a")) == .locked(LogIndex(2)))
         #expect(store.current("a") == "1")

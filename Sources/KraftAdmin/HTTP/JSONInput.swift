@@ -42,6 +42,19 @@ enum JSONInput: Decodable, Equatable {
         }
     }
 
+    /// Throws `bad_request` unless the body is JSON in UTF-8, and no field stands twice.
+    init(_ body: [UInt8]) throws(HTTPFault) {
+        // The decoder would also accept UTF-16, in which the search for fields would be wrong.
+        guard !body.contains(0) else { throw JSONInput.notUTF8 }
+        guard let input = try? JSONDecoder().decode(JSONInput.self, from: Data(body)) else {
+            throw .badRequest("body: not valid JSON")
+        }
+        if let path = RepeatedFields.first(in: body) { throw .badRequest("\(path): given twice") }
+        self = input
+    }
+
+    static let notUTF8 = HTTPFault.badRequest("body: not valid JSON in UTF-8: it has a zero byte")
+
     /// From here on, neighbouring whole numbers are the same `Double`.
     private static let exactLimit = Double(1 << 53)
 
@@ -60,10 +73,7 @@ enum JSONInput: Decodable, Equatable {
     static func object(
         _ body: [UInt8], known: [String]
     ) throws(HTTPFault) -> [String: JSONInput] {
-        guard let input = try? JSONDecoder().decode(JSONInput.self, from: Data(body)) else {
-            throw .badRequest("body: not valid JSON")
-        }
-        return try input.object("body", known: known)
+        try JSONInput(body).object("body", known: known)
     }
 
     /// The same for a body that may be missing.

@@ -32,6 +32,11 @@ struct QueryParameters: Sendable, Equatable {
 
     subscript(name: String) -> String? { values.first { $0.name == name }?.value }
 
+    mutating func set(_ name: String, to value: String) {
+        values.removeAll { $0.name == name }
+        values.append(Parameter(name: name, value: value))
+    }
+
     /// Browsers and many libraries write spaces as `+`, as forms do.
     private static func decode(_ text: Substring) -> String? {
         let parts = text.split(separator: "+", omittingEmptySubsequences: false)

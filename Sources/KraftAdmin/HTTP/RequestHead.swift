@@ -1,5 +1,6 @@
 import KraftHTTP
 import KraftKeyValue
+import KraftMultiRaft
 
 /// What a request's head asks for, parsed before its body arrives.
 struct RequestHead: Sendable {
@@ -10,6 +11,10 @@ struct RequestHead: Sendable {
     var session: SessionUse?
     /// Another node has forwarded the request. It must not be forwarded again.
     var isForwarded = false
+    /// They decide on the status of the answer.
+    private(set) var preconditions: Preconditions?
+    /// What a write asks of its key's version, unless `if_version` in `parameters` says it all.
+    private(set) var condition: VersionCondition?
 
     init(_ head: HTTPHead) throws(HTTPFault) {
         if let endpoint = Endpoint(plain: head) {
@@ -23,6 +28,26 @@ struct RequestHead: Sendable {
             parts.count > 1 ? parts[1] : "", known: endpoint.parameterNames)
         timeout = try parameters.timeout()
         isForwarded = head["kraft-forwarded"] != nil
+        try readPreconditions(head)
+    }
+
+    private mutating func readPreconditions(_ head: HTTPHead) throws(HTTPFault) {
+        guard let found = try Preconditions(head) else { return }
+        guard endpoint.isOnKey else {
+            throw .badRequest("If-Match, If-None-Match: only requests about one key can have them")
+        }
+        preconditions = found
+        guard endpoint.isWrite else { return }
+        var all = found.condition
+        if let version = try parameters.unsigned("if_version") {
+            all = all.and(.oneOf([LogIndex(version)]))
+        }
+        // Nodes of format 3 ignore the headers and can't apply a `GuardedCommand`, but know this.
+        if let version = all.ifVersion, endpoint.parameterNames.contains("if_version") {
+            parameters.set("if_version", to: "\(version.rawValue)")
+        } else if !all.isAlwaysTrue {
+            condition = all
+        }
     }
 
     /// Reads the headers about sessions. Only writes have them.
@@ -48,14 +73,12 @@ extension HTTPHead {
 
 extension Endpoint {
     /// Recognizes the most frequent requests without creating any strings: those on a key that
-    /// needs no decoding, without parameters or Kraft's own headers. Nil for all others.
+    /// needs no decoding, without parameters, conditions or Kraft's own headers. Nil for all others.
     init?(plain head: HTTPHead) {
         guard let method = head.method, method == .put || method == .get || method == .delete,
+            !head.hasCondition(orNameStartingWith: "kraft-"),
             let key = head.withTarget(Endpoint.plainKey)
         else { return nil }
-        for place in 0..<head.fieldCount where head.hasName(at: place, startingWith: "kraft-") {
-            return nil
-        }
         switch method {
         case .put: self = .putKey(key)
         case .get: self = .getKey(key)

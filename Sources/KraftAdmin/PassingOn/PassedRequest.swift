@@ -1,4 +1,5 @@
 import KraftHTTP
+import KraftKeyValue
 import KraftMultiRaft
 
 /// A request that is forwarded to another node.
@@ -10,6 +11,8 @@ struct PassedRequest: Sendable, Equatable {
     /// The headers that matter to the other node.
     var headers: [HTTPAnswer.Header] = []
     var body: [UInt8] = []
+    /// See `RequestHead.condition`. The other node reads it from the headers.
+    var condition: VersionCondition?
 
     /// A request with this header isn't forwarded again. In a request, it names the node that
     /// forwarded it. In a response, it names the node that answered.
@@ -17,12 +20,13 @@ struct PassedRequest: Sendable, Equatable {
     /// In the answer to a forwarded request: nothing was done, so ask another node.
     static let elsewhereHeader = "Kraft-Elsewhere"
 
-    /// Keeps Kraft's own headers, except those about forwarding.
+    /// Keeps conditions and Kraft's own headers, except those about forwarding.
     init(_ head: HTTPHead, _ parameters: QueryParameters, body: [UInt8]) {
         method = head.effectiveMethod
         path = String(head.target.prefix { $0 != "?" })
         (self.parameters, self.body) = (parameters, body)
-        for place in 0..<head.fieldCount where head.hasName(at: place, startingWith: "kraft-") {
+        for place in 0..<head.fieldCount
+        where head.hasName(at: place, startingWith: "kraft-") || head.isCondition(at: place) {
             let name = head.name(at: place)
             guard name.lowercased() != PassedRequest.forwardedHeader.lowercased() else { continue }
             headers.append(.init(name: name, value: head.value(at: place)))

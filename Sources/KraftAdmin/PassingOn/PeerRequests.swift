@@ -105,7 +105,7 @@ final class PeerRequests {
 }
 
 extension PassingOn.Delivery {
-    private static let keptFields = ["content-type", "retry-after"]
+    private static let keptFields = ["content-type", "etag", "retry-after"]
 
     /// Reads another node's response. Keeps only the headers that matter to the client.
     init(answer: ArraySlice<UInt8>, by node: NodeID) {

@@ -210,7 +210,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// Starts a request on the loop. Returns false if it has to run in a task.
     private func startOnLoop(_ request: RequestHead) throws(HTTPFault) -> Bool {
         guard request.session == nil, request.endpoint.isOnKey,
-            let work = try KeyRequest(request.endpoint, request.parameters, body: stream.body)
+            let work = try KeyRequest(
+                request.endpoint, request.parameters, body: stream.body,
+                condition: request.condition)
         else { return false }
         guard let start = port.start(work, at: place, timeout: request.timeout) else {
             return false
@@ -230,10 +232,11 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         // Nothing took effect. A task waits until the key is free.
         case .done where KeyValueStore.isLocked(reply: reply): return runTask()
         case .done(let index, _, _):
-            if port.writeWritten(reply, job.group, index) {
+            if let version = port.writeWritten(reply, job.group, index) {
                 // The most frequent answer.
                 stream.beginAnswer(200)
-                stream.addField("Content-Type", "application/json")
+                stream.addField(
+                    "Content-Type: application/json\r\nETag: \"", version.rawValue, "\"\r\n")
                 stream.endHead(bodyCount: port.scratch.count, port.commonFields)
                 stream.addBody(port.scratch)
                 endAnswer()
@@ -262,13 +265,28 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         }
         // A task waits until the key is free.
         if case .locked = answer { return runTask() }
+        let index = port.driver.appliedIndex(of: slot)
+        if case .value(let value, let version) = answer, request?.preconditions == nil {
+            return write(value, version: version, group: job.group, index: index)
+        }
         do throws(HTTPFault) {
-            write(
-                try KeyRequest.answer(
-                    answer, group: job.group, index: port.driver.appliedIndex(of: slot)))
+            write(try KeyRequest.answer(answer, group: job.group, index: index))
         } catch {
             write(.fault(error))
         }
+    }
+
+    /// The most frequent answer to a read: what `KeyRequest.answer` gives, without its strings.
+    private func write(_ value: [UInt8], version: LogIndex, group: GroupName, index: LogIndex) {
+        stream.beginAnswer(200)
+        stream.addField("Content-Type", "application/octet-stream")
+        stream.addField("Kraft-Group", group.string)
+        stream.addField("Kraft-Index: ", index.rawValue, "\r\n")
+        stream.addField("Kraft-Version: ", version.rawValue, "\r\n")
+        stream.addField("ETag: \"", version.rawValue, "\"\r\n")
+        stream.endHead(bodyCount: value.count, port.commonFields)
+        stream.addBody(value)
+        endAnswer()
     }
 
     /// The node shuts down, so the job will never be completed.
@@ -286,10 +304,11 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     private func runTask() {
         guard let request else { preconditionFailure("a task without a request") }
-        let passed = PassedRequest(stream.head, request.parameters, body: stream.body)
+        var passed = PassedRequest(stream.head, request.parameters, body: stream.body)
+        passed.condition = request.condition
         let elapsed = Duration.nanoseconds(port.loop.now - min(port.loop.now, receivingSince))
         let deadline = ContinuousClock.now + max(.zero, request.timeout - elapsed)
-        Task { [port] in
+        Task { [port, passed] in
             let answer = await port.server.answer(request, passed, deadline: deadline)
             port.loop.execute { self.ended(answer) }
         }
@@ -322,9 +341,17 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     // MARK: Out
 
     private func write(_ answer: HTTPAnswer) {
+        var answer = answer
+        if let preconditions = request?.preconditions {
+            answer = preconditions.applied(to: answer, isRead: request?.endpoint.isWrite == false)
+        }
         stream.beginAnswer(answer.status)
         for header in answer.headers { stream.addField(header.name, header.value) }
-        stream.endHead(bodyCount: answer.body.count, port.commonFields)
+        if answer.status == 304 {
+            stream.endHead(port.commonFields)
+        } else {
+            stream.endHead(bodyCount: answer.body.count, port.commonFields)
+        }
         stream.addBody(answer.body)
         endAnswer()
     }

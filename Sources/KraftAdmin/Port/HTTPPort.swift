@@ -135,24 +135,29 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         case .read(_, let consistency):
             driver.read(
                 slot, consistency.freshness, route: route.epoch, token: token, deadline: deadline)
+            return (route.group, slot, false)
         case .write(let write):
             command.removeAll()
             write.encode(into: &command)
-            command.bytes.withUnsafeBytes {
-                driver.propose(slot, $0, route: route.epoch, token: token, deadline: deadline)
-            }
+        case .guardedWrite(let write):
+            guard driver.objectionToGuards == nil else { return nil }
+            command.removeAll()
+            write.encode(into: &command)
+        }
+        command.bytes.withUnsafeBytes {
+            driver.propose(slot, $0, route: route.epoch, token: token, deadline: deadline)
         }
         return (route.group, slot, false)
     }
 
-    /// Writes the answer to a put into `scratch`. Returns false for any other reply.
+    /// Writes the answer to a put into `scratch`. Returns the key's version; nil for any other reply.
     func writeWritten(
         _ reply: UnsafeRawBufferPointer, _ group: GroupName, _ index: LogIndex
-    ) -> Bool {
+    ) -> LogIndex? {
         var reader = ByteReader(reply)
         guard let found = try? KeyValueStore.Reply(from: &reader),
             case .written(let version) = found
-        else { return false }
+        else { return nil }
         scratch.removeAll(keepingCapacity: true)
         scratch.append(contentsOf: #"{"group":""#.utf8)
         scratch.append(contentsOf: group.string.utf8)
@@ -161,7 +166,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         scratch.append(contentsOf: #","version":"#.utf8)
         scratch.append(decimal: version.rawValue)
         scratch.append(UInt8(ascii: "}"))
-        return true
+        return version
     }
 
     func fault(_ error: KraftError, _ group: GroupName, isRead: Bool) -> HTTPFault {

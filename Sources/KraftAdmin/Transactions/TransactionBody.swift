@@ -40,7 +40,7 @@ struct TransactionBody {
             }
             switch byte {
             // The decoder would also accept UTF-16, where this search would be wrong.
-            case 0: throw .badRequest("body: not valid JSON")
+            case 0: throw JSONInput.notUTF8
             case UInt8(ascii: "\\"): isEscaped = isText
             case UInt8(ascii: "\""): isText.toggle()
             case UInt8(ascii: ","), UInt8(ascii: "{"), UInt8(ascii: "["): if !isText { count += 1 }

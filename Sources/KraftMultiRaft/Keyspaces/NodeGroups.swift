@@ -112,7 +112,7 @@ extension Group {
         let reply: S.Reply
         if let session {
             let call = try await finalCall(
-                .transaction(command), session, epoch, timeout: deadline.timeLeft)
+                S.Command.transaction(command), session, epoch, timeout: deadline.timeLeft)
             guard call.error == nil else { return .forgotten }
             reply = try call.reply()
         } else {

@@ -81,7 +81,15 @@ extension Group {
         timeout: Duration? = nil
     ) async throws(KraftError) -> (index: LogIndex, reply: S.Reply) {
         let tag = SessionTag(session: session, sequence: sequence)
-        let call = try await finalCall(command, tag, route, timeout: timeout ?? requestTimeout)
+        return try await proposeIndexed(
+            command, as: tag, route: route, timeout: timeout ?? requestTimeout)
+    }
+
+    /// The same for anything that the state machine can decode, and answers with a `Reply`.
+    package func proposeIndexed(
+        _ command: some BinaryCodable, as tag: SessionTag, route: Epoch?, timeout: Duration
+    ) async throws(KraftError) -> (index: LogIndex, reply: S.Reply) {
+        let call = try await finalCall(command, tag, route, timeout: timeout)
         do throws(KraftError) { return (call.index, try call.reply()) } catch {
             // The other errors say that the outcome is unknown.
             guard error.code == .unavailable else { throw error }
@@ -146,7 +154,7 @@ extension Group {
     /// Retries until the outcome is known or the deadline has passed. Returns the last attempt: any other would end
     /// in the same way. It has an error only if the group has forgotten the number.
     func finalCall(
-        _ command: S.Command, _ tag: SessionTag, _ route: Epoch?, timeout: Duration
+        _ command: some BinaryCodable, _ tag: SessionTag, _ route: Epoch?, timeout: Duration
     ) async throws(KraftError) -> ProposeCall {
         guard tag.isValid else {
             throw KraftError(.badRequest, "sequence: must be from 1 to 2^62 - 1", group: name)

@@ -1,0 +1,123 @@
+import KraftHTTP
+import KraftKeyValue
+import KraftMultiRaft
+
+/// `If-Match` and `If-None-Match` of a request about a key (RFC 9110, section 13). A key's entity tag
+/// is its version in quotes.
+struct Preconditions: Sendable, Equatable {
+    /// The limit of tags in one header.
+    static let tagLimit = VersionCondition.versionLimit / 2
+
+    private var ifMatch: VersionCondition?
+    private var ifNoneMatch: VersionCondition?
+
+    /// Nil if the request has neither. Throws `bad_request` for all other preconditions, and for a
+    /// partial write: ignoring these would overwrite what the client wants to keep.
+    init?(_ head: HTTPHead) throws(HTTPFault) {
+        for place in 0..<head.fieldCount where head.isCondition(at: place) {
+            let name = head.name(at: place)
+            switch name.lowercased() {
+            case "if-match" where ifMatch == nil:
+                let tags = try Tags(head.value(at: place), of: name)
+                ifMatch = tags.isAny ? .noneOf([.zero]) : .oneOf(tags.strong)
+            case "if-none-match" where ifNoneMatch == nil:
+                let tags = try Tags(head.value(at: place), of: name)
+                ifNoneMatch = tags.isAny ? .oneOf([.zero]) : .noneOf(tags.strong + tags.weak)
+            case "if-match", "if-none-match":
+                throw .badRequest("\(name): given twice; list all tags in one header")
+            case "content-range":
+                throw .badRequest("\(name): not supported; send the whole body")
+            default:
+                throw .badRequest(
+                    "\(name.prefix(40)): not supported; keys have If-Match and If-None-Match")
+            }
+        }
+        if ifMatch == nil, ifNoneMatch == nil { return nil }
+    }
+
+    /// What both headers ask of the key's version.
+    var condition: VersionCondition { (ifMatch ?? .noneOf([])).and(ifNoneMatch ?? .noneOf([])) }
+
+    /// Turns the answer to a read, or to a write that was refused for the key's version, into 304 or
+    /// 412 if one of the headers is the reason (section 13.2.2). Other errors come first, so a key
+    /// without a value is read as 404 (section 13.2.1).
+    func applied(to answer: HTTPAnswer, isRead: Bool) -> HTTPAnswer {
+        guard answer.status == (isRead ? 200 : 409), let version = answer.keyVersion else {
+            return answer
+        }
+        let isMatch = ifMatch?.holds(for: version) ?? true
+        if isMatch, ifNoneMatch?.holds(for: version) ?? true { return answer }
+        let others = answer.headers.filter { $0.name.lowercased() != "content-type" }
+        if isMatch, isRead { return HTTPAnswer(status: 304, headers: others, body: []) }
+
+        let state = version == .zero ? "the key has no value" : "the key's version is \(version)"
+        var fault = HTTPFault(.conflict, "\(isMatch ? "If-None-Match" : "If-Match"): \(state)")
+        (fault.status, fault.version) = (412, version)
+        fault.group = answer.header("Kraft-Group") ?? HTTPFault(passedOn: answer).group
+        var refusal = HTTPAnswer.fault(fault)
+        refusal.headers += others
+        return refusal
+    }
+}
+
+/// The value of one such header. Tags that no key can have are left out.
+private struct Tags {
+    var isAny = false
+    var strong: [LogIndex] = []
+    var weak: [LogIndex] = []
+
+    init(_ value: String, of name: String) throws(HTTPFault) {
+        isAny = value == "*"
+        if isAny { return }
+        let malformed = HTTPFault.badRequest(#"\#(name): must be *, or tags in quotes like "17""#)
+        let (quote, comma) = (UInt8(ascii: "\""), UInt8(ascii: ","))
+        func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 }
+        var rest = Array(value.utf8)[...]
+        var count = 0
+        while true {
+            // A list may have empty elements (section 5.6.1.2).
+            rest = rest.drop { isSpace($0) || $0 == comma }
+            if rest.isEmpty { break }
+            let isWeak = rest.starts(with: "W/".utf8)
+            if isWeak { rest = rest.dropFirst(2) }
+            guard rest.popFirst() == quote, let end = rest.firstIndex(of: quote) else {
+                throw malformed
+            }
+            add(String(decoding: rest[..<end], as: UTF8.self), isWeak: isWeak)
+            rest = rest[(end + 1)...].drop(while: isSpace)
+            guard rest.isEmpty || rest.first == comma else { throw malformed }
+            count += 1
+            guard count <= Preconditions.tagLimit else {
+                throw .badRequest("\(name): more than \(Preconditions.tagLimit) tags")
+            }
+        }
+        // A client that has lost its tag must not write unconditionally.
+        guard count > 0 else { throw malformed }
+    }
+
+    private mutating func add(_ tag: String, isWeak: Bool) {
+        // Tags are compared as text, so "017" isn't "17".
+        guard let number = UInt64(tag), number > 0, "\(number)" == tag else { return }
+        if isWeak { weak.append(LogIndex(number)) } else { strong.append(LogIndex(number)) }
+    }
+}
+
+extension HTTPAnswer {
+    /// The version that the answer to a request about a key names.
+    fileprivate var keyVersion: LogIndex? {
+        if let text = header("Kraft-Version") { return UInt64(text).map { LogIndex($0) } }
+        guard case .object(var fields)? = try? JSONInput(body) else { return nil }
+        if case .object(let error)? = fields["error"] { fields = error }
+        return fields["version"]?.integer.flatMap { UInt64(exactly: $0) }.map { LogIndex($0) }
+    }
+
+    mutating func addTag(_ version: LogIndex) {
+        headers.append(Header(name: "ETag", value: "\"\(version)\""))
+    }
+
+    /// Adds the key's tag to the answer of a node of format 3, which sends none.
+    mutating func addMissingTag() {
+        guard status == 200, header("ETag") == nil, let version = keyVersion else { return }
+        addTag(version)
+    }
+}
