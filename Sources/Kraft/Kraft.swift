@@ -66,6 +66,7 @@
 @_exported import class KraftMultiRaft.KraftMultiRaft
 @_exported import struct KraftMultiRaft.MachineProvider
 @_exported import struct KraftMultiRaft.NodeStatus
+@_exported import struct KraftMultiRaft.RestoreReport
 // Transports
 @_exported import protocol KraftMultiRaft.Transport
 @_exported import protocol KraftMultiRaft.TransportDelegate

@@ -331,6 +331,7 @@ public final class AdminServer: Sendable {
         case .stepDown(let name): try await membership.stepDown(name)
         case .elect(let name): try await membership.elect(name, try ElectBody(body).node)
         case .snapshotGroup(let name): try await cluster.snapshot(name, timeout: timeout)
+        case .backupStep: await backups.step(body, timeout: timeout)
         case .splitGroup(let name):
             try await splits.split(name, try SplitBody(body), deadline: deadline)
         case .mergeGroup(let name):

@@ -168,6 +168,7 @@ extension Engine {
     ) {
         let epoch = UInt64(littleEndian: bytes.loadUnaligned(as: UInt64.self))
         guard Epoch(epoch) == groups[slot].epoch else { return refuseStale(slot, at: index) }
+        guard !groups[slot].isClosed else { return refuseStale(slot, at: index) }
         collect(slot, index, UnsafeRawBufferPointer(rebasing: bytes[8...]))
     }
 

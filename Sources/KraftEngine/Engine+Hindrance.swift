@@ -6,6 +6,9 @@ extension Engine {
     /// nothing prevents it.
     public func hindrance(of slot: GroupSlot) -> String? {
         if isOutvoted, let conflict = foundingConflict { return conflict.description }
+        if groups[slot.rawValue].isClosed, wantOfVoters(slot.rawValue) == nil {
+            return "a backup is being restored. If that was interrupted, run the restore again"
+        }
         return groups[slot.rawValue].division ?? wantOfVoters(slot.rawValue)
             ?? groups[slot.rawValue].halt?.description
     }

@@ -16,6 +16,8 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         case clientAddress
         /// The nodes that clients can reach, as an array of `ClientAddress`.
         case nodes
+        /// A step of a backup or restore of the keyspace. Only other nodes may ask for it.
+        case backup([UInt8])
     }
 
     package enum Freshness: Codable, BinaryCodable {

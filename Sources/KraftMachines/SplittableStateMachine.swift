@@ -38,6 +38,8 @@ package enum PartExchange {
     case pack(KeyPart)
     /// Add the keys that another machine has packed. There is no reply.
     case unpack([UInt8])
+    /// Remove all keys. There is no reply.
+    case clear
 }
 
 extension StateMachine {
@@ -96,11 +98,12 @@ extension StateMachine {
             var part = cut(off: KeyPart(noneOf: .key))
             guard part.unpack(bytes) else { return replies.stop() }
             join(part)
+        case .clear: _ = cut(off: KeyPart(allOf: .key))
         }
     }
 
     /// The whole state's snapshot.
-    func packed() -> [UInt8] {
+    package func packed() -> [UInt8] {
         var snapshot = snapshot()
         var packed = ByteWriter()
         var piece = ByteWriter()
@@ -112,7 +115,7 @@ extension StateMachine {
     }
 
     /// Replaces the state with one that `packed` has returned. False if it can't be read.
-    mutating func unpack(_ bytes: [UInt8]) -> Bool {
+    package mutating func unpack(_ bytes: [UInt8]) -> Bool {
         bytes.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
             var pieces = SnapshotPieces {

@@ -9,6 +9,22 @@ struct BackupHandler {
     let manager: KraftMultiRaft
     let directory: RoutingDirectory
     let book: AddressBook
+    private let service: BackupService
+
+    init(manager: KraftMultiRaft, directory: RoutingDirectory, book: AddressBook) {
+        (self.manager, self.directory, self.book) = (manager, directory, book)
+        service = BackupService(
+            contains: { $0 != .directory }, firstPart: { directory.current?.part(of: $0) })
+    }
+
+    /// This node's share in a backup or restore of all groups. Failures are part of the answer.
+    func step(_ request: [UInt8], timeout: Duration) async -> HTTPAnswer {
+        var writer = ByteWriter()
+        await service.answer(request, on: manager, timeout: timeout).encode(into: &writer)
+        return HTTPAnswer(
+            headers: [.init(name: "Content-Type", value: "application/octet-stream")],
+            body: writer.bytes)
+    }
 
     /// Sends the bytes of a backup, described by the headers. The client can tell a truncated answer by
     /// its length, and by the missing end of the snapshot in it.

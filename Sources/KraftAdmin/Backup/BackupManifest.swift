@@ -55,7 +55,7 @@ public struct BackupManifest: Codable, Equatable, Sendable {
             checksum = BackupManifest.digits(facts.checksum)
         }
 
-        public static func fileName(of group: String) -> String { group + ".snap" }
+        public static func fileName(of group: String) -> String { BackupFolder.fileName(of: group) }
     }
 
     enum CodingKeys: String, CodingKey {

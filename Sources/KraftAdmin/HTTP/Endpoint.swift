@@ -33,6 +33,8 @@ enum Endpoint: Equatable {
     /// The answer of the first and the body of the second are streams.
     case backupGroup(GroupName)
     case restoreGroup(GroupName)
+    /// A step of `kraft-node backup` or `restore`.
+    case backupStep
     case plans
     /// The plan's id, which may be any text.
     case plan(String)
@@ -183,6 +185,7 @@ enum Endpoint: Equatable {
         case ("drain", 1): return try .only("POST", method, .drainNode)
         case ("maintenance", 1): return try .only("POST", method, .setMaintenance)
         case ("rebalance", 1): return try .only("POST", method, .rebalance)
+        case ("backup", 1): return try .only("POST", method, .backupStep)
         case ("reports", 1): return try .only("POST", method, .reportNode)
         case ("migrations", 1):
             return switch method {
@@ -238,7 +241,7 @@ enum Endpoint: Equatable {
         // Text in JSON is longer than what it stands for.
         case .transact: 2 * Transaction.sizeLimitBytes
         // About a hundred bytes for each group.
-        case .reportNode: 4 << 20
+        case .reportNode, .backupStep: 4 << 20
         default: 64 << 10
         }
     }

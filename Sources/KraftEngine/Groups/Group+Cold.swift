@@ -4,6 +4,7 @@ import RaftCore
 struct ColdState {
     var orphans = OrphanedProposals()
     var parkedUntil: Instant = .zero
+    var pausedUntil: Instant = .zero
     var freshness = Freshness()
     var sessions: GroupSessions?
     var transfer: WaitingTransfer?

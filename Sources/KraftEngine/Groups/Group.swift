@@ -144,7 +144,9 @@ struct Group: ~Copyable {
     }
 
     @inline(__always)
-    var routes: ServedRoutes { ServedRoutes(epoch: epoch.rawValue, mustBeGiven: hasShape) }
+    var routes: ServedRoutes {
+        ServedRoutes(epoch: epoch.rawValue, mustBeGiven: hasShape, isClosed: isClosed)
+    }
 
     /// An entry with this timestamp was applied. The group's clock never goes back, even if a new
     /// leader's clock is behind.

@@ -39,7 +39,11 @@ extension Engine {
         else { return refuse(origin, .overloaded, leader: groups[slot].raft.leader) }
         let isLeading =
             groups[slot].raft.isLeader && !groups[slot].raft.isTransferring && !clock.isWaiting
+            && !groups[slot].isPaused
         if isLeading {
+            if groups[slot].isClosed, kind != .shape, groups[slot].hasAppliedOwnTerm {
+                return refuse(origin, .unavailable)
+            }
             guard !disk.isReadOnly, hasLogRoom else {
                 return refuse(origin, disk.isFull ? .diskFull : .overloaded)
             }
@@ -148,6 +152,7 @@ extension Engine {
         guard groups[slot].isRunning else { return }
         if groups[slot].raft.isLeader {
             guard !groups[slot].raft.isTransferring, !clock.isWaiting else { return }
+            guard !groups[slot].isPaused else { return }
             for parked in groups[slot].proposals.takeParked() {
                 requests.settle()
                 groups[slot].proposals.release(parked.command.count)

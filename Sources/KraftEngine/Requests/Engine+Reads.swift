@@ -65,6 +65,8 @@ extension Engine {
     }
 
     private mutating func refuseStale(_ token: RequestToken, _ slot: Int) {
+        // No other route would help.
+        guard !groups[slot].isClosed else { return refuse(.local(token), .unavailable) }
         rare.staleRoutes += 1
         refuse(.local(token), .staleRoute, leader: groups[slot].raft.leader)
     }

@@ -53,7 +53,8 @@ extension Engine {
     /// Ends the group's requests that are past their deadline, and retries the others that are due.
     mutating func expireRequests(of slot: Int, now: Instant) {
         expireForwards(now: now)
-        var next = expireProposals(of: slot, now: now)
+        var next = expirePause(of: slot, now: now)
+        next = min(next, expireProposals(of: slot, now: now))
         next = min(next, expireReads(of: slot, now: now))
         next = min(next, expireSnapshotWaiters(of: slot, now: now))
         if !groups[slot].changes.isEmpty {
@@ -74,6 +75,7 @@ extension Engine {
 
     /// Ends all requests that wait for a group on this node.
     mutating func dropWaiting(of slot: Int, _ refusal: Completion.Refusal) {
+        groups[slot].pausedUntil = .zero
         dropProposals(of: slot, refusal)
         dropReads(of: slot, refusal)
         dropChanges(of: slot, refusal)

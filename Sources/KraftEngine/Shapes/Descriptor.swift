@@ -170,10 +170,15 @@ struct Descriptor: Hashable, Sendable {
         // the latest.
         epoch = max(epoch, id.epoch).next
         incoming = nil
-        if version > index.rawValue { versionBase = max(versionBase, version - index.rawValue) }
+        raiseVersions(above: version, at: index)
         taken.removeAll { $0.giver == id.giver }
         taken.insert(id, at: taken.firstIndex { $0.giver > id.giver } ?? taken.count)
         return .taken
+    }
+
+    /// Entries after `index` get higher versions than this one.
+    mutating func raiseVersions(above version: UInt64, at index: LogIndex) {
+        if version > index.rawValue { versionBase = max(versionBase, version - index.rawValue) }
     }
 
     /// Makes sure that a part is never absorbed, unless it already was.

@@ -176,7 +176,7 @@ extension Engine {
     }
 
     /// How many bytes of a part are sent in one entry.
-    private var pieceSizeBytes: Int {
+    var pieceSizeBytes: Int {
         max(1, min(256 << 10, configuration.limits.commandSizeBytes - 64))
     }
 

@@ -89,7 +89,9 @@ extension Engine {
     private mutating func carryOut(
         _ order: ShapeOrder, _ slot: Int, _ index: LogIndex, reply: inout [UInt8]
     ) throws(Descriptor.Obstacle) -> ApplyWork.Division? {
+        guard !order.movesKeys || !groups[slot].isClosed else { throw .busy }
         switch order {
+        case .restore(let order): return try applyRestore(order, slot, index).map { .exchange($0) }
         case .own(let part, let epoch): try own(slot, part, at: epoch)
         case .split(let part, let parent, let name, let incarnation, let epoch):
             return .split(
@@ -155,11 +157,14 @@ extension Engine {
         if membership.position(of: groups[slot].raft.replica) != nil,
             isBirthDue(child, record, now: turnTime)
         {
+            var first = Shape(descriptor: descriptor)
+            // A restore that is run again must find that these keys have the backup.
+            first.restoration = shape.restoration
             let state = EngineState(
                 name: record.name, incarnation: record.incarnation, epoch: descriptor.epoch,
                 time: groups[slot].time,
                 configuration: .init(index: .zero, membership: firstMembers(of: child) ?? members),
-                sessions: groups[slot].sessions?.table, shape: Shape(descriptor: descriptor))
+                sessions: groups[slot].sessions?.table, shape: first)
             name = beginBirth(child, index, state, slot)
         }
         return ApplyWork.Parting(part: part, child: child, name: name)

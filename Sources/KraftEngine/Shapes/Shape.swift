@@ -13,6 +13,8 @@ struct Shape {
     var parcel: [UInt8] = []
     /// The pieces that have arrived of the part in `descriptor.incoming`.
     var staged: [[UInt8]] = []
+    /// Nil unless a backup is or was restored into the group.
+    var restoration: Restoration?
 
     init(descriptor: Descriptor, child: GroupID? = nil) {
         self.descriptor = descriptor
@@ -26,6 +28,7 @@ extension Shape: BinaryCodable {
         descriptor.encode(into: &writer)
         if descriptor.outgoing != nil { writer.writeBlob(parcel) }
         for piece in staged { writer.writeBlob(piece) }
+        restoration?.encode(into: &writer)
     }
 
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
@@ -37,6 +40,7 @@ extension Shape: BinaryCodable {
         for _ in 0..<(descriptor.incoming?.pieceCount ?? 0) {
             staged.append(Array(try reader.readBlob()))
         }
+        if reader.remaining > 0 { restoration = try Restoration(from: &reader) }
     }
 }
 
@@ -47,8 +51,12 @@ extension Shape: BinaryCodable {
 struct ServedRoutes {
     var epoch: UInt64
     var mustBeGiven: Bool
+    /// None is served while a backup is being restored.
+    var isClosed = false
 
     /// - `route`: 0 if no router chose the group.
     @inline(__always)
-    func contains(_ route: UInt64) -> Bool { route == epoch || route == 0 && !mustBeGiven }
+    func contains(_ route: UInt64) -> Bool {
+        !isClosed && (route == epoch || route == 0 && !mustBeGiven)
+    }
 }

@@ -27,6 +27,17 @@ enum ShapeOrder: Hashable {
     /// The giver knows whether the receiver has absorbed the part, and ends the hand-over.
     case settle(HandOverID, Descriptor.Settlement)
 
+    /// A backup is restored into the group.
+    case restore(RestoreOrder)
+
+    /// Whether it would move keys into or out of the group.
+    var movesKeys: Bool {
+        switch self {
+        case .split, .give, .piece, .absorb: true
+        default: false
+        }
+    }
+
     struct Absorption: Hashable {
         var id: HandOverID
         var part: KeyPart
@@ -51,6 +62,7 @@ extension ShapeOrder: BinaryCodable {
     private enum Kind: UInt8 {
         case own = 1
         case split, safe, give, piece, absorb, decline, settle
+        case restore = 16
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -93,6 +105,9 @@ extension ShapeOrder: BinaryCodable {
             writer.write(Kind.settle.rawValue)
             id.encode(into: &writer)
             writer.write(settlement.rawValue)
+        case .restore(let order):
+            writer.write(Kind.restore.rawValue)
+            order.encode(into: &writer)
         }
     }
 
@@ -120,6 +135,7 @@ extension ShapeOrder: BinaryCodable {
                 throw ByteReader.Malformed()
             }
             self = .settle(id, settlement)
+        case .restore: self = .restore(try RestoreOrder(from: &reader))
         }
     }
 

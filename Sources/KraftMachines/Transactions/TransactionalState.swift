@@ -151,6 +151,23 @@ extension TransactionalState {
         key.withUnsafeBytes { transactions.lock(on: $0) != nil }
     }
 
+    /// The attempts that were committed here, as far as they are remembered.
+    package var committedTransactions: [TransactionID] {
+        transactions.decisions.filter { $0.outcome != .aborted }.map(\.head.id)
+    }
+
+    /// The attempts that have locked keys here, once for each key.
+    package var lockingTransactions: [TransactionID] { transactions.locks.map(\.head.id) }
+
+    /// Finishes or undoes all attempts at once, and forgets them. For the state in a backup, whose
+    /// coordinators are gone.
+    package mutating func endTransactions(isCommitted: (TransactionID) -> Bool) {
+        let changes = transactions.locks.filter { isCommitted($0.head.id) }
+            .map { TransactionResult.Change(key: $0.key, effect: $0.effect) }
+        transactions = TransactionTable()
+        carryOut(changes)
+    }
+
     /// What attempts have left behind, if it is older than this.
     ///
     /// - `now`: on the group's clock.

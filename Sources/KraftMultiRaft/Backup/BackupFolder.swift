@@ -4,6 +4,7 @@ import KraftLoop
 /// calls block.
 package struct BackupFolder: Sendable {
     private static let unfinishedSuffix = ".part"
+    private static let snapshotSuffix = ".snap"
     private static let partSizeBytes = 1 << 20
 
     private let folder: Folder
@@ -21,6 +22,47 @@ package struct BackupFolder: Sendable {
         }
         guard names.isEmpty else {
             throw KraftError(.conflict, "\(folder.path): the folder isn't empty")
+        }
+    }
+
+    package static func fileName(of group: String) -> String { group + snapshotSuffix }
+
+    /// Removes the files of a backup that has failed.
+    func empty() throws(KraftError) {
+        do throws(LoopError) {
+            for name in try folder.names()
+            where name.hasSuffix(BackupFolder.snapshotSuffix)
+                || name.hasSuffix(BackupFolder.snapshotSuffix + BackupFolder.unfinishedSuffix)
+            {
+                try folder.remove(name)
+            }
+        } catch {
+            throw KraftError(storage: error)
+        }
+    }
+
+    /// The names of the groups' files.
+    func snapshotNames() throws(KraftError) -> [String] {
+        do throws(LoopError) {
+            return try folder.names().filter { $0.hasSuffix(BackupFolder.snapshotSuffix) }
+        } catch {
+            throw KraftError(storage: error)
+        }
+    }
+
+    /// Reads and checks these files: see `BackupContents`.
+    package func contents<Machine>(
+        of files: [String], firstPart: (GroupName) -> KeyPart?,
+        make: @escaping @Sendable () -> Machine
+    ) throws(KraftError) -> BackupContents<Machine> {
+        try BackupContents(files: files, firstPart: firstPart, make: make) { name in
+            let file = try open(name)
+            var offset = 0
+            return {
+                let part = try file.part(at: offset)
+                offset += part.count
+                return part
+            }
         }
     }
 
@@ -106,7 +148,8 @@ package struct BackupFolder: Sendable {
         /// The next bytes; empty at the end.
         package func part(at offset: Int) throws(KraftError) -> [UInt8] {
             do throws(LoopError) {
-                return try file.part(at: offset, BackupFolder.partSizeBytes)
+                let count = min(BackupFolder.partSizeBytes, try file.size() - offset)
+                return count > 0 ? try file.part(at: offset, count) : []
             } catch {
                 throw KraftError(storage: error)
             }

@@ -103,6 +103,7 @@ extension KraftMultiRaft {
         _ group: GroupName, on runtime: NodeRuntime, _ bytes: Bytes, _ restore: inout Restore?
     ) async throws(KraftError) -> Restore where Bytes.Element == [UInt8] {
         var front: [UInt8] = []
+        var scan = SnapshotScan()
         var iterator = bytes.makeAsyncIterator()
         while true {
             let next: [UInt8]?
@@ -115,8 +116,12 @@ extension KraftMultiRaft {
                 continue
             }
             front += part
+            let isKnown = KraftMultiRaft.hasEngineState(&scan, after: part)
             guard front.count >= SnapshotName.preambleSizeBytes else { continue }
-            let index = try KraftMultiRaft.index(ofBackup: front, group)
+            let last = try KraftMultiRaft.index(ofBackup: front, group)
+            guard isKnown else { continue }
+            // Keys that came from another group or a backup may have versions beyond the log.
+            let index = scan.lastVersion ?? last
             let begun = try await runtime.onDriver(group) { driver throws(KraftError) in
                 try driver.beginRestore(group, after: index)
             }
@@ -126,9 +131,29 @@ extension KraftMultiRaft {
             front = []
         }
         guard let restore else {
-            throw KraftError(.badRequest, "body: not a backup", group: group)
+            let reason = scan.name == nil ? "body: not a backup" : "the backup ends too early"
+            throw KraftError(.badRequest, reason, group: group)
         }
         return restore
+    }
+
+    /// Whether the engine's state has arrived with these bytes, or never will.
+    private static func hasEngineState(_ scan: inout SnapshotScan, after part: [UInt8]) -> Bool {
+        var hasArrived = false
+        do {
+            try part.withUnsafeBytes { bytes in
+                try scan.receive(bytes) { item in
+                    switch item {
+                    case .piece, .end: hasArrived = true
+                    case .none, .engineState: break
+                    }
+                }
+            }
+            return hasArrived
+        } catch {
+            // Whoever reads all bytes says what is damaged.
+            return true
+        }
     }
 
     private static func index(
@@ -155,7 +180,7 @@ extension KraftMultiRaft {
 }
 
 extension NodeRuntime {
-    fileprivate func barrier(
+    func barrier(
         _ name: GroupName, timeout: Duration
     ) async throws(KraftError) -> LogIndex {
         let deadline = Instant.after(timeout)

@@ -67,7 +67,7 @@ extension NodeDriver {
 
     func endRestore(_ name: GroupName) { restores.removeAll { $0 == name } }
 
-    private func emptyMachine(_ name: GroupName) throws(KraftError) -> MachineBox {
+    func emptyMachine(_ name: GroupName) throws(KraftError) -> MachineBox {
         guard let machine = machines?.make(name) else {
             throw KraftError(
                 .conflict,

@@ -46,6 +46,8 @@ final class Keyspaces: Sendable {
     /// The keyspace that a group belongs to; nil if there is none.
     func table(of group: GroupName) -> KeyspaceTable? { keyspace(of: group)?.table }
 
+    func table(named name: String) -> KeyspaceTable? { all.withLock { $0[name]?.table } }
+
     private func keyspace(of group: GroupName) -> Opened? {
         // No keyspace's name has a dot.
         let name = String(group.string.prefix { $0 != "." })

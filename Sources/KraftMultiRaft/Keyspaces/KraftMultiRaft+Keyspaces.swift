@@ -29,8 +29,14 @@ extension KraftMultiRaft {
             }
         }
         try opened?.get()
+        let backups = BackupService(
+            contains: { fresh.contains($0) }, firstPart: { fresh.firstPart(of: $0) })
         let (table, isNew) = try keyspaces.enter(fresh) { [weak self] request in
             guard let self else { return KeyspaceAnswer(.notRunning()) }
+            if case .backup(let step) = request.work {
+                let timeout = Duration.milliseconds(Int64(clamping: request.timeoutMilliseconds))
+                return await backups.answer(step, on: self, timeout: timeout)
+            }
             return await self.serve(request, Machine.self)
         }
         // A later call won't be the first one. So nothing may fail before what only this one starts, unless the node
@@ -113,6 +119,9 @@ extension KraftMultiRaft {
         if case .nodes = request.work {
             return NodeAnswer(.done(await keyspaces.clientNodes { await self.clientNodes() }))
         }
+        if case .backup = request.work {
+            return NodeAnswer(KeyspaceAnswer(KraftError(.badRequest, "only nodes take backups")))
+        }
         let answer = await keyspaces.serve(request)
         // The port itself knows who leads the groups on its own adapter.
         guard let group = GroupName(request.group), let node = running,
@@ -188,7 +197,7 @@ extension KraftMultiRaft {
                 throw KraftError(.badRequest, "the answer can't be encoded", group: name)
             }
             return bytes
-        case .division, .clientAddress, .nodes:
+        case .division, .clientAddress, .nodes, .backup:
             throw KraftError(.badRequest, "no group answers this", group: name)
         }
     }

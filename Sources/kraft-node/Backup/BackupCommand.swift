@@ -9,10 +9,10 @@ struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup", abstract: "Writes the whole state of groups to a folder.",
         discussion: """
-            Everything that was acknowledged before the command began is in it; of what came during \
-            it, any of it may be. One file a group, all checked as they come, and last a manifest: a \
-            folder without one is no backup. Groups whose keys move meanwhile are backed up again. \
-            --to - writes one group's file to standard output.
+            The backup holds the state that all groups had at one moment while the command ran. One \
+            file a group, all checked as they come, and last a manifest: a folder without one is no \
+            backup. With --group, each group is taken at another moment. --to - writes one group's \
+            file to standard output.
             """)
 
     @OptionGroup var options: ClusterOptions
@@ -39,9 +39,17 @@ struct BackupCommand: AsyncParsableCommand {
             let folder = BackupFolder(to)
             try folder.make()
             var items: [BackupManifest.Item] = []
-            if options.group.isEmpty {
+            if options.group.isEmpty, cluster.knowsCuts {
+                items = try await ClusterBackup(
+                    HTTPBackupNodes(cluster), into: folder, timeout: .milliseconds(options.timeout)
+                ).run().map(BackupManifest.Item.init)
+                for item in items { BackupCommand.report(item) }
+            } else if options.group.isEmpty {
+                complain(
+                    "warning: not all nodes are upgraded, so \(BackupCommand.notOneCut)")
                 items = try await backUpAll(of: cluster, into: folder)
             } else {
+                if names.count > 1 { complain("warning: with --group, \(BackupCommand.notOneCut)") }
                 for name in names { items.append(try await back(up: name, cluster, into: folder)) }
             }
             let manifest = BackupManifest(
@@ -59,11 +67,19 @@ struct BackupCommand: AsyncParsableCommand {
         }
     }
 
+    static let notOneCut =
+        "the backup isn't one cut. It holds each group at another moment, and may have a write "
+        + "without an earlier one, or half a transaction"
+
+    private static func report(_ item: BackupManifest.Item) {
+        print("\(item.name): up to \(item.index), \(item.bytes) bytes")
+    }
+
     /// How often to look whether the groups' keys have stopped moving.
     private static let lookLimit = 10
 
-    /// Backs up all groups, and those whose keys have changed meanwhile again, until each key is in
-    /// exactly one file.
+    /// For nodes that can't take a cut. Backs up all groups one by one, and those whose keys have
+    /// changed meanwhile again, until each key is in exactly one file.
     private func backUpAll(
         of cluster: ClusterClient, into folder: BackupFolder
     ) async throws -> [BackupManifest.Item] {
@@ -107,7 +123,7 @@ struct BackupCommand: AsyncParsableCommand {
             try folder.finish(draft)
             return BackupManifest.Item(facts)
         }
-        print("\(name): up to \(item.index), \(item.bytes) bytes")
+        BackupCommand.report(item)
         return item
     }
 

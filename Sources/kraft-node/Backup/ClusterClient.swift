@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import KraftAdmin
 import KraftHTTPClient
+import KraftMultiRaft
 
 /// Talks to the nodes of a cluster that a command needs. Finds them through the first one that
 /// answers.
@@ -37,6 +38,9 @@ struct ClusterClient {
         for member in info.members { urls[member.id] = member.http.map { "http://\($0)" } }
         self.urls = urls
     }
+
+    /// Whether all nodes can take a cut and restore one.
+    var knowsCuts: Bool { info.format ?? 0 >= Int(FormatVersion.restores.rawValue) }
 
     /// A client for another node; nil if its HTTP port isn't known.
     func client(of node: UInt32) -> NodeClient? {

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Foundation
 import KraftAdmin
-import KraftHTTPClient
+import KraftKeyValue
 import KraftMultiRaft
 
 struct RestoreCommand: AsyncParsableCommand {
@@ -9,12 +9,10 @@ struct RestoreCommand: AsyncParsableCommand {
         commandName: "restore", abstract: "Restores a backup into the empty groups of a cluster.",
         discussion: """
             The cluster must have been begun with the router and the groups of the one that the \
-            backup is of, and its groups must be empty. The whole backup is checked before anything \
-            changes. Each group is brought down to one member, which takes the state over as a \
-            whole, and then gets its other members back, who take it from there. What was \
-            interrupted is done again with --group for the groups that are still empty. If groups \
-            had been split or merged, or had moved keys, any new cluster will do: its groups get the \
-            keys that they own there, but no sessions.
+            backup is of, and its groups must be empty. If groups had been split or merged, or had \
+            moved keys, any new cluster will do. The whole backup is checked before anything \
+            changes. The groups then serve nothing until all of them are whole. If the command is \
+            interrupted, run it again.
             """)
 
     @OptionGroup var options: ClusterOptions
@@ -45,99 +43,91 @@ struct RestoreCommand: AsyncParsableCommand {
 
     func run() async throws {
         do {
-            let folder = BackupFolder(from)
-            let manifest = try BackupManifest(
-                try folder.read(
-                    BackupManifest.fileName, limit: BackupManifest.sizeLimitBytes))
-            let keys = BackupKeys(manifest: manifest, folder: folder)
-            var items = manifest.groups
-            if !keys.haveMoved {
-                let names = try options.chosen(from: items.map(\.name), "in the backup")
-                items = items.filter { names.contains($0.name) }
-            }
-            var isEarly = false
-            for item in items { isEarly = try RestoreCommand.check(item, folder).isEarly }
-            print(
-                "the backup of cluster '\(manifest.clusterID)' is sound: \(items.count) groups, "
-                    + "\(items.reduce(0) { $0 + $1.bytes }) bytes")
+            let keys = try read()
             let cluster = try await ClusterClient(
                 options.node, timeoutMilliseconds: options.timeout)
-            if keys.haveMoved {
-                try await restore(keys, into: cluster)
-            } else if let sessions = try sessionsToUnite(keys, isEarly: isEarly, cluster) {
-                try await restore(keys, into: cluster, sessions: sessions)
-            } else {
-                try RestoreCommand.check(manifest, fits: cluster)
-                let restores = try await restores(of: items.map(\.name), cluster)
-                for (restore, item) in zip(restores, items) {
-                    try await carryOut(restore, .file(item, folder))
-                }
+            guard cluster.knowsCuts else {
+                throw KraftError(
+                    .conflict,
+                    "a restore needs format \(FormatVersion.restores): start all nodes of the "
+                        + "cluster with this version")
             }
+            let known = Set(cluster.info.members.map(\.id))
+            if let stranger = memberList?.first(where: { !known.contains($0) }) {
+                throw KraftError(.conflict, "members: node \(stranger) is not in the cluster")
+            }
+            var only = try keys.groups(in: cluster.sharding)
+            if !options.group.isEmpty {
+                only = try options.chosen(
+                    from: only ?? cluster.sharding.names,
+                    keys.haveMoved ? "in the cluster" : "in the backup")
+            }
+            let restore = ClusterRestore(
+                keys.contents, into: HTTPBackupNodes(cluster), only: only,
+                timeout: .milliseconds(options.timeout))
+            try await carryOut(restore, cluster)
         } catch let error as KraftError {
             complain(error.message)
             throw BackupCommand.exit(error)
         }
     }
 
-    /// One of the two clusters may hash whole keys, and the other one their tags. Returns the backup's
-    /// sessions if that puts a key or a retry into another group; otherwise nil.
-    ///
-    /// - `isEarly`: the backup has format 2.
-    private func sessionsToUnite(
-        _ keys: BackupKeys, isEarly: Bool, _ cluster: ClusterClient
-    ) throws(KraftError) -> BackupSessions? {
-        let manifest = keys.manifest
-        let named = BootstrapRouting(kind: manifest.router, groupCount: manifest.routedGroups.count)
-        guard let old = isEarly ? named?.withWholeKeys : named,
-            let new = cluster.sharding.bootstrap,
-            old != new, old.withWholeKeys == new.withWholeKeys
-        else { return nil }
-        let (sessions, isMisplaced) = try keys.survey(BackupKeys.parts(of: cluster.sharding))
-        // A session may have written a key with a tag that has been deleted since.
-        guard isMisplaced || !sessions.isEmpty else { return nil }
-        guard manifest.groups.count == manifest.routedGroups.count else {
-            guard isMisplaced else { return nil }
-            throw KraftError(
-                .conflict,
-                "the backup has only some groups, and keys with braces that belong to others here: "
-                    + "begin the new cluster with --router \(old.name)")
+    /// Checks all of the backup, and says what it is.
+    private func read() throws(KraftError) -> BackupKeys {
+        let folder = BackupFolder(from)
+        let manifest = try BackupManifest(
+            try folder.read(BackupManifest.fileName, limit: BackupManifest.sizeLimitBytes))
+        var isEarly = false
+        for item in manifest.groups { isEarly = try RestoreCommand.check(item, folder).isEarly }
+        let keys = try BackupKeys(manifest, folder, isEarly: isEarly)
+        print(
+            "the backup of cluster '\(manifest.clusterID)' is sound: \(manifest.groups.count) "
+                + "groups, \(manifest.groups.reduce(0) { $0 + $1.bytes }) bytes")
+        if !keys.contents.isOneCut { complain("warning: \(BackupCommand.notOneCut)") }
+        if case let count = keys.contents.openTransactionCount, count > 0 {
+            print("\(count) transactions were open: those that were committed take effect")
         }
-        return sessions
+        if keys.haveMoved {
+            print("keys had moved: groups that own others here get theirs without sessions")
+        }
+        return keys
     }
 
-    /// The groups' files don't fit this cluster's groups, so each group gets the keys that it owns.
-    private func restore(
-        _ keys: BackupKeys, into cluster: ClusterClient, sessions: BackupSessions? = nil
+    private func carryOut(
+        _ restore: ClusterRestore<KeyValueStore>, _ cluster: ClusterClient
     ) async throws {
-        let names = try options.chosen(from: cluster.sharding.names, "in the cluster")
-        let parts = try BackupKeys.parts(of: cluster.sharding).filter { names.contains($0.group) }
-        let restores = try await restores(of: parts.map { $0.group }, cluster)
-        print(
-            "its groups owned other keys: they are divided anew"
-                + (sessions == nil ? ", and sessions are left out" : ""))
-        let step = keys.groupsAtOnce(of: parts.count)
-        for start in stride(from: 0, to: parts.count, by: step) {
-            let places = start..<min(start + step, parts.count)
-            let stores = try keys.stores(for: parts[places].map { $0.part })
-            for (restore, store) in zip(restores[places], stores) {
-                try await carryOut(restore, .keys(store, after: keys.lastVersion, sessions))
+        let groups = try await restore.check(mayCancel: !dryRun)
+        let members = try await members(of: groups, cluster)
+        guard !dryRun else {
+            return try await restore.withLoads(for: groups) { loads in
+                for (group, load) in loads {
+                    let name = group.mark.name.string
+                    let nodes = (members[name]?.nodes ?? []).map { "\($0)" }.joined(separator: ",")
+                    print(
+                        "\(name): \(load.machine?.keyCount ?? 0) keys to node \(group.leader), "
+                            + "then to all of \(nodes)")
+                }
             }
         }
+        // Empty groups are cheap to move.
+        try await RestoredMembers.carryOut(Array(members.values), in: cluster)
+        try await restore.run()
+        for group in groups { print("\(group.mark.name): restored") }
     }
 
-    /// Throws if one of the groups isn't empty.
-    private func restores(
-        of groups: [String], _ cluster: ClusterClient
-    ) async throws -> [GroupRestore] {
-        let restores = groups.map {
-            GroupRestore(name: $0, cluster: cluster, members: memberList)
+    private func members(
+        of groups: [LedGroup], _ cluster: ClusterClient
+    ) async throws -> [String: RestoredMembers] {
+        var members: [String: RestoredMembers] = [:]
+        for (leader, led) in Dictionary(grouping: groups, by: \.leader) {
+            let names = Set(led.map(\.mark.name.string))
+            let client = cluster.client(of: leader.rawValue) ?? cluster.entry
+            for group in try await client.send(.get, "/v1/groups").json([GroupInfo].self)
+            where names.contains(group.name) {
+                members[group.name] = RestoredMembers(group, wanted: memberList, in: cluster.info)
+            }
         }
-        for restore in restores { try await restore.check() }
-        return restores
-    }
-
-    private func carryOut(_ restore: GroupRestore, _ content: GroupRestore.Content) async throws {
-        print(dryRun ? try await restore.plan(content) : try await restore.run(content))
+        return members
     }
 
     /// Reads and checks one group's whole file.
@@ -168,20 +158,5 @@ struct RestoreCommand: AsyncParsableCommand {
             throw spoilt("not the file described by the manifest")
         }
         return facts
-    }
-
-    /// With another routing, keys would be looked up in the wrong groups.
-    static func check(_ manifest: BackupManifest, fits cluster: ClusterClient) throws(KraftError) {
-        let routing = BootstrapRouting(kind: manifest.router, groupCount: 1)
-        guard routing?.kind.rawValue == cluster.sharding.router,
-            manifest.routedGroups == cluster.sharding.names
-        else {
-            throw KraftError(
-                .conflict,
-                "the backup is of a cluster with router '\(manifest.router)' and "
-                    + "\(manifest.routedGroups.count) groups, this one has "
-                    + "'\(cluster.sharding.router)' and \(cluster.sharding.names.count): begin the "
-                    + "new cluster with the same --router and --groups")
-        }
     }
 }

@@ -7,7 +7,7 @@ import Testing
 @testable import KraftEngine
 @testable import kraft_node
 
-@Suite("Backups of groups that had changed their keys")
+@Suite("The keys of backups that were taken group by group")
 struct BackupKeysTests {
     private static func key(_ number: Int) throws -> KeyValueStore.Key {
         try #require(KeyValueStore.Key("k\(number)"))
@@ -41,16 +41,14 @@ struct BackupKeysTests {
             configuration: .init(
                 index: LogIndex(1), membership: try #require(Membership(voters: [1]))),
             sessions: sessions)
-        var encoded = ByteWriter()
-        state.encode(into: &encoded)
         let position = EntryPosition(index: LogIndex(200), term: Term(3))
-        var encoder = SnapshotEncoder(
-            name: SnapshotName(group: GroupID(7), position: position, nonce: 5))
-        var empty = ByteWriter()
-        encoder.begin(engineState: encoded.bytes, into: &empty)
-        encoder.end(into: &empty)
-        return try BackupKeys.replacing(
-            contentOf: empty.bytes, with: store, after: LogIndex(200))
+        let nonce = RunningChecksum.of(name.utf8)
+        var group = FrozenGroup(
+            SnapshotName(group: GroupID(nonce), position: position, nonce: nonce), state,
+            store.snapshot())
+        var file: [UInt8] = []
+        while case let chunk = try group.next(), !chunk.isEmpty { file += chunk }
+        return file
     }
 
     private func facts(of file: [UInt8]) throws -> BackupFacts {
@@ -61,7 +59,8 @@ struct BackupKeysTests {
 
     /// Calls `body` with a backup that has these files.
     private func withBackup(
-        _ files: [(name: String, store: KeyValueStore)], _ body: (BackupKeys) throws -> Void
+        _ files: [(name: String, store: KeyValueStore)], epoch: Epoch = Epoch(2),
+        isEarly: Bool = false, _ body: (BackupKeys) throws -> Void
     ) throws {
         let path = FileManager.default.temporaryDirectory
             .appendingPathComponent("kraft-backup-\(UUID().uuidString)").path
@@ -70,7 +69,7 @@ struct BackupKeysTests {
         try folder.make()
         var items: [BackupManifest.Item] = []
         for (name, store) in files {
-            let bytes = try file(name, store)
+            let bytes = try file(name, epoch: epoch, store)
             var draft = try folder.begin(BackupManifest.Item.fileName(of: name))
             try draft.append(bytes)
             try folder.finish(draft)
@@ -79,12 +78,13 @@ struct BackupKeysTests {
         let manifest = BackupManifest(
             clusterID: "old", begunUnixMilliseconds: 1, endedUnixMilliseconds: 2, router: "hash",
             routedGroups: files.map { $0.name }, groups: items)
-        try body(BackupKeys(manifest: manifest, folder: folder))
+        try body(try BackupKeys(manifest, folder, isEarly: isEarly))
     }
 
-    private func sharding(_ names: [String], epoch: UInt64 = 1) -> RoutingInfo {
-        RoutingInfo(
-            router: "hash", groups: names.map { .init(name: $0, keys: 0, epoch: epoch) })
+    /// What the groups of a new cluster get.
+    private func stores(_ keys: BackupKeys, groupCount: Int) throws -> [KeyValueStore] {
+        let parts = try BootstrapRouting(kind: .hash, groupCount: groupCount).router().parts
+        return try keys.contents.loads(for: parts.map { $0.part }).compactMap(\.machine)
     }
 
     @Test func `each group of a new cluster gets the keys that it owns, with their versions`()
@@ -92,62 +92,63 @@ struct BackupKeysTests {
     {
         let (lower, upper) = (try store(0..<150), try store(150..<300))
         try withBackup([("kv-0", lower), ("kv-0.2", upper)]) { keys in
-            #expect(keys.haveMoved)
-            #expect(keys.lastVersion > LogIndex(300))
-            let parts = try BackupKeys.parts(of: sharding(["kv-0", "kv-1", "kv-2"]))
-            #expect(keys.groupsAtOnce(of: parts.count) == 3)
-            let stores = try keys.stores(for: parts.map { $0.part })
+            #expect(keys.haveMoved && !keys.contents.isOneCut)
+            let stores = try stores(keys, groupCount: 3)
             #expect(stores.reduce(0) { $0 + $1.keyCount } == 300)
             let router = try BootstrapRouting(kind: .hash, groupCount: 3).router()
             let old = try store(0..<300)
             for number in 0..<300 {
                 let key = try BackupKeysTests.key(number)
-                let owner = router.route(key.bytes).group.string
-                let place = try #require(parts.firstIndex { $0.group == owner })
+                let owner = router.route(key.bytes).group
+                let place = try #require(router.parts.firstIndex { $0.group == owner })
                 #expect(stores[place].answer(.get(key)) == old.answer(.get(key)))
             }
         }
     }
 
     @Test func `the sessions of all files are united, even if no key is misplaced`() throws {
-        try withBackup([("kv-0", KeyValueStore()), ("kv-1", KeyValueStore())]) { keys in
-            let found = try keys.survey(BackupKeys.parts(of: sharding(["kv-0", "kv-1"])))
-            #expect(!found.isMisplaced)
-            var scan = SnapshotScan()
-            try BackupKeys.replacing(
-                contentOf: file("kv-0"), with: KeyValueStore(), after: keys.lastVersion,
-                sessions: found.sessions
-            ).withUnsafeBytes { try scan.receive($0) }
-            #expect(
-                try scan.state().sessions?.ids == ["kv-0", "kv-1"].map(BackupKeysTests.session))
+        let files = [("kv-0", KeyValueStore()), ("kv-1", KeyValueStore())]
+        try withBackup(files, epoch: .first, isEarly: true) { keys in
+            let parts = try BootstrapRouting(kind: .hash, groupCount: 2).router().parts
+            let sessions = try keys.contents.loads(for: parts.map { $0.part }).map(\.sessions?.ids)
+            let all = ["kv-0", "kv-1"].map(BackupKeysTests.session)
+            #expect(sessions == [all, all])
         }
     }
 
     @Test func `a key in two files is noticed`() throws {
         let (lower, upper) = (try store(0..<20), try store(19..<40))
         try withBackup([("kv-0", lower), ("kv-1", upper)]) { keys in
-            let parts = try BackupKeys.parts(of: sharding(["kv-0", "kv-1"]))
-            #expect(throws: KraftError.self) { try keys.stores(for: parts.map { $0.part }) }
+            #expect(throws: KraftError.self) { try stores(keys, groupCount: 2) }
         }
     }
 
-    @Test func `a group adopts other content under its own name, and goes on after all versions`()
+    @Test
+    func `an open transaction takes effect if home has committed it, and is undone otherwise`()
         throws
     {
-        let own = try file("kv-3", epoch: .first)
-        let new = try BackupKeys.replacing(
-            contentOf: own, with: try store(0..<10), after: LogIndex(1 << 42))
-        let (before, after) = (try facts(of: own), try facts(of: new))
-        #expect(after.owner == before.owner)
-        #expect(after.name.position.index == LogIndex(1 << 42))
-    }
-
-    @Test func `the groups of the new cluster must be those that it began with`() throws {
-        #expect(throws: KraftError.self) {
-            try BackupKeys.parts(of: sharding(["kv-0", "kv-0.2", "kv-1"]))
+        var (home, other) = (KeyValueStore(), KeyValueStore())
+        let keys = try (0..<4).map(BackupKeysTests.key)
+        func share(_ place: Int) -> Transaction {
+            var share = Transaction()
+            share.add(.put(keys[place], value: [1]))
+            return share
         }
-        #expect(throws: KraftError.self) {
-            try BackupKeys.parts(of: sharding(["kv-0", "kv-1"], epoch: 2))
+        let heads = [0, 2].map {
+            TransactionHead(
+                id: TransactionID(process: 1, number: UInt64($0)), home: keys[$0], deadline: .never)
+        }
+        let context = ApplyContext(index: LogIndex(5))
+        _ = other.apply(TransactionCommand.prepare(heads[0], share(1)), at: context)
+        _ = other.apply(TransactionCommand.prepare(heads[1], share(3)), at: context)
+        _ = home.apply(
+            TransactionCommand.decide(heads[0], others: [keys[1]], share(0)), at: context)
+        try withBackup([("kv-0", home), ("kv-1", other)]) { backup in
+            #expect(backup.contents.openTransactionCount == 2)
+            let store = try #require(try stores(backup, groupCount: 1).first)
+            let versions = keys.map { key in key.bytes.withUnsafeBytes { store.version(of: $0) } }
+            #expect(versions == [LogIndex(5), LogIndex(5), .zero, .zero])
+            #expect(store.leftovers(at: .never, olderThan: .zero, limit: 1).isEmpty)
         }
     }
 

@@ -1,0 +1,204 @@
+import KraftRouting
+import RaftCore
+
+/// The keys of a backup, whichever groups they were in, with nothing under way any more.
+///
+/// Keys on their way between groups come from the giver's parcel unless the receiver has them. A
+/// transaction takes effect if its home had committed it, and is undone otherwise. In a backup that
+/// is one cut, the groups would have come to the same after a power failure.
+package struct BackupContents<Machine: SplittableStateMachine & TransactionalState & Sendable>:
+    Sendable
+{
+    /// Opens a file by its name. The result returns the next bytes, and none at the end.
+    package typealias Open = @Sendable (String) throws -> () throws -> [UInt8]
+
+    private struct Summary: Sendable {
+        var file: String
+        var name: SnapshotName
+        /// Nil if it isn't known which keys the group owned.
+        var descriptor: Descriptor?
+        /// The keys that must be taken from its parcel.
+        var parcel: KeyPart?
+        var byteCount: UInt64
+
+        func mayHave(_ part: KeyPart) -> Bool {
+            guard let owned = descriptor?.owned, owned.placement == part.placement else {
+                return true
+            }
+            return !(parcel.map { owned.union($0) } ?? owned).isDisjoint(with: part)
+        }
+    }
+
+    private let open: Open
+    private let make: @Sendable () -> Machine
+    private var files: [Summary] = []
+    private var committed: Set<TransactionID> = []  // ordered: only for look-ups
+    private var lastVersion: UInt64 = 0
+    /// Whether each group gets the sessions of all files, unless one file has exactly its keys.
+    package var unitesSessions = false
+    /// Whether two states have a key in common. Needed for files that don't say which keys they have.
+    package var overlap: @Sendable (Machine, Machine) -> Bool = { _, _ in false }
+    package var sliceSizeBytes = 1 << 20
+
+    /// Identifies the backup.
+    package private(set) var id: UInt64 = 0
+    /// Why the files don't have each key exactly once; nil if they do.
+    package private(set) var gap: String?
+    /// How many transactions had locked keys.
+    package private(set) var openTransactionCount = 0
+
+    /// Whether all groups had these states at the same moment.
+    package var isOneCut: Bool {
+        gap == nil && files.allSatisfy { $0.name.nonce == files[0].name.nonce }
+    }
+
+    /// Whether some keys are in no group's state machine, but in a giver's parcel.
+    package var hasKeysOnTheirWay: Bool { files.contains { $0.parcel != nil } }
+
+    /// Reads and checks all files, one at a time. Throws `storage`.
+    ///
+    /// - `firstPart`: what a group owned whose file doesn't say so; nil if that isn't known.
+    /// - `make`: makes an empty state machine.
+    package init(
+        files names: [String], firstPart: (GroupName) -> KeyPart?,
+        make: @escaping @Sendable () -> Machine, open: @escaping Open
+    ) throws(KraftError) {
+        (self.open, self.make) = (open, make)
+        var locking: [[TransactionID]] = []
+        var parcelLocking: [[TransactionID]] = []
+        var identity = ByteWriter()
+        for name in names.sorted() {
+            let (file, byteCount) = try read(name)
+            let parcel = try self.parcel(of: file, name)
+            committed.formUnion(file.machine.committedTransactions)
+            committed.formUnion(parcel?.committedTransactions ?? [])
+            locking.append(file.machine.lockingTransactions)
+            parcelLocking.append(parcel?.lockingTransactions ?? [])
+            lastVersion = max(lastVersion, file.state.lastVersion(at: file.name.position))
+            let first = firstPart(file.state.name).map { Descriptor(owned: $0, epoch: .first) }
+            files.append(
+                Summary(
+                    file: name, name: file.name, descriptor: file.state.shape?.descriptor ?? first,
+                    byteCount: byteCount))
+            identity.writeString(file.name.fileName)
+        }
+        id = RunningChecksum.of(identity.bytes)
+        let cut = Cut(
+            groups: files.compactMap { file in file.descriptor.map { (file.name.group, $0) } })
+        gap = cut.gap
+        for place in files.indices {
+            guard let outgoing = files[place].descriptor?.outgoing, cut.isInParcel(outgoing) else {
+                continue
+            }
+            files[place].parcel = outgoing.part
+            locking.append(parcelLocking[place])
+        }
+        openTransactionCount = Set(locking.joined()).count  // ordered: only counted
+    }
+
+    private func read(_ name: String) throws(KraftError) -> (BackupFile<Machine>, UInt64) {
+        do {
+            let next = try open(name)
+            var byteCount: UInt64 = 0
+            let file = try BackupFile(into: make()) {
+                let bytes = try next()
+                byteCount += UInt64(bytes.count)
+                return bytes
+            }
+            return (file, byteCount)
+        } catch {
+            let reason = (error as? KraftError)?.message ?? "\(error)"
+            throw KraftError(.storage, "\(name): can't be read: \(reason)")
+        }
+    }
+
+    private func parcel(
+        of file: BackupFile<Machine>, _ name: String
+    ) throws(KraftError) -> Machine? {
+        guard let shape = file.state.shape, shape.descriptor.outgoing != nil else { return nil }
+        var machine = make()
+        guard let content = Parcel(shape.parcel)?.content, machine.unpack(content) else {
+            throw KraftError(.storage, "\(name): the keys that it was giving away can't be read")
+        }
+        return machine
+    }
+
+    // MARK: Dividing
+
+    /// About how many bytes the files have that groups with these keys get, for each of them.
+    package func byteCounts(for parts: [KeyPart]) -> [UInt64] {
+        var counts = parts.map { _ in UInt64(0) }
+        for file in files {
+            let takers = parts.indices.filter { file.mayHave(parts[$0]) }
+            for place in takers { counts[place] += file.byteCount / UInt64(takers.count) }
+        }
+        return counts
+    }
+
+    /// What groups get that own these parts. Keys keep their versions and expiry times. A group gets
+    /// the sessions of a file that has exactly its keys.
+    ///
+    /// Throws `storage` if a file can't be read, or has keys that are in another one, too.
+    package func loads(for parts: [KeyPart]) throws(KraftError) -> [RestoreLoad<Machine>] {
+        var machines: [Machine?] = parts.map { _ in nil }
+        var times = parts.map { _ in GroupTime.zero }
+        var sessions: [SessionTable?] = parts.map { _ in nil }
+        var united: SessionTable?
+        var isExact = parts.map { _ in false }
+        for summary in files {
+            let takers = parts.indices.filter { summary.mayHave(parts[$0]) }
+            guard !takers.isEmpty else { continue }
+            var file = try resolved(summary)
+            if unitesSessions, let table = file.state.sessions {
+                if united == nil { united = SessionTable() }
+                united?.unite(with: table, at: .zero)
+            }
+            for place in takers {
+                let fits = summary.parcel == nil && summary.descriptor?.owned == parts[place]
+                if fits { (isExact[place], sessions[place]) = (true, file.state.sessions) }
+                let found = fits ? file.machine : file.machine.split(off: parts[place])
+                try add(found, to: &machines[place], from: summary.file)
+                times[place] = max(times[place], file.state.time)
+            }
+        }
+        return parts.indices.map { place in
+            RestoreLoad(
+                machines[place] ?? emptyMachine(), parts[place], time: times[place],
+                version: lastVersion, sessions: isExact[place] ? sessions[place] : united,
+                sliceSizeBytes: sliceSizeBytes)
+        }
+    }
+
+    private func emptyMachine() -> Machine {
+        var machine = make()
+        return machine.split(off: KeyPart(noneOf: .key))
+    }
+
+    private func resolved(_ summary: Summary) throws(KraftError) -> BackupFile<Machine> {
+        var (file, _) = try read(summary.file)
+        guard file.name == summary.name else {
+            throw KraftError(.storage, "\(summary.file): was replaced during the restore")
+        }
+        if summary.parcel != nil, let parcel = try parcel(of: file, summary.file) {
+            file.machine.absorb(parcel)
+        }
+        file.machine.endTransactions { committed.contains($0) }
+        return file
+    }
+
+    private func add(
+        _ found: Machine, to machine: inout Machine?, from file: String
+    ) throws(KraftError) {
+        guard machine != nil else {
+            machine = found
+            return
+        }
+        guard machine.map({ overlap($0, found) }) != true else {
+            throw KraftError(
+                .storage,
+                "\(file): has keys that are in another file, too. They moved while the backup was "
+                    + "made")
+        }
+        machine?.absorb(found)
+    }
+}

@@ -1,0 +1,65 @@
+import KraftRouting
+import RaftCore
+
+/// What a group's leader says about it to whoever takes or restores a backup.
+package struct BackupMark: Hashable, Sendable {
+    package let name: GroupName
+    let id: GroupID
+    package let term: Term
+    let appliedIndex: LogIndex
+    /// How many commands the leader has applied since it started.
+    let commandCount: UInt64
+    let descriptor: Descriptor
+    /// Without the pieces that are staged.
+    let restoration: Restoration?
+    /// The most bytes of a backup that fit into one entry.
+    let pieceSizeBytes: Int
+    /// The state machine's digest, and whether it is that of a new one. The driver sets both for a
+    /// restore.
+    package var digest: UInt64 = 0
+    package var isEmpty = false
+
+    package var owned: KeyPart { descriptor.owned }
+    package var epoch: Epoch { descriptor.epoch }
+    /// Whether the group serves nothing because a backup is being restored.
+    package var isClosed: Bool { restoration?.isClosed ?? false }
+
+    /// Whether no command and no change of keys was applied between two marks. Within a term the
+    /// leader has neither restarted nor installed a snapshot, so its counts can be compared.
+    func isUnchanged(since earlier: BackupMark) -> Bool {
+        id == earlier.id && term == earlier.term && epoch == earlier.epoch
+            && commandCount == earlier.commandCount
+    }
+}
+
+extension BackupMark: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.writeString(name.string)
+        writer.write(id.rawValue)
+        writer.write(term.rawValue)
+        writer.write(appliedIndex.rawValue)
+        writer.write(commandCount)
+        descriptor.encode(into: &writer)
+        writer.write(UInt8(restoration == nil ? 0 : 1))
+        restoration?.encode(into: &writer)
+        writer.write(UInt32(pieceSizeBytes))
+        writer.write(digest)
+        writer.write(UInt8(isEmpty ? 1 : 0))
+    }
+
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        guard let name = GroupName(try reader.readString(limit: GroupName.lengthLimit)) else {
+            throw ByteReader.Malformed()
+        }
+        self.name = name
+        id = GroupID(try reader.read(UInt64.self))
+        term = Term(try reader.readNumber())
+        appliedIndex = LogIndex(try reader.readNumber())
+        commandCount = try reader.read(UInt64.self)
+        descriptor = try Descriptor(from: &reader)
+        restoration = try reader.readFlag() ? try Restoration(from: &reader) : nil
+        pieceSizeBytes = max(1, Int(try reader.read(UInt32.self)))
+        digest = try reader.read(UInt64.self)
+        isEmpty = try reader.readFlag()
+    }
+}

@@ -1,0 +1,102 @@
+import KraftRouting
+import RaftCore
+
+/// A leader's share in a backup that is one cut of many groups. See
+/// docs/decisions/0040-backups.md.
+///
+/// 1. `pause` each group, wait until it `isAtRest`, and take its `backupMark`.
+/// 2. When all groups have a mark, make a linearizable read in each, `freeze` it, and `endPause`.
+///
+/// If all groups can be frozen, they had these states together between the two steps. The pause
+/// only makes that likely: no guarantee depends on it.
+extension Engine {
+    /// What this node says about a group. Nil unless it leads the group and has applied all earlier
+    /// terms.
+    ///
+    /// - `firstPart`: what the group owns if it doesn't keep track of its keys.
+    package func backupMark(of slot: GroupSlot, firstPart: KeyPart?) -> BackupMark? {
+        let slot = slot.rawValue
+        guard !isFenced, groups.isValid(slot), groups[slot].canBeMarked else { return nil }
+        let shape = groups[slot].shape
+        let first = firstPart.map { Descriptor(owned: $0, epoch: groups[slot].epoch) }
+        guard let descriptor = shape?.descriptor ?? first else { return nil }
+        var restoration = shape?.restoration
+        restoration?.staged = []
+        return BackupMark(
+            name: groups[slot].name, id: groups[slot].id, term: groups[slot].raft.term,
+            appliedIndex: groups[slot].appliedIndex, commandCount: groups[slot].commandsApplied,
+            descriptor: descriptor, restoration: restoration, pieceSizeBytes: pieceSizeBytes)
+    }
+
+    /// Lets a group's new proposals wait on this node, at most until `end`. Reads go on.
+    package mutating func pause(_ slot: GroupSlot, until end: Instant) {
+        groups[slot.rawValue].pausedUntil = end
+        noteDeadline(end, slot.rawValue)
+        touch(slot.rawValue)
+    }
+
+    package mutating func endPause(_ slot: GroupSlot, now: Instant) {
+        guard groups[slot.rawValue].isPaused else { return }
+        groups[slot.rawValue].pausedUntil = .zero
+        // At once, so that later proposals don't overtake those that have waited.
+        unpark(slot.rawValue, now: now)
+        touch(slot.rawValue)
+    }
+
+    /// Ends a pause that has lasted long enough. Returns when it must be looked at again.
+    mutating func expirePause(of slot: Int, now: Instant) -> Instant {
+        guard groups[slot].isPaused else { return .never }
+        guard groups[slot].pausedUntil <= now else { return groups[slot].pausedUntil }
+        endPause(GroupSlot(rawValue: slot), now: now)
+        return .never
+    }
+
+    /// Whether all proposals that this node has accepted as the group's leader are applied.
+    package func isAtRest(_ slot: GroupSlot) -> Bool {
+        !groups[slot.rawValue].proposals.hasStaged && !groups[slot.rawValue].proposals.hasLogged
+    }
+
+    /// The group's file in a backup. Nil if the group has changed since `mark`.
+    ///
+    /// - `cut`: the same random number for all groups. Their files are named by it.
+    /// - `snapshot`: captures the group's state machine as it is now.
+    package func freeze(
+        _ slot: GroupSlot, since mark: BackupMark, cut: UInt64, snapshot: () -> any StateSnapshot
+    ) -> FrozenGroup? {
+        guard let now = backupMark(of: slot, firstPart: mark.owned), now.isUnchanged(since: mark),
+            !now.isClosed, let term = groups[slot.rawValue].raft.log.term(at: now.appliedIndex)
+        else { return nil }
+        let slot = slot.rawValue
+        // Each file says which keys it has, so a reader can tell whether one is missing.
+        var shape = groups[slot].shape ?? Shape(descriptor: now.descriptor)
+        shape.restoration = nil
+        let state = EngineState(
+            name: now.name, incarnation: groups[slot].incarnation, epoch: now.epoch,
+            time: groups[slot].time,
+            configuration: groups[slot].raft.configuration(at: now.appliedIndex),
+            sessions: groups[slot].sessions?.table, shape: shape)
+        let position = EntryPosition(index: now.appliedIndex, term: term)
+        return FrozenGroup(
+            SnapshotName(group: now.id, position: position, nonce: cut), state, snapshot())
+    }
+}
+
+extension Group {
+    fileprivate var canBeMarked: Bool {
+        guard isRunning, raft.isLeader, !isDamaged, !isDivided else { return false }
+        return !isRestoring && !isApplying && hasAppliedOwnTerm
+    }
+
+    /// Until when new proposals wait for a backup; zero if they don't.
+    var pausedUntil: Instant {
+        @inline(__always)
+        get { cold.state?.pointee.pausedUntil ?? .zero }
+        set {
+            guard newValue != .zero || cold.state != nil else { return }
+            cold.made().pointee.pausedUntil = newValue
+        }
+    }
+
+    @inline(__always)
+    var isPaused: Bool { pausedUntil != .zero }
+}

@@ -1,0 +1,68 @@
+import KraftRouting
+import RaftCore
+
+/// Decides what a restore does next, from what the groups say. It remembers nothing, so a restore
+/// that was interrupted anywhere goes on when it is run again.
+///
+/// All groups are closed before one is loaded, and all are whole before one is opened.
+package struct RestorePlan: Sendable {
+    package enum Step: Equatable, Sendable {
+        /// A group has data that would be lost. The groups in `cancel` must serve again.
+        case refuse(used: GroupName, cancel: [BackupMark])
+        case close([BackupMark])
+        case load([BackupMark])
+        /// The last step.
+        case open([BackupMark])
+    }
+
+    package let backup: UInt64
+    /// Tells this run's pieces from those of others.
+    package let attempt: UInt64
+
+    package init(backup: UInt64, attempt: UInt64) {
+        (self.backup, self.attempt) = (backup, attempt)
+    }
+
+    private enum Standing { case used, unclosed, closed, whole, open }
+
+    private func standing(_ mark: BackupMark) -> Standing {
+        guard let restoration = mark.restoration else { return mark.isEmpty ? .unclosed : .used }
+        switch (restoration.phase, restoration.backup == backup) {
+        case (.open, true): return .open
+        case (.open, false): return mark.isEmpty ? .unclosed : .used
+        case (.whole, true): return .whole
+        case (.loading(attempt, 0), true): return .closed
+        case (.whole, false), (.loading, _): return .unclosed
+        }
+    }
+
+    /// - `marks`: of all groups that get the backup, with their digests.
+    /// - `isOpening`: this run has begun to open them.
+    package func step(_ marks: [BackupMark], isOpening: Bool = false) -> Step {
+        // A group that was merged into another gets nothing.
+        let marks = marks.filter { !$0.owned.isEmpty || $0.descriptor.outgoing != nil }
+        func those(_ wanted: Standing) -> [BackupMark] { marks.filter { standing($0) == wanted } }
+        var used = those(.used).first
+        if those(.open).count == marks.count, !isOpening {
+            // The restore is over. To repeat it must not look as if it had undone later writes.
+            used = marks.first { $0.restoration?.phase != .open(digest: $0.digest) }
+        }
+        if let used {
+            return .refuse(
+                used: used.name, cancel: marks.filter { $0.restoration?.isBlank == true })
+        }
+        if case let unclosed = those(.unclosed), !unclosed.isEmpty { return .close(unclosed) }
+        if case let closed = those(.closed), !closed.isEmpty { return .load(closed) }
+        return .open(those(.whole))
+    }
+
+    /// Whether a group has all that it gets from the backup.
+    package func isWhole(_ mark: BackupMark) -> Bool { [.whole, .open].contains(standing(mark)) }
+
+    /// The order that closes a group; nil if it needs none, or has data that would be lost. The
+    /// leader makes it from a mark of the same turn.
+    package func closing(_ mark: BackupMark) -> RestoreOrder? {
+        guard standing(mark) == .unclosed else { return nil }
+        return .close(backup: backup, attempt: attempt, owned: mark.owned, after: mark.appliedIndex)
+    }
+}

@@ -1,0 +1,148 @@
+/// What a node is asked by whoever takes or restores a backup of many groups.
+enum BackupRequest: Codable, BinaryCodable, Sendable {
+    /// The marks of the groups that the node leads.
+    case look(withDigests: Bool)
+    /// Pauses these groups for so long. Returns their marks when they are at rest.
+    case pause(milliseconds: UInt64)
+    /// Keeps the states of these groups unless one has changed since its mark, and ends the pause.
+    case freeze(cut: UInt64, marks: [UInt8])
+    /// The next chunk of a frozen group. It must begin at `offset`.
+    case read(cut: UInt64, group: String, offset: Int)
+    /// Frees the frozen groups, and ends the pause.
+    case end(cut: UInt64)
+
+    // These go to a group's leader: see `RestoreOrder`.
+    case close(group: String, backup: UInt64, attempt: UInt64)
+    case load(group: String, piece: [UInt8])
+    case open(group: String, backup: UInt64)
+    case cancel(group: String)
+}
+
+/// Carries requests to the `BackupService` of each node of a cluster.
+package protocol BackupNodes: Sendable {
+    /// The nodes that may lead groups.
+    func all() async -> [NodeID]
+    /// Returns what `BackupService.answer` returns there.
+    func send(
+        _ request: [UInt8], to node: NodeID, timeout: Duration
+    ) async throws(KraftError) -> KeyspaceAnswer
+}
+
+/// A group and the node that leads it.
+package struct LedGroup: Sendable {
+    package var mark: BackupMark
+    package var leader: NodeID
+}
+
+extension BackupNodes {
+    /// How long a node that doesn't say what it leads is waited for.
+    private static var lookTimeout: Duration { .seconds(5) }
+
+    @discardableResult
+    func ask(
+        _ node: NodeID, _ request: BackupRequest, timeout: Duration
+    ) async throws(KraftError) -> [UInt8] {
+        switch try await send(request.encoded, to: node, timeout: timeout) {
+        case .done(let bytes): return bytes
+        case .failed(let code, let message, _):
+            throw KraftError(.init(rawValue: code), "node \(node): \(message)")
+        }
+    }
+
+    /// The groups of which these nodes return marks, by name. Throws `unavailable` unless they have
+    /// each key exactly once.
+    ///
+    /// - `only`: these groups are wanted, whichever keys they have.
+    func groups(
+        _ request: BackupRequest, of nodes: [NodeID], only: [String]? = nil, timeout: Duration
+    ) async throws(KraftError) -> [LedGroup] {
+        let answers = await nodes.mapAtOnce { node in
+            await outcome { () async throws(KraftError) in
+                try [BackupMark](
+                    encoded: try await self.ask(node, request, timeout: min(timeout, Self.lookTimeout)))
+            }
+        }
+        var found: [String: LedGroup] = [:]
+        var silence = ""
+        for (node, answer) in zip(nodes, answers) {
+            if case .failure(let error) = answer { silence = " (\(error.message))" }
+            // A leader that was deposed may not know it yet.
+            for mark in (try? answer.get()) ?? []
+            where mark.term > found[mark.name.string]?.mark.term ?? .zero {
+                found[mark.name.string] = LedGroup(mark: mark, leader: node)
+            }
+        }
+        let groups = (only ?? found.keys.sorted()).compactMap { found[$0] }
+        if let missing = only?.first(where: { found[$0] == nil }) {
+            throw KraftError(.unavailable, "\(missing) has no leader that answers" + silence)
+        }
+        if only == nil, let gap = Cut(groups.map(\.mark)).gap {
+            throw KraftError(.unavailable, "among those with a leader, \(gap)" + silence)
+        }
+        return groups
+    }
+}
+
+extension BinaryCodable {
+    var encoded: [UInt8] {
+        var writer = ByteWriter()
+        encode(into: &writer)
+        return writer.bytes
+    }
+
+    /// Throws `badRequest` unless these are exactly the bytes of a value.
+    init(encoded bytes: [UInt8]) throws(KraftError) {
+        guard let value = ByteReader.value(Self.self, of: bytes, as: .command) else {
+            throw KraftError(.badRequest, "body: not a message about a backup")
+        }
+        self = value
+    }
+}
+
+extension KraftError {
+    /// Whether a step of a backup or restore may succeed if it is tried again.
+    var isPassing: Bool {
+        [.unavailable, .overloaded, .outcomeUnknown, .notFound, .staleRoute].contains(code)
+    }
+}
+
+func outcome<Value>(
+    of body: () async throws(KraftError) -> Value
+) async -> Result<Value, KraftError> {
+    do throws(KraftError) { return .success(try await body()) } catch { return .failure(error) }
+}
+
+extension Array where Element: Sendable {
+    /// Runs `body` for all elements, at most `limit` at a time. The results have the order of the
+    /// elements. After an error no more are begun.
+    package func map<Value: Sendable>(
+        atOnce limit: Int, _ body: @escaping @Sendable (Element) async throws(KraftError) -> Value
+    ) async throws(KraftError) -> [Value] {
+        try await withTaskGroup(of: (Int, Result<Value, KraftError>).self) {
+            tasks -> Result<[Value], KraftError> in
+            var values = [Value?](repeating: nil, count: count)
+            var failure: KraftError?
+            var begun = 0
+            var running = 0
+            while true {
+                while begun < count, running < limit, failure == nil {
+                    let (place, element) = (begun, self[begun])
+                    tasks.addTask {
+                        let result = await outcome { () async throws(KraftError) in
+                            try await body(element)
+                        }
+                        return (place, result)
+                    }
+                    (begun, running) = (begun + 1, running + 1)
+                }
+                guard let (place, result) = await tasks.next() else { break }
+                running -= 1
+                switch result {
+                case .success(let value): values[place] = value
+                case .failure(let error): failure = failure ?? error
+                }
+            }
+            return failure.map { .failure($0) } ?? .success(values.compactMap { $0 })
+        }.get()
+    }
+}

@@ -1,0 +1,152 @@
+/// Restores a backup into the groups of a cluster. Carries out the steps of a `RestorePlan`.
+package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalState & Sendable>:
+    Sendable
+{
+    /// How long steps may fail without any progress.
+    private static var failureLimit: Duration { .seconds(30) }
+    private static var groupsAtOnce: Int { 64 }
+    /// About how much of the backup is in memory at a time. One group may have more.
+    private static var memoryBytes: UInt64 { 1 << 30 }
+
+    private let nodes: any BackupNodes
+    private let contents: BackupContents<Machine>
+    private let only: [String]?
+    private let timeout: Duration
+    private let plan: RestorePlan
+
+    /// - `only`: the groups that get their keys; nil means all.
+    /// - `timeout`: for each request.
+    package init(
+        _ contents: BackupContents<Machine>, into nodes: any BackupNodes, only: [String]? = nil,
+        timeout: Duration
+    ) {
+        (self.contents, self.nodes) = (contents, nodes)
+        (self.only, self.timeout) = (only, min(timeout, ClusterRestore.failureLimit))
+        plan = RestorePlan(backup: contents.id, attempt: .random(in: .min ... .max))
+    }
+
+    /// The groups that get keys. Changes nothing, unless an interrupted restore has closed groups in
+    /// vain: these serve again if `mayCancel`.
+    ///
+    /// Throws `conflict` if a group has data that would be lost.
+    package func check(mayCancel: Bool) async throws(KraftError) -> [LedGroup] {
+        let groups = try await look()
+        if case .refuse(let used, let cancel) = plan.step(groups.map(\.mark)) {
+            throw await refuse(used, cancel: mayCancel ? cancel : [], groups)
+        }
+        return groups.filter { !$0.mark.owned.isEmpty }
+    }
+
+    /// Returns when all groups serve the backup.
+    package func run() async throws(KraftError) {
+        var wait = GrowingPause()
+        var deadline: ContinuousClock.Instant?
+        var mostWhole = 0
+        var isOpening = false
+        while true {
+            do throws(KraftError) {
+                let groups = try await look()
+                let whole = groups.count { plan.isWhole($0.mark) }
+                if whole > mostWhole { (mostWhole, deadline) = (whole, nil) }
+                switch plan.step(groups.map(\.mark), isOpening: isOpening) {
+                case .refuse(let used, let cancel): throw await refuse(used, cancel: cancel, groups)
+                case .close(let marks):
+                    try await order(marks, groups) { [plan] in
+                        .close(group: $0, backup: plan.backup, attempt: plan.attempt)
+                    }
+                case .load(let marks): try await load(ClusterRestore.those(marks, of: groups))
+                case .open(let marks):
+                    isOpening = true
+                    return try await order(marks, groups) { [plan] in
+                        .open(group: $0, backup: plan.backup)
+                    }
+                }
+            } catch {
+                guard error.isPassing else { throw error }
+                let end = deadline ?? ContinuousClock.now + timeout
+                deadline = end
+                let failure = "the restore isn't complete, run it again: \(error.message)"
+                try await wait.wait(after: KraftError(.unavailable, failure), deadline: end)
+            }
+        }
+    }
+
+    private func look() async throws(KraftError) -> [LedGroup] {
+        let deadline = ContinuousClock.now + timeout
+        var wait = GrowingPause()
+        while true {
+            do throws(KraftError) {
+                return try await nodes.groups(
+                    .look(withDigests: true), of: await nodes.all(), only: only, timeout: timeout)
+            } catch {
+                try await wait.wait(after: error, deadline: deadline)
+            }
+        }
+    }
+
+    private static func those(_ marks: [BackupMark], of groups: [LedGroup]) -> [LedGroup] {
+        let names = Set(marks.map(\.name))
+        return groups.filter { names.contains($0.mark.name) }
+    }
+
+    private func order(
+        _ marks: [BackupMark], _ groups: [LedGroup],
+        _ request: @escaping @Sendable (String) -> BackupRequest
+    ) async throws(KraftError) {
+        let groups = ClusterRestore.those(marks, of: groups)
+        _ = try await groups.map(atOnce: ClusterRestore.groupsAtOnce) { group throws(KraftError) in
+            try await nodes.ask(group.leader, request(group.mark.name.string), timeout: timeout)
+        }
+    }
+
+    private func refuse(
+        _ used: GroupName, cancel: [BackupMark], _ groups: [LedGroup]
+    ) async -> KraftError {
+        var message = "\(used) isn't empty: backups can be restored only into empty groups"
+        do throws(KraftError) { try await order(cancel, groups) { .cancel(group: $0) } } catch {
+            message += ". Other groups serve nothing until this is run again: \(error.message)"
+        }
+        return KraftError(.conflict, message, group: used)
+    }
+
+    // MARK: Loading
+
+    /// Calls `body` with what these groups get, as many at a time as fit into memory.
+    package func withLoads(
+        for groups: [LedGroup],
+        _ body: ([(LedGroup, RestoreLoad<Machine>)]) async throws(KraftError) -> Void
+    ) async throws(KraftError) {
+        var rest = Array(zip(groups, contents.byteCounts(for: groups.map(\.mark.owned))))[...]
+        while !rest.isEmpty {
+            var batch: [LedGroup] = []
+            var size: UInt64 = 0
+            while let (group, byteCount) = rest.first,
+                batch.isEmpty || size + byteCount <= ClusterRestore.memoryBytes
+            {
+                batch.append(group)
+                size += byteCount
+                rest.removeFirst()
+            }
+            let parts = batch.map(\.mark.owned)
+            let loads = try await BackupQueue.run {
+                Result { () throws(KraftError) in try contents.loads(for: parts) }
+            }.get()
+            try await body(Array(zip(batch, loads)))
+        }
+    }
+
+    private func load(_ groups: [LedGroup]) async throws(KraftError) {
+        try await withLoads(for: groups) { loads throws(KraftError) in
+            _ = try await loads.map(atOnce: ClusterRestore.groupsAtOnce) {
+                pair throws(KraftError) in
+                let group = pair.0
+                var load = pair.1
+                while let piece = try load.next(for: group.mark, plan) {
+                    let request = BackupRequest.load(
+                        group: group.mark.name.string, piece: piece.encoded)
+                    try await nodes.ask(group.leader, request, timeout: timeout)
+                }
+            }
+        }
+    }
+}

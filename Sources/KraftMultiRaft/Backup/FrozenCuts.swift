@@ -1,0 +1,71 @@
+import Synchronization
+
+/// The frozen groups that a node keeps until their backups have been read.
+final class FrozenCuts: Sendable {
+    /// Each cut keeps the old version of all that is written meanwhile.
+    private static let countLimit = 4
+    /// A cut that nobody reads for so long is freed.
+    private static let idleLimit = Duration.seconds(60)
+
+    private struct Kept {
+        /// A group is taken out while it is being read.
+        var groups: [GroupName: (group: FrozenGroup, offset: Int)] = [:]
+        var lastUse = ContinuousClock.now
+        var expiry: Task<Void, Never>?
+    }
+
+    private let cuts = Mutex([UInt64: Kept]())
+
+    func add(_ groups: [(GroupName, FrozenGroup)], as cut: UInt64) throws(KraftError) {
+        let isAdded = cuts.withLock { cuts in
+            guard cuts.count < FrozenCuts.countLimit, cuts[cut] == nil else { return false }
+            var kept = Kept()
+            for (name, group) in groups { kept.groups[name] = (group, 0) }
+            kept.expiry = Task { [weak self] in
+                while let end = self?.expire(cut) {
+                    guard (try? await Task.sleep(until: end)) != nil else { return }
+                }
+            }
+            cuts[cut] = kept
+            return true
+        }
+        guard isAdded else {
+            throw KraftError(.overloaded, "\(FrozenCuts.countLimit) backups are under way")
+        }
+    }
+
+    /// Frees a cut that is idle. Otherwise returns when it may be.
+    private func expire(_ cut: UInt64) -> ContinuousClock.Instant? {
+        guard let lastUse = cuts.withLock({ $0[cut]?.lastUse }) else { return nil }
+        if lastUse + FrozenCuts.idleLimit > .now { return lastUse + FrozenCuts.idleLimit }
+        remove(cut)
+        return nil
+    }
+
+    func remove(_ cut: UInt64) { cuts.withLock { $0.removeValue(forKey: cut) }?.expiry?.cancel() }
+
+    /// The next chunk of a group. Each can be read once.
+    func read(_ name: GroupName, of cut: UInt64, at offset: Int) async throws(KraftError) -> [UInt8]
+    {
+        let found = cuts.withLock { cuts -> FrozenGroup? in
+            guard cuts[cut]?.groups[name]?.offset == offset else { return nil }
+            return cuts[cut]?.groups.removeValue(forKey: name)?.group
+        }
+        guard let found else {
+            throw KraftError(.unavailable, "the state of \(name) is no longer kept", group: name)
+        }
+        let (rest, chunk) = try await BackupQueue.run {
+            Result { () throws(KraftError) -> (FrozenGroup, [UInt8]) in
+                var rest = found
+                let chunk = try rest.next()
+                return (rest, chunk)
+            }
+        }.get()
+        cuts.withLock { cuts in
+            cuts[cut]?.lastUse = .now
+            guard chunk.count == FrozenGroup.chunkSizeBytes else { return }
+            cuts[cut]?.groups[name] = (rest, offset + chunk.count)
+        }
+        return chunk
+    }
+}

@@ -1,0 +1,120 @@
+/// What `KraftMultiRaft.restore` has found in the backup of a keyspace.
+public struct RestoreReport: Hashable, Sendable {
+    /// Whether all groups had these states at the same moment. Otherwise the keyspace may have a
+    /// write and lack an earlier one, or have half a transaction.
+    public let isOneCut: Bool
+    /// How many transactions were under way. Each was finished if it had been committed, and undone
+    /// otherwise.
+    public let openTransactionCount: Int
+}
+
+extension KraftMultiRaft {
+    /// Writes a backup of a keyspace into a folder: the state that all its groups had at one moment
+    /// during this call. Requests, splits and moves go on; writes wait for a few round trips. Any
+    /// node that has opened the keyspace can take it.
+    ///
+    /// <!-- snippet:
+    /// func use<Accounts: KeyedStateMachine & Sendable>(
+    ///     _ kraft: KraftMultiRaft, _ accounts: Keyspace<Accounts>
+    /// ) async throws {
+    ///     …
+    /// }
+    /// -->
+    /// ```swift
+    /// try await kraft.backup(of: accounts, to: "backups/monday")
+    /// ```
+    ///
+    /// - `folder`: new or empty. It gets a file `<group>.snap` for each group.
+    /// - `timeout`: for each step; at most 30 seconds count.
+    ///
+    /// Throws `conflict` if the folder isn't empty, the keyspace is being restored, or the cluster
+    /// doesn't use format 4 yet; `unavailable` if a group has no leader; `storage`.
+    public func backup<Machine: KeyedStateMachine & Sendable>(
+        of keyspace: Keyspace<Machine>, to folder: String, timeout: Duration = .seconds(30)
+    ) async throws(KraftError) {
+        let nodes = try await KeyspaceNodes(self, keyspace.name, for: "a backup of a keyspace")
+        let folder = BackupFolder(folder)
+        try await BackupQueue.run { Result { () throws(KraftError) in try folder.make() } }.get()
+        _ = try await ClusterBackup(nodes, into: folder, timeout: timeout).run()
+    }
+
+    /// Restores a backup into an empty keyspace, which may have another name, other groups and other
+    /// members. All files are checked before anything changes. The keyspace then serves nothing until
+    /// all its groups are whole. If the call fails or its node dies, make it again on any node.
+    ///
+    /// - `folder`: written by `backup(of:to:timeout:)`. Or it has the bytes of each group's
+    ///   `GroupBackup` in a file `<group>.snap`; then the keyspace must have the name and the first
+    ///   division of the old one.
+    /// - `timeout`: for each step; at most 30 seconds count.
+    ///
+    /// Throws `storage` if a file is damaged or missing; `conflict` if a group has data, or the
+    /// cluster doesn't use format 4 yet; `unavailable` if a group has no leader.
+    @discardableResult
+    public func restore<Machine: KeyedStateMachine & Sendable>(
+        _ keyspace: Keyspace<Machine>, from folder: String, timeout: Duration = .seconds(30)
+    ) async throws(KraftError) -> RestoreReport {
+        let nodes = try await KeyspaceNodes(self, keyspace.name, for: "a restore")
+        let make = try await machineMaker(nodes.table, Machine.self)
+        let contents = try await BackupQueue.run {
+            Result { () throws(KraftError) in
+                let files = BackupFolder(folder)
+                return try files.contents(
+                    of: try files.snapshotNames(), firstPart: nodes.table.firstPart, make: make)
+            }
+        }.get()
+        if let gap = contents.gap {
+            throw KraftError(.storage, "\(folder): the backup isn't whole: \(gap)")
+        }
+        if !contents.isOneCut {
+            configuration.logger.warning(
+                "the backup isn't one cut: it holds each group at another moment",
+                metadata: ["folder": "\(folder)"])
+        }
+        try await ClusterRestore(contents, into: nodes, timeout: timeout).run()
+        return RestoreReport(
+            isOneCut: contents.isOneCut, openTransactionCount: contents.openTransactionCount)
+    }
+
+    /// Makes empty state machines as the keyspace's groups hold them.
+    private func machineMaker<Machine: KeyedStateMachine & Sendable>(
+        _ table: KeyspaceTable, _: Machine.Type
+    ) async throws(KraftError) -> @Sendable () -> TransactionalMachine<Machine> {
+        typealias Box = TypedMachineBox<TransactionalMachine<Machine>>
+        let group = table.firstGroups[0]
+        let providers = await running?.all { $0.machines } ?? []
+        guard let provider = providers.compactMap({ $0 }).first(where: { $0.make(group) is Box })
+        else { throw KraftError(.conflict, "the keyspace is open with another type", group: group) }
+        return {
+            guard let box = provider.make(group) as? Box else {
+                preconditionFailure("a keyspace makes state machines of one type")
+            }
+            return box.withArrangeable { $0 }
+        }
+    }
+}
+
+/// Reaches the nodes that have a keyspace, over the connections between them.
+private struct KeyspaceNodes: BackupNodes {
+    let kraft: KraftMultiRaft
+    let table: KeyspaceTable
+
+    init(_ kraft: KraftMultiRaft, _ name: String, for feature: String) async throws(KraftError) {
+        guard let table = kraft.keyspaces.table(named: name) else {
+            throw KraftError(.notFound, "the keyspace \(name) isn't open on this node")
+        }
+        try await kraft.started().shared.onDriver(table.firstGroups[0]) {
+            driver throws(KraftError) in try driver.engine.require(.restores, for: feature)
+        }
+        (self.kraft, self.table) = (kraft, table)
+    }
+
+    func all() async -> [NodeID] { await [kraft.node] + PeerTransport(kraft: kraft).nodes() }
+
+    func send(
+        _ request: [UInt8], to node: NodeID, timeout: Duration
+    ) async throws(KraftError) -> KeyspaceAnswer {
+        let request = KeyspaceRequest(table.firstGroups[0], .backup(request), timeout: timeout)
+        guard node != kraft.node else { return await kraft.keyspaces.serve(request) }
+        return try await PeerTransport(kraft: kraft).ask(node, request).content
+    }
+}

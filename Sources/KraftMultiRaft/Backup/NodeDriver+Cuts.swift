@@ -1,0 +1,69 @@
+/// The driver's share of `BackupService`.
+extension NodeDriver {
+    /// A group's state machine; nil if it can't be used now.
+    func readyBox(of slot: GroupSlot) -> MachineBox? {
+        guard groups.indices.contains(slot.rawValue), let box = groups[slot.rawValue]?.box,
+            box.readiness == .ready
+        else { return nil }
+        return box
+    }
+
+    /// Throws `unavailable` if the group has changed since its mark.
+    func freeze(_ mark: BackupMark, cut: UInt64) throws(KraftError) -> FrozenGroup {
+        guard isServing, let slot = engine.slot(of: mark.name), let box = readyBox(of: slot),
+            let frozen = engine.freeze(slot, since: mark, cut: cut, snapshot: { box.snapshot() })
+        else {
+            throw KraftError(
+                .unavailable, "\(mark.name) went on before all groups had paused", group: mark.name)
+        }
+        return frozen
+    }
+
+    /// An empty state machine, and what the group's own would have to unpack after this piece. Nil if
+    /// that is nothing.
+    func trial(
+        of piece: RestorePiece, _ name: GroupName
+    ) throws(KraftError) -> (MachineBox, [UInt8])? {
+        guard isServing, let slot = engine.slot(of: name),
+            let content = engine.content(completedBy: piece, slot)
+        else { return nil }
+        return (try emptyMachine(name), content)
+    }
+
+    func order(_ order: RestoreOrder, _ slot: GroupSlot, deadline: Instant, call: RestoreCall) {
+        do throws(KraftError) { try engine.require(.restores, for: "a restore") } catch {
+            return call.fail(error)
+        }
+        guard readyBox(of: slot)?.isSplittable == true else {
+            return call.fail(
+                KraftError(
+                    .conflict, "the group's state machine isn't a SplittableStateMachine",
+                    group: call.group))
+        }
+        guard let token = calls.add(call) else {
+            return call.fail(.tooManyCalls(engine.name(of: slot)))
+        }
+        noteNews()
+        engine.order(order, slot, token: token, deadline: deadline)
+    }
+}
+
+/// A step of a restore in one group.
+final class RestoreCall: WaitingCall<Result<Void, KraftError>>, @unchecked Sendable {
+    override func value(for error: KraftError) -> Result<Void, KraftError> { .failure(error) }
+
+    override func completed(
+        _ position: Int, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
+    ) {
+        guard let error = error(for: outcome) else { return resume(.success(())) }
+        let name = group?.string ?? "the group"
+        switch outcome {
+        case .refused(.staleRoute, _):
+            fail(KraftError(.staleRoute, "\(name) has changed meanwhile"))
+        case .refused(.conflict, _): fail(KraftError(.unavailable, "\(name) is moving keys"))
+        case .refused(.badChange, _):
+            fail(KraftError(.badRequest, "\(name) got bytes that aren't from a backup"))
+        default: fail(KraftError(error.code, "\(name): \(error.message)"))
+        }
+    }
+}

@@ -1,0 +1,40 @@
+/// The members that a group gets before a backup is restored into it.
+struct RestoredMembers {
+    let group: String
+    /// Ascending.
+    let nodes: [UInt32]
+    private let change: MemberChange
+
+    /// - `wanted`: nil keeps the members, except that a group with one gets all nodes.
+    init(_ group: GroupInfo, wanted: [UInt32]?, in cluster: ClusterInfo) {
+        let present = group.replicas.map(\.node)
+        let all = cluster.members.filter { $0.status != "left" }.map(\.id)
+        let nodes = (wanted ?? (present.count == 1 ? all : present)).sorted()
+        let kept =
+            wanted == nil ? present : group.replicas.filter { $0.kind == "voter" }.map(\.node)
+        self.group = group.name
+        self.nodes = nodes
+        change = MemberChange(
+            add: nodes.filter { !kept.contains($0) }.map { AddedMember(node: $0, kind: "voter") },
+            remove: present.filter { !nodes.contains($0) })
+    }
+
+    /// Changes the members of all groups that need it, side by side.
+    static func carryOut(_ all: [RestoredMembers], in cluster: ClusterClient) async throws {
+        let changes = all.filter { !$0.change.add.isEmpty || !$0.change.remove.isEmpty }
+        try await withThrowingTaskGroup(of: Void.self) { tasks in
+            for (place, members) in changes.enumerated() {
+                if place >= groupsAtOnce { try await tasks.next() }
+                tasks.addTask {
+                    let (_, client) = try await cluster.leader(of: members.group)
+                    let end = ContinuousClock.now + .milliseconds(client.timeoutMilliseconds)
+                    let plan = try await members.change.begin(in: members.group, client)
+                    try await MemberChange.wait(for: plan, client, until: end)
+                }
+            }
+            try await tasks.waitForAll()
+        }
+    }
+
+    private static let groupsAtOnce = 64
+}
