@@ -163,6 +163,7 @@ struct HTTPValueTests {
     @Test("the body of a transfer is read, and what is wrong with it named")
     func transferBody() throws {
         #expect(try TransferBody(Array(#"{"to":3}"#.utf8)).to == 3)
+        #expect(try TransferBody(Array(#"{"to":3,"why":1}"#.utf8)).to == 3)
         let broken = [
             ("", "body:"), ("{", "body:"), ("[]", "body:"), ("3", "body:"), ("{}", "to:"),
             (#"{"to":"3"}"#, "to:"), (#"{"to":0}"#, "to:"), (#"{"to":-1}"#, "to:"),
