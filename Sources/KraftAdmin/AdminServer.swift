@@ -369,6 +369,7 @@ public final class AdminServer: Sendable {
         case .drainNode:
             try await arrangement.drain(
                 try NodeBody(body, needsAddress: false).node, deadline: deadline)
+        case .initializeCluster: try await cluster.initialize(deadline: deadline)
         case .joinCluster: try await roster.join(try NodeBody(body, needsAddress: true))
         case .leaveCluster:
             try await leave(

@@ -134,6 +134,22 @@ final class ClusterHandler: Sendable {
         }
     }
 
+    /// Begins the cluster, and waits until this node is ready or the deadline is near.
+    func initialize(deadline: ContinuousClock.Instant) async throws(HTTPFault) -> HTTPAnswer {
+        let isNew: Bool
+        do throws(KraftError) { isNew = try await manager.initializeCluster() } catch {
+            throw HTTPFault(error.code, error.message)
+        }
+        var isReady = false
+        repeat {
+            try? await Task.sleep(for: .milliseconds(50))
+            let held = await manager.status().groups.count { !$0.name.isInternal }
+            guard !isNew || held >= directory.current?.holders.count ?? 1 else { continue }
+            isReady = (try? await readiness()) != nil
+        } while !isReady && deadline - .now > .milliseconds(200) && !Task.isCancelled
+        return .json(["founded": .bool(isNew), "ready": .bool(isReady)])
+    }
+
     func health() async -> HTTPAnswer {
         .json(HealthView(await manager.status(), shortages: keeper.shortages).json)
     }

@@ -134,6 +134,9 @@ public enum Notice: Sendable {
     case leftCluster
     /// All nodes can read this format, and the cluster uses it from now on.
     case formatRaised(FormatVersion)
+    /// Another node remembers this one with another data folder, or with more than this folder holds.
+    /// All replicas here are kept, but take no part until they are replaced.
+    case folderDoubted(by: NodeID, isOlderCopy: Bool)
     /// A log write hangs (`true`), or has finished. While it hangs, this node leads nothing.
     case diskStalled(Bool)
     /// The log has no space to grow (`true`), or has space again. While it has none, other nodes

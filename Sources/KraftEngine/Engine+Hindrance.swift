@@ -9,9 +9,17 @@ extension Engine {
         if groups[slot.rawValue].isClosed, wantOfVoters(slot.rawValue) == nil {
             return "a backup is being restored. If that was interrupted, run the restore again"
         }
+        if roster.isShutOut, groups[slot.rawValue].isDamaged { return Engine.shutOutReason }
         return groups[slot.rawValue].division ?? wantOfVoters(slot.rawValue)
             ?? groups[slot.rawValue].halt?.description
     }
+
+    package static let shutOutReason =
+        "this node has lost its data, or runs on an older copy of it, and hasn't been let in again; "
+        + shutOutRemedy
+    package static let shutOutRemedy =
+        "beside a sound majority, wait for that, or let it leave and join with an empty folder; "
+        + "otherwise see 'kraft-node recover'"
 
     private func wantOfVoters(_ place: Int) -> String? {
         let membership = groups[place].raft.membership

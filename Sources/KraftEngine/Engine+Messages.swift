@@ -48,6 +48,7 @@ extension Engine {
         case .roster(let entries): onRoster(entries, now: now)
         case .folders(let folders): onFolders(folders)
         case .formats(let told): onFormats(place, told, now: now)
+        case .durable(let batch): roster.heard(durable: batch, at: place)
         case .info(let info): peers[place].report.info = info
         case .reach(let nodes):
             peers[place].report.reach = nodes

@@ -89,24 +89,27 @@ public struct Engine: ~Copyable {
     /// - `boot`: a random number that no other life of this node has used.
     /// - `seed`: seeds the engine's own random numbers.
     ///
-    /// Throws `configuration` for limits that can't work, `storage` when the log can't be trusted,
-    /// `conflict` when it belongs to another node or cluster.
+    /// Throws `configuration` for limits that can't work, `storage` when the log can't be trusted or
+    /// a part of the folder is missing, `conflict` when it belongs to another node or cluster.
     public init(
         _ configuration: EngineConfiguration, directory: inout some LogDirectory, boot: UInt64,
         seed: UInt64, now: Instant, wire: any WireFormat = StandardWireFormat()
     ) throws(KraftError) {
         try configuration.validate()
         var dice = Dice(seed: seed ^ boot)
+        let parts = try FolderParts(&directory)
         let recovered = try LogRecovery.recover(
             &directory, node: configuration.node, clusterID: configuration.clusterID,
             limits: configuration.log, seed: dice.next(), newest: configuration.newestFormat)
-        let snapshotNames = try directory.snapshotNames()
+        try parts.check(recovered, &directory)
+        let newStore = Succession(of: configuration.node, in: recovered.lists).newStore
         self.configuration = configuration.fitted()
         self.wire = wire
         raftOptions = Raft.SharedOptions(configuration.raftOptions)
         lives = Lives(
-            recovered, boot: boot, leaseMilliseconds: configuration.leaseMilliseconds,
-            founding: configuration.founding, now: now)
+            recovered, store: newStore == 0 ? recovered.store : newStore, boot: boot,
+            leaseMilliseconds: configuration.leaseMilliseconds, founding: configuration.founding,
+            now: now)
         log = SharedLog(
             recovered: recovered, node: configuration.node, clusterID: configuration.clusterID,
             life: lives.current, limits: configuration.log, seed: dice.next())
@@ -133,7 +136,7 @@ public struct Engine: ~Copyable {
         for other in others { addPeer(other.node, now: now) }
         snapshots.serves.limitMigrations(
             bytesPerSecond: configuration.snapshots.migrationBytesPerSecond)
-        restore(recovered, snapshotNames, now: now)
+        restore(recovered, parts.snapshots, now: now)
         bootBatch = writeRecord(.boot, lives.record)
     }
 

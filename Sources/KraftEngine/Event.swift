@@ -119,7 +119,7 @@ public protocol LogDirectory {
     mutating func segmentNumbers() throws(KraftError) -> [UInt64]
     /// The whole content of a segment file.
     mutating func load(segment number: UInt64) throws(KraftError) -> Block
-    /// The complete snapshots. Unfinished ones have been removed.
+    /// The complete snapshots.
     mutating func snapshotNames() throws(KraftError) -> [SnapshotName]
     /// Does the same as the effect, but immediately.
     mutating func prepare(_ segment: SegmentPreparation) throws(KraftError)
@@ -131,4 +131,14 @@ public protocol LogDirectory {
     /// Makes all files and the folder durable. An earlier life may have written data without
     /// syncing it, so nothing may be trusted before this.
     mutating func sync() throws(KraftError)
+    /// Which log the folder's parts belong to. Nil, the default, if the folder keeps no such marks.
+    mutating func marks() throws(KraftError) -> FolderMarks?
+    /// All parts are there, or the folder is unused. Marks the snapshots' part with the log's id, and
+    /// then the folder, unless they are marked so.
+    mutating func mark(store: UInt64) throws(KraftError)
+}
+
+extension LogDirectory {
+    public mutating func marks() throws(KraftError) -> FolderMarks? { nil }
+    public mutating func mark(store: UInt64) throws(KraftError) {}
 }

@@ -29,6 +29,8 @@ struct Hello: Hashable {
     /// Random for each connection, so that nothing sent on another connection is accepted here.
     var nonce: UInt64 = 0
     var founding = Founding.unknown
+    /// The folder of which the sender's is an older copy, if its groups can do without it. Otherwise 0.
+    var copyOf: UInt64 = 0
 
     /// Whether the sender knows the receiver by another data folder than this one. Such an answer
     /// refuses the receiver.
@@ -51,6 +53,10 @@ struct Hello: Hashable {
         writer.write(UInt8(isBulk ? 1 : 0))
         writer.write(nonce)
         founding.encode(into: &writer)
+        if formats.upperBound >= .withDurableBatches {
+            writer.write(known.durable)
+            writer.write(copyOf)
+        }
         return writer.bytes
     }
 
@@ -67,18 +73,22 @@ struct Hello: Hashable {
             let boot = try reader.read(UInt64.self)
             let store = try reader.read(UInt64.self)
             let lives = try reader.readNumber()
-            let known = try PeerIdentity(from: &reader)
+            var known = try PeerIdentity(from: &reader)
             let clusterID = try reader.readString(limit: clusterIDLimit)
             let address = try reader.readString(limit: RosterEntry.addressLimit)
             let info = try reader.readString(limit: infoLimit)
             let isBulk = try reader.readFlag()
             let nonce = try reader.read(UInt64.self)
             let founding = try Founding(from: &reader)
+            var copyOf: UInt64 = 0
+            if high >= .withDurableBatches {
+                (known.durable, copyOf) = (try reader.readNumber(), try reader.read())
+            }
             // Later versions may append fields. They are ignored.
             return Hello(
                 formats: low...high, clusterID: clusterID, node: node, expected: expected,
                 boot: boot, store: store, lives: lives, known: known, address: address,
-                info: info, isBulk: isBulk, nonce: nonce, founding: founding)
+                info: info, isBulk: isBulk, nonce: nonce, founding: founding, copyOf: copyOf)
         } catch { return nil }
     }
 

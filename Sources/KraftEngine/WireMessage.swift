@@ -177,6 +177,8 @@ enum IncomingMessage {
     /// By which folders the sender recognises other nodes.
     case folders([KnownFolder])
     case formats(NodeMessage.Formats)
+    /// The sender's log is durable up to this batch.
+    case durable(UInt64)
     case inquiry(NodeMessage.UnknownReplica)
     /// The sender's replica is damaged.
     case damagedReplica(NodeMessage.UnknownReplica)
@@ -227,7 +229,7 @@ enum MessageTag: UInt8 {
     case unknownReplica, invitation, roster, change, changeReply, inquiry, info, replicaBegun
     case snapshot = 30
     case fetch, fetchEnd, chunk, damagedReplica, reach, server, compare, digest, folders
-    case formats
+    case formats, durable
 
     static let replicaIDs: UInt8 = 0x80
 
@@ -404,6 +406,7 @@ enum WireMessage {
         case .formats:
             let folder = FormatVersion(try reader.read())
             return .formats(.init(folder: folder, inUse: FormatVersion(try reader.read())))
+        case .durable: return .durable(try reader.readNumber())
         case .info: return .info(try reader.readString(limit: Hello.infoLimit))
         case .reach:
             var nodes: [NodeID] = []

@@ -32,7 +32,7 @@ package struct Folder: Sendable {
         try parent.sync()
     }
 
-    private var parentPath: String {
+    package var parentPath: String {
         var path = path[...]
         while path.count > 1, path.last == "/" { path.removeLast() }
         guard let slash = path.lastIndex(of: "/") else { return "." }

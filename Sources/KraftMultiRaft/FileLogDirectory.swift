@@ -3,8 +3,8 @@ import KraftLoop
 /// The folder with the log's segment files, `wal/0000000000000001.seg` and so on, and the snapshot
 /// folder beside it.
 ///
-/// All calls block. Unfinished files from a crash (`*.tmp`) are removed when it is opened, unless a
-/// newer version has written the folder.
+/// All calls block. Nothing is created or removed when it is opened, because a part may be missing.
+/// `mark` removes the unfinished files that a crash has left.
 struct FileLogDirectory: LogDirectory {
     static let folderName = "wal"
     private static let suffix = ".seg"
@@ -12,19 +12,38 @@ struct FileLogDirectory: LogDirectory {
 
     let folder: Folder
     let snapshots: SnapshotFolder
+    private var mark: MarkFile { FileLogDirectory.mark(of: Folder(folder.parentPath)) }
+
+    /// The file that says that a data folder has been used.
+    static func mark(of dataFolder: Folder) -> MarkFile { MarkFile(folder: dataFolder, name: "id") }
 
     init(dataFolder: Folder) throws(KraftError) {
         folder = Folder(dataFolder.path(of: FileLogDirectory.folderName))
-        try FileLogDirectory(lookingAt: folder).checkedHeaders()
+        snapshots = SnapshotFolder(dataFolder: dataFolder)
+        try checkedHeaders()
+    }
+
+    func marks() throws(KraftError) -> FolderMarks? {
+        let ids = try [mark, snapshots.mark].map { file throws(KraftError) in
+            try file.read().map {
+                $0.count == 2 && $0[0] == $0[1] ? UInt64($0[0], radix: 16) ?? 0 : 0
+            }
+        }
+        return FolderMarks(folder: ids[0], snapshots: ids[1])
+    }
+
+    func mark(store: UInt64) throws(KraftError) {
         do throws(LoopError) {
-            snapshots = try SnapshotFolder(dataFolder: dataFolder)
-            try folder.make()
+            try snapshots.tidy()
             for name in try folder.names() where name.hasSuffix(Folder.temporarySuffix) {
                 try folder.remove(name)
             }
         } catch {
             throw KraftError(storage: error)
         }
+        // Twice, so that damage doesn't look like another folder's mark.
+        let id = Array(repeating: String(store, radix: 16), count: 2)
+        if try snapshots.mark.write(id) { try mark.write(id) }
     }
 
     /// Opens the folder for reading only: creates and removes nothing.
@@ -55,6 +74,7 @@ struct FileLogDirectory: LogDirectory {
         do {
             return try folder.names().compactMap(FileLogDirectory.number).sorted()
         } catch {
+            if error.isNoSuchFile { return [] }
             throw KraftError(storage: error)
         }
     }
@@ -94,6 +114,7 @@ struct FileLogDirectory: LogDirectory {
     func prepare(_ segment: SegmentPreparation) throws(KraftError) {
         let preparation = preparation(of: segment)
         do {
+            try folder.make()
             while try !preparation.advance(by: segment.sizeBytes) {}
         } catch {
             throw KraftError(storage: error)

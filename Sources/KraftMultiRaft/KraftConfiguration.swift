@@ -27,6 +27,10 @@ public struct KraftConfiguration: Sendable {
     /// nodes in `peers`, or `unknown` if there are none or the node is to `join` a cluster. With
     /// nil, a new node also adopts the founding of a cluster that has added it.
     public var founding: Founding?
+    /// If set, an unused data folder never begins a cluster by itself: `createGroup` waits until
+    /// `initializeCluster` has been called on one of the nodes. Set it in production, so that a node that
+    /// comes back with an empty disk can't begin a second cluster.
+    public var awaitsInitialization = false
     /// Makes the state machines of groups that add this node while it runs. If nil, such a group
     /// stores entries and votes here, but applies nothing until `createGroup` provides its machine.
     public var machines: MachineProvider?

@@ -6,14 +6,15 @@ extension KraftMultiRaft {
     /// - `voters`: nil means all nodes of the configuration, or of the adapter.
     /// - `make`: makes an empty state machine, which is filled from the log.
     ///
-    /// Waits until the node has started. Throws `badRequest` for an illegal name or an unknown
-    /// adapter, `conflict` if the group is open with another type or is on another adapter.
+    /// Waits until the node has started and its cluster has begun. Throws `badRequest`
+    /// for an illegal name or an unknown adapter, `conflict` if the group is open with another type or is on another adapter.
     public func createGroup<S: StateMachine & Sendable>(
         _ name: String, voters: [NodeID]? = nil, options: GroupOptions = .init(),
         _ make: @Sendable () -> S
     ) async throws(KraftError) -> Group<S> {
         let name = try GroupName(checking: name)
         let runtime = try await runtime(adapter: options.adapter)
+        try await untilBegun(name)
         let voters = voters ?? runtime.configuration.nodes
         let box = MachineBox.holding(make())
         let entry = try await runtime.result(of: OpeningCall(group: name)) { driver, call in

@@ -8,6 +8,7 @@ extension KraftMultiRaft {
             }
             status.add(part, of: adapter)
         }
+        status.awaitsInitialization = await awaitsInitialization
         return status
     }
 

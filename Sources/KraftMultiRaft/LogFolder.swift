@@ -31,6 +31,11 @@ package enum LogFolder {
         }
     }
 
+    /// Whether a data folder has a log.
+    package static func exists(in path: String) throws(KraftError) -> Bool {
+        try !FileLogDirectory(dataFolder: Folder(path)).segmentNumbers().isEmpty
+    }
+
     /// The owner of a data folder's log if that has format 2, at least in part; otherwise nil. The
     /// owner's next start converts it. Throws `storage` if a newer version has written it.
     package static func earlyOwner(_ path: String) throws(KraftError) -> LogReport.Owner? {

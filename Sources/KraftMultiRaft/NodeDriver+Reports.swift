@@ -24,6 +24,12 @@ extension NodeDriver {
             logger.info(
                 "all nodes read this format, so the cluster uses it",
                 metadata: ["format": "\(format)"])
+        case .folderDoubted(let peer, let isOlderCopy):
+            logger.error(
+                isOlderCopy
+                    ? "this node runs on an older copy of its data folder, and serves nothing"
+                    : "this node had another data folder before, and serves nothing",
+                metadata: ["peer": "\(peer)", "remedy": "\(Engine.shutOutRemedy)"])
         case .leftCluster: logger.notice("this node has left the cluster")
         case .diskStalled(let isStalled):
             logger.error(
@@ -59,8 +65,10 @@ extension NodeDriver {
                 metadata: ["peer": "\(peer)"])
             publishOfNode(.peerAlive(peer, alive: isAlive))
         case .connectionRefused(let connection, let peer, let reason):
-            logger.warning(
-                "connection refused",
+            if now >= refusalsLogged.until { refusalsLogged = ([], now + .seconds(1)) }
+            let isNew = refusalsLogged.reasons.insert("\(peer) \(reason)").inserted
+            logger.log(
+                level: isNew ? .warning : .debug, "connection refused",
                 metadata: [
                     "peer": "\(peer)", "connection": "\(connection.rawValue)",
                     "reason": "\(reason)",

@@ -44,6 +44,8 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// Groups into which a backup is being restored.
     var restores: [GroupName] = []
     var peersSeen: [NodeID: (isConnected: Bool, isAlive: Bool)] = [:]
+    /// The refusals that were logged in the second before `until`.
+    var refusalsLogged: (reasons: Set<String>, until: Instant) = ([], .zero)
     var isFenced = false
     var shutdown = Shutdown.none
     var whenDown: @Sendable () -> Void = {}

@@ -19,8 +19,11 @@ public struct NodeStatus: Sendable {
     public var isFenced: Bool
     /// Whether this node has left the cluster.
     public var hasLeft: Bool
-    /// Whether this node has lost its data folder, and the others haven't let it in again yet.
+    /// Whether this node has lost its data folder or runs on an older copy of it, and the others
+    /// haven't let it in again yet.
     public var isShutOut = false
+    /// Whether the node waits for `initializeCluster`, here or on another node.
+    public var awaitsInitialization = false
     /// A node that was founded differently from this one. The two refuse each other.
     public var foundingConflict: FoundingConflict? = nil
     public var groupsLed: Int
@@ -44,6 +47,7 @@ public struct NodeStatus: Sendable {
     mutating func add(_ part: NodeStatus, of adapter: String) {
         adapters[adapter] = part
         isFenced = isFenced || part.isFenced
+        isShutOut = isShutOut || part.isShutOut
         foundingConflict = foundingConflict ?? part.foundingConflict
         if part.format < format { (format, lagging) = (part.format, part.lagging) }
         groupsLed += part.groupsLed

@@ -13,7 +13,8 @@ struct KraftNode: AsyncParsableCommand {
             """,
         version: "kraft-node \(number) (\(commit))",
         subcommands: [
-            RunCommand.self, DemoCommand.self, StatusCommand.self, GroupCommand.self,
+            RunCommand.self, InitCommand.self, DemoCommand.self, StatusCommand.self,
+            GroupCommand.self,
             KeyCommand.self, MemberCommand.self, PlanCommand.self, BackupCommand.self,
             RestoreCommand.self,
             RecoverCommand.self, LogCommand.self, QueueCommand.self,

@@ -88,7 +88,9 @@ struct ReturningNodeTests {
     @Test("a follower that lost entries unnoticed gets them again if its group can't do without it")
     func neededAlthoughForgetful() throws {
         var net = EngineNet()
-        try start(&net, [1, 2])
+        // In this format, nodes don't remember how far each other's logs are durable.
+        try net.start(1, peers: [2], newest: .oldest)
+        try net.start(2, peers: [1], newest: .oldest)
         try open(&net, on: [1, 2], voters: [1, 2])
         net.run(for: .seconds(3))
         let first = try #require(leader(net, [1, 2]))
@@ -98,7 +100,7 @@ struct ReturningNodeTests {
         // It is back before the leader misses it, but without what it has acknowledged since.
         net.stop(other)
         net.setFolder(of: other, folder)
-        try net.start(other, peers: [first])
+        try net.start(other, peers: [first], newest: .oldest)
         try open(&net, on: [other], voters: [1, 2])
         net.run(for: .seconds(10))
         var damagesTold: UInt64 = 0

@@ -31,7 +31,8 @@ struct BackupTests {
 
     private func files(_ cluster: TestCluster, _ node: NodeID) throws -> [String] {
         try FileManager.default.contentsOfDirectory(
-            atPath: "\(cluster.folder)/\(node)/snapshots")
+            atPath: "\(cluster.folder)/\(node)/snapshots"
+        ).filter { $0 != ".id" }
     }
 
     private func code(_ body: () async throws -> Void) async -> KraftError.Code? {

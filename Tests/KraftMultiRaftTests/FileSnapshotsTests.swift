@@ -181,7 +181,8 @@ struct FileSnapshotsTests {
             try await rig.write(name, 0, [1, 2, 3])
             _ = try await rig.capture(.test(3), KeyValueStore().snapshot())
             try Data().write(to: URL(fileURLWithPath: rig.path(name) + ".txt"))
-            let folder = try SnapshotFolder(dataFolder: Folder(rig.dataFolder))
+            let folder = SnapshotFolder(dataFolder: Folder(rig.dataFolder))
+            try folder.tidy()
             #expect(try folder.names() == [.test(3)])
             #expect(try rig.files == [SnapshotName.test(3).fileName, name.fileName + ".txt"])
         }

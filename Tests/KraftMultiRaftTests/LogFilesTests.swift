@@ -49,6 +49,7 @@ struct LogFilesTests {
         let path = TestFolder.path("segments-\(UUID())")
         defer { try? FileManager.default.removeItem(atPath: path) }
         let directory = try FileLogDirectory(dataFolder: Folder(path))
+        try directory.folder.make()
         let loop = try EventLoop()
         try loop.start()
         let (ends, source) = AsyncStream<Bool>.makeStream()

@@ -96,7 +96,7 @@ struct RestoreTests {
             // In its place a link that leads to itself, which is no missing file.
             let files = FileManager.default
             let folder = "\(cluster.folder)/1/snapshots"
-            let name = try #require(try files.contentsOfDirectory(atPath: folder).first)
+            let name = try #require(try files.contentsOfDirectory(atPath: folder).max())
             try files.moveItem(atPath: "\(folder)/\(name)", toPath: "\(cluster.folder)/kept")
             try files.createSymbolicLink(
                 atPath: "\(folder)/\(name)", withDestinationPath: name)

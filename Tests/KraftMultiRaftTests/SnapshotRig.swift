@@ -16,7 +16,8 @@ final class SnapshotRig: EventLoopDelegate, @unchecked Sendable {
     init(bytesPerSecond: Int? = nil, dataFolder: String? = nil) throws {
         self.dataFolder = dataFolder ?? TestFolder.path("snapshots-\(UUID().uuidString)")
         loop = try EventLoop()
-        let folder = try SnapshotFolder(dataFolder: Folder(self.dataFolder))
+        let folder = SnapshotFolder(dataFolder: Folder(self.dataFolder))
+        try folder.tidy()
         snapshots = FileSnapshots(loop, folder, bytesPerSecond: bytesPerSecond)
         try loop.start()
         loop.execute { self.loop.delegate = self }

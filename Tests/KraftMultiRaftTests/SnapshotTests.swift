@@ -22,7 +22,8 @@ struct SnapshotTests {
 
     private func files(_ cluster: TestCluster, _ node: NodeID) throws -> [String] {
         try FileManager.default.contentsOfDirectory(
-            atPath: "\(cluster.folder)/\(node)/snapshots")
+            atPath: "\(cluster.folder)/\(node)/snapshots"
+        ).filter { $0 != ".id" }
     }
 
     @Test func `logs give way by themselves, and nodes start again from their snapshots`()

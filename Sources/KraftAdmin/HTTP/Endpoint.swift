@@ -39,6 +39,7 @@ enum Endpoint: Equatable {
     /// The plan's id, which may be any text.
     case plan(String)
     case cancelPlan(String)
+    case initializeCluster
     case joinCluster
     case leaveCluster
     case drainNode
@@ -180,6 +181,7 @@ enum Endpoint: Equatable {
         case ("info", 1): return try .only("GET", method, .clusterInfo)
         case ("members", 1): return try .only("GET", method, .clusterMembers)
         case ("sharding", 1): return try .only("GET", method, .clusterSharding)
+        case ("init", 1): return try .only("POST", method, .initializeCluster)
         case ("join", 1): return try .only("POST", method, .joinCluster)
         case ("leave", 1): return try .only("POST", method, .leaveCluster)
         case ("drain", 1): return try .only("POST", method, .drainNode)
@@ -249,7 +251,7 @@ enum Endpoint: Equatable {
     /// Whether a request body, if there is one, has no fields.
     var hasNoFields: Bool {
         switch self {
-        case .rebalance, .snapshotGroup, .stepDown: true
+        case .initializeCluster, .rebalance, .snapshotGroup, .stepDown: true
         default: false
         }
     }

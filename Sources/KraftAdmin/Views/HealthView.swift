@@ -40,8 +40,10 @@ struct HealthView: Equatable {
             worsen(to: conflict.isOutvoted ? .critical : .degraded, "conflict: \(conflict)")
         }
         if status.hasLeft { worsen(to: .critical, "this node has left the cluster") }
-        if status.isShutOut {
-            worsen(to: .critical, "this node has lost its data, and hasn't been let in again")
+        if status.isShutOut { worsen(to: .critical, Engine.shutOutReason) }
+        if status.awaitsInitialization {
+            worsen(
+                to: .critical, "this node waits for its cluster; found one with 'kraft-node init'")
         }
         for node in absent.sorted() { worsen(to: .degraded, "nothing is heard from node \(node)") }
         for group in status.groups where !group.name.isInternal { count(group, absent: absent) }

@@ -59,10 +59,12 @@ public struct QuorumRecovery {
             &directory, node: owner.node, clusterID: owner.clusterID, limits: limits,
             seed: dice.next())
         node = owner.node
+        var life = recovered.lists.lives.last ?? .init(number: 0, boot: 0)
+        // The next start won't find the end lost, and would take itself for an older copy.
+        life.number += Lives.skipped(by: recovered)
         log = SharedLog(
-            recovered: recovered, node: owner.node, clusterID: owner.clusterID,
-            life: recovered.lists.lives.last ?? .init(number: 0, boot: 0), limits: limits,
-            seed: dice.next())
+            recovered: recovered, node: owner.node, clusterID: owner.clusterID, life: life,
+            limits: limits, seed: dice.next())
         self.dice = dice
     }
 
@@ -94,6 +96,23 @@ public struct QuorumRecovery {
             entry.encode(into: &writer)
             write(.roster, writer.bytes)
             recovered.lists.note(entry)
+        }
+        // Nobody is left to let this folder in.
+        var succession = Succession(of: node, in: recovered.lists)
+        if succession.formerStore != 0, !nodes.isEmpty {
+            succession = Succession(newStore: succession.newStore)
+            var writer = ByteWriter()
+            if var own = recovered.lists.roster.first(where: { $0.node == node }),
+                own.folder.isNamed, succession.newStore != 0
+            {
+                own.generation = min(own.generation + 1, RosterEntry.generationLimit)
+                own.folder = own.folder.met(succession.newStore)
+                own.encode(into: &writer)
+                write(.roster, writer.bytes)
+                writer.removeAll()
+            }
+            succession.record.encode(into: &writer)
+            write(.identity, writer.bytes, count: Int(node.rawValue))
         }
         try flush(&directory)
     }

@@ -23,6 +23,8 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     /// The first format with the entries of converted logs, and with parts whose keys are hashed
     /// whole.
     package static var converted: FormatVersion { FormatVersion(4) }
+    /// The first format in which nodes remember how far each other's logs are durable.
+    static var withDurableBatches: FormatVersion { FormatVersion(4) }
 
     public static func < (a: FormatVersion, b: FormatVersion) -> Bool { a.rawValue < b.rawValue }
 

@@ -71,6 +71,17 @@ extension Engine {
             own: lives.record.founding, other: founding, node: node, isOutvoted: isOutvoted)
     }
 
+    // MARK: Beginning
+
+    /// How long a node with an unused folder listens before it begins a cluster by itself.
+    package static let listeningTime = Nanoseconds.milliseconds(600)
+
+    /// Whether this node has or had groups, or is connected to a node that has some.
+    package var hasBegun: Bool {
+        groups.liveCount > 0 || groups.hasRemoved
+            || peers.indices.contains { peers[$0].isReady && peers[$0].report.groups > 0 }
+    }
+
     // MARK: Groups
 
     /// Another node has a different group with the same name, which began with other members. From

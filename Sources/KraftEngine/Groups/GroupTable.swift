@@ -169,6 +169,8 @@ struct GroupTable: ~Copyable {
         for former in lists.formers { formerReplicas[former.group] = former.replica }
     }
 
+    var hasRemoved: Bool { !tombstones.isEmpty || !formerReplicas.isEmpty }
+
     /// Adds what the log must record about removed groups.
     func add(to lists: inout NodeLists) {
         lists.tombstones = tombstones.map { .init(name: $0.key, incarnation: $0.value) }

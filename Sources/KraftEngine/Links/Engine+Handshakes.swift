@@ -26,8 +26,13 @@ extension Engine {
         guard let frame else { return handshakes.keep(handshake) }
         let rest = handshake.takeRest()
         if let claim = handshake.claim {
-            guard frame.kind == .proof else {
+            guard frame.kind == .proof || frame.kind == .refusal else {
                 return refuse(handshake, "a frame out of turn", tell: false)
+            }
+            if claim.isLink, isReminder(claim.hello) { reminded(by: claim.hello, now: now) }
+            guard frame.kind == .proof, isIntroduced else {
+                let reason = frame.body.withUnsafeBytes { $0.printableText }
+                return refuse(handshake, "refused: " + reason, tell: false)
             }
             proved(handshake, claim, now: now)
         } else {
@@ -54,8 +59,12 @@ extension Engine {
         let claim = Handshake.Claim(hello: hello, isJoin: kind == .join)
         var handshake = handshake
         handshake.greeted(claim)
-        guard isWelcome(handshake, claim, tell: true, now: now) else { return }
+        // Whoever remembers this node is heard, member or not.
+        let isReminder = claim.isLink && isReminder(hello)
+        guard isReminder || isWelcome(handshake, claim, tell: true, now: now) else { return }
         var answer = ownHello(to: hello.node, nonce: nonce)
+        // The sender must not take an older copy for the folder that it knows.
+        if isReminder, hello.known.store == answer.store { answer.store = nextStore }
         answer.isBulk = hello.isBulk
         if claim.isLink, wasAddedLater(toClusterOf: hello) { answer.founding = hello.founding }
         // It is let in although it had another folder before.
@@ -101,11 +110,11 @@ extension Engine {
             claim.isJoin ? objection(toJoining: hello) : objection(toLink: hello, now: now)
         guard let objection else { return true }
         let answer = ownHello(to: hello.node, nonce: 0)
-        let isReminded =
-            noteStranger(hello, now: now) && tell && !claim.isJoin
-            && answer.remembersAnother(than: hello.store)
+        let isStranger = noteStranger(hello, now: now) && answer.remembersAnother(than: hello.store)
+        let isCopy = answer.known.objection(hello) != nil
+        let isReminded = (isStranger || isCopy) && tell && !claim.isJoin
         if isReminded {
-            // The sender learns that it had another folder.
+            // The sender learns that it had another folder, or a later state of this one.
             sendFrame(
                 .hello, answer.encoded(), on: handshake.connection, binding: handshake.binding)
         }
@@ -122,10 +131,7 @@ extension Engine {
             rare.identitiesRefused += 1
             return objection
         }
-        guard lives.include(hello.known) else {
-            rare.identitiesRefused += 1
-            return PeerIdentity.olderCopy(configuration.node)
-        }
+        if let objectionToAll { return objectionToAll }
         if let objection = self.objection(toFormat: hello.formats.lowerBound) { return objection }
         guard let place = peers.readyPlace(of: hello.node), peers[place].report.boot != hello.boot
         else { return nil }
@@ -161,7 +167,7 @@ extension Engine {
         peers.indices.isEmpty && !roster.hasLeft && groups.liveCount == 0
     }
 
-    private mutating func meet(_ hello: Hello, now: Instant) {
+    mutating func meet(_ hello: Hello, now: Instant) {
         onRoster(
             [RosterEntry(node: hello.node, address: hello.address, generation: 0)], now: now)
     }

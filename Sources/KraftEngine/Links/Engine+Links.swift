@@ -88,6 +88,7 @@ extension Engine {
         peers[place].report.groups = Int(beat.groups)
         peers[place].report.isBurdened = beat.isBurdened
         timeHeard(beat, from: place, now: now)
+        if now >= peers[place].nextDurableRecord { recordDurable(of: place, now: now) }
         peers[place].liveness.receive(
             beat, promise: .milliseconds(UInt64(lives.record.leaseMilliseconds)),
             support: configuration.leaseUse(of: beat.leaseMilliseconds), now: now)
@@ -161,18 +162,30 @@ extension Engine {
             node: configuration.node, expected: node, boot: lives.boot,
             store: lives.record.store, lives: lives.record.lives,
             known: roster.identity(of: node), address: configuration.address, info: info,
-            nonce: nonce, founding: lives.record.founding)
+            nonce: nonce, founding: lives.record.founding, copyOf: originalToReplace)
     }
 
     /// The dialled node has answered with a hello that is bound to this node's.
     private mutating func answered(_ place: Int, _ hello: Hello, now: Instant) {
+        if hello.node == peers[place].node, isReminder(hello) {
+            let isCopy = hello.known.store == lives.record.store
+            reminded(by: hello, now: now)
+            if isCopy { return }
+        }
         if let objection = objection(toAnswer: hello, of: place) {
-            noteStranger(hello, now: now)
+            if noteStranger(hello, now: now), hello.node == peers[place].node {
+                considerCopy(hello, at: place, now: now)
+            }
+            if hello.node == peers[place].node, roster.objection(to: hello) != nil {
+                // The other side believes what this node remembers only with this proof.
+                sendFrame(
+                    .refusal, Array(objection.utf8), on: peers[place].connection,
+                    binding: peers[place].link.proofBinding(for: hello))
+            }
             return linkRefused(place, objection, now: now)
         }
         if hello.remembersAnother(than: lives.record.store) {
             let reason = "refused: " + PeerIdentity.otherFolder(configuration.node)
-            hadFolder(hello.known.store, now: now)
             return linkRefused(place, reason, now: now)
         }
         if wasAddedLater(toClusterOf: hello) {
@@ -202,10 +215,9 @@ extension Engine {
         if hello.node != peers[place].node {
             return "dialled node \(peers[place].node), but node \(hello.node) answered"
         }
-        var stranger = roster.objection(to: hello)
-        if !lives.include(hello.known) { stranger = PeerIdentity.olderCopy(configuration.node) }
+        let stranger = roster.objection(to: hello)
         if stranger != nil { rare.identitiesRefused += 1 }
-        return stranger ?? self.objection(toFormat: hello.formats.lowerBound)
+        return stranger ?? objectionToAll ?? self.objection(toFormat: hello.formats.lowerBound)
     }
 
     /// Changes what peers know about this node (`EngineConfiguration.info`). Connected peers are
@@ -235,6 +247,8 @@ extension Engine {
         // A node that was restarted has forgotten what it was fetching.
         if peers[place].report.boot != hello.boot { endServes(to: node, now: now) }
         peers[place].connected(hello, pause: timing.reconnectMinimum, now: now)
+        let tellsDurable = min(formats.newest, hello.formats.upperBound) >= .withDurableBatches
+        peers[place].toldDurable = tellsDurable ? 0 : .max
         if roster.announced(hello.address, at: place, isReached: !isCall(place)) {
             _ = writeRecord(.roster, roster[place].record)
         }
@@ -297,6 +311,7 @@ extension Engine {
         // If this node has left the cluster, it rarely asks whether it was readmitted. A peer that
         // has left is also dialled rarely, to tell it so.
         var patience = isCall(place) && !mayRememberAnother(place) ? Engine.callPause : nil
+        if mayBeginAgain(place) { patience = Nanoseconds(Engine.listeningTime.rawValue / 4) }
         if roster.hasLeft || roster[place].hasLeft { patience = .seconds(10) }
         peers[place].disconnected(
             patience: patience, most: timing.reconnectMaximum, &dice, now: now)
@@ -304,6 +319,13 @@ extension Engine {
         updateNodeDeadline()
         guard wasReady else { return }
         effects.notices.append(.peerDisconnected(node))
+        recordDurable(of: place, now: now)
+        // Those that went away before may be a majority now.
+        for other in peers.indices
+        where other != place && peers[other].link.isDown && mayBeginAgain(other) {
+            peers[other].link.postponeDial(until: now)
+            nodeDeadline = now
+        }
         forwardsLost(place)
         for slot in groups.indices where groups.isLive(slot) {
             readRequestsLost(to: node, slot)
@@ -402,7 +424,8 @@ extension Engine {
     /// Reserves space for one message to a peer in this turn's frames. The caller fills it at once.
     @inline(__always)
     mutating func reserve(_ count: Int, to place: Int) -> UnsafeMutableRawPointer {
-        peers.reserve(count, to: place)
+        if peers[place].toldDurable < log.promised { tellDurable(to: place) }
+        return peers.reserve(count, to: place)
     }
 
     mutating func send(_ writer: ByteWriter, to place: Int) {

@@ -15,6 +15,10 @@ struct Peer {
     var report = PeerReport()
     /// Proposals that wait for the peer's answer.
     var forwarded = ForwardedProposals()
+    /// Up to which batch the peer has been told that this node's log is durable.
+    var toldDurable = UInt64.max
+    /// When the same about the peer may be logged again.
+    var nextDurableRecord = Instant.zero
 
     /// How long to wait before the peer is dialled again. Doubles with each failure.
     private var dialPause: Nanoseconds
@@ -38,6 +42,7 @@ struct Peer {
         report.folderFormat = hello.formats.lowerBound
         report.hasToldFormats = false
         report.stranger = nil
+        report.copySince = .never
         dialPause = pause
         liveness.connected(now: now)
     }
@@ -124,7 +129,9 @@ struct PeerReport {
     /// Who was refused last under the peer's id since the peer was connected, and when.
     var stranger: Stranger?
     var strangerRefusedAt = Instant.zero
-    /// How long that counts. Whoever is refused tries again every few seconds.
+    /// Since when an older copy of the peer's folder has been answering.
+    var copySince = Instant.never
+    /// How long a stranger counts. Whoever is refused tries again every few seconds.
     static let strangerMemory = Nanoseconds.seconds(30)
     /// What its wall clock showed last.
     var wallClock: ClusterClock.Reading?

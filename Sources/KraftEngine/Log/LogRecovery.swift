@@ -530,7 +530,9 @@ struct LogRecovery {
             log.firstSequences[segment] = batch.sequence
         }
         newestPrepared = max(newestPrepared, batch.prepared)
-        log.lists.note(batch.life)
+        var life = batch.life
+        life.firstBatch = batch.sequence
+        log.lists.note(life)
         for (header, payload, place) in records {
             take(header, payload, at: LogPosition(segment: number, offset: place))
             visit(header, payload)

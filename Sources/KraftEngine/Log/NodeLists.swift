@@ -19,6 +19,8 @@ struct NodeLists {
     struct Life: Hashable {
         var number: UInt64
         var boot: UInt64
+        /// The sequence of its first batch, or of a later one if that is no longer known.
+        var firstBatch = UInt64.max
     }
 
     struct Neighbour: Hashable {
@@ -59,9 +61,10 @@ struct NodeLists {
     }
 
     mutating func note(_ life: Life) {
-        if lives.last == life { return }
         let place = lives.lastIndex { $0.number <= life.number }
         if let place, lives[place].number == life.number {
+            guard lives[place].boot != life.boot || lives[place].firstBatch > life.firstBatch
+            else { return }
             lives[place] = life
         } else {
             lives.insert(life, at: place.map { $0 + 1 } ?? 0)
@@ -155,11 +158,24 @@ extension NodeLists: BinaryCodable {
     /// The lists were converted from format 2.
     static let earlyFlag: UInt8 = 4
     private static let formatFlag: UInt8 = 8
+    private static let batchesFlag: UInt8 = 16
+
+    private var namesBatches: Bool {
+        lives.contains { $0.firstBatch != .max } || neighbours.contains { $0.identity.durable > 0 }
+    }
+
+    /// Leaves out what a program can't read that knows only the oldest format.
+    mutating func forgetBatches() {
+        for place in lives.indices { lives[place].firstBatch = .max }
+        for place in neighbours.indices { neighbours[place].identity.durable = 0 }
+    }
 
     func encode(into writer: inout ByteWriter) {
         // A program that reads only the oldest format doesn't know the flag.
         let formatFlag = format > .oldest ? NodeLists.formatFlag : 0
-        writer.write(UInt8(boot == nil ? 0 : 1) | UInt8(isForgetful ? 2 : 0) | formatFlag)
+        let batchesFlag = namesBatches ? NodeLists.batchesFlag : 0
+        writer.write(
+            UInt8(boot == nil ? 0 : 1) | UInt8(isForgetful ? 2 : 0) | formatFlag | batchesFlag)
         if formatFlag != 0 { writer.write(format.rawValue) }
         boot?.encode(into: &writer)
         writer.write(UInt32(lives.count))
@@ -184,11 +200,14 @@ extension NodeLists: BinaryCodable {
             writer.write(former.group.rawValue)
             writer.write(position: former.replica.added)
         }
+        guard batchesFlag != 0 else { return }
+        for life in lives { writer.write(life.firstBatch) }
+        for neighbour in neighbours { writer.write(neighbour.identity.durable) }
     }
 
     // Every item takes at least one byte, so a wrong count fails at the end of the bytes.
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        let flags = try reader.readFlags(known: 15)
+        let flags = try reader.readFlags(known: 31)
         isForgetful = flags & 2 != 0
         if flags & NodeLists.formatFlag != 0 {
             format = FormatVersion(try reader.read())
@@ -218,5 +237,9 @@ extension NodeLists: BinaryCodable {
             formers.append(
                 Former(group: group, replica: ReplicaID(added: try reader.readPosition())))
         }
+        guard flags & NodeLists.batchesFlag != 0 else { return }
+        for place in lives.indices { lives[place].firstBatch = try reader.read() }
+        for place in neighbours.indices { neighbours[place].identity.durable = try reader.read() }
+        guard namesBatches else { throw ByteReader.Malformed() }
     }
 }

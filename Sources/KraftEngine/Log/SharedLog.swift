@@ -73,6 +73,11 @@ struct SharedLog {
     private(set) var nextSequence: UInt64
     /// All batches up to this one are durable.
     private(set) var completed: UInt64
+    /// The last batch of this life with a record of a group.
+    private var lastOfGroups: UInt64 = 0
+    /// Everything that this life has promised for its groups is in the batches up to this one. It
+    /// doesn't rise with the node's own records: otherwise nodes would log each other's for ever.
+    private(set) var promised: UInt64 = 0
     /// Where the last durable batch ends.
     private var durableEnd: LogPosition
 
@@ -140,6 +145,7 @@ struct SharedLog {
         batch.recordCount += 1
         batch.block.count = batch.blockOffset + batch.byteCount
         let sequence = batch.sequence
+        if header.group.rawValue != 0 { lastOfGroups = sequence }
         open = batch
         return (position, sequence)
     }
@@ -272,6 +278,7 @@ struct SharedLog {
         guard let write = underWay, write.id == id else { return false }
         underWay = nil
         completed = write.lastSequence
+        promised = min(completed, lastOfGroups)
         durableEnd = write.end
         waitingBytes -= write.recordBytes
         return true

@@ -77,13 +77,13 @@ extension Engine {
 
     mutating func restoreRoster(_ lists: NodeLists, now: Instant) {
         for entry in lists.roster { take(entry, now: now) }
+        roster.hadFolder(Succession(of: configuration.node, in: lists))
         for neighbour in lists.neighbours {
-            if neighbour.node == configuration.node { roster.hadFolder(neighbour.identity.store) }
             guard let place = roster.place(of: neighbour.node) else { continue }
             _ = roster.recognise(neighbour.identity, at: place)
         }
         // Those that this folder has never met are called at once: they may remember another one.
-        for place in peers.indices where mayRememberAnother(place) {
+        for place in peers.indices where mayRememberAnother(place) || mayBeginAgain(place) {
             peers[place].link.postponeDial(until: now)
         }
         // A node that knows others asks the seeds only if it can't reach any of the others.
@@ -128,42 +128,6 @@ extension Engine {
     mutating func recognise(_ identity: PeerIdentity, at place: Int) {
         guard roster.recognise(identity, at: place) else { return }
         _ = writeRecord(.identity, identity, about: peers[place].node)
-    }
-
-    /// Whether a peer hasn't yet said by which data folder it knows this node.
-    func mayRememberAnother(_ place: Int) -> Bool {
-        roster[place].identity.store == 0 && !roster.isSuccessor
-    }
-
-    /// Another node remembers that this one had another data folder, so the replicas here may have
-    /// promised something there. This isn't left to the nodes that let this one in again: several
-    /// emptied nodes could begin a second cluster before that.
-    mutating func hadFolder(_ store: UInt64, now: Instant) {
-        // A folder that comes back is older than what others have met meanwhile.
-        guard lives.record.lives == 1, !roster.isSuccessor else { return }
-        roster.hadFolder(store)
-        doubtReplicas(now: now)
-        _ = writeRecord(.identity, PeerIdentity(store: store), about: configuration.node)
-    }
-
-    /// Others have met nodes that this one may never have met.
-    mutating func onFolders(_ folders: [KnownFolder]) {
-        for folder in folders {
-            guard let place = roster.place(of: folder.node), roster[place].identity.store == 0
-            else { continue }
-            recognise(PeerIdentity(store: folder.store), at: place)
-        }
-    }
-
-    /// Remembers who gives the id of a member, but has another data folder. Returns whether it is so.
-    @discardableResult
-    mutating func noteStranger(_ hello: Hello, now: Instant) -> Bool {
-        guard hello.clusterID == configuration.clusterID, roster.isMember(hello.node),
-            let place = peers.place(of: hello.node), roster.isStranger(hello.store, at: place)
-        else { return false }
-        peers[place].report.stranger = Stranger(store: hello.store, address: hello.address)
-        peers[place].report.strangerRefusedAt = now
-        return true
     }
 
     // MARK: Finding
@@ -243,6 +207,7 @@ extension Engine {
         lists.lives = lives.newest
         roster.add(to: &lists, configured: configuration.peers)
         groups.add(to: &lists)
+        if formats.inUse < .withDurableBatches { lists.forgetBatches() }
         return lists
     }
 }

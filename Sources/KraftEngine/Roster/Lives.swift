@@ -2,24 +2,25 @@ import RaftCore
 
 /// The lives of this node on its data folder, and what it promised in them.
 ///
-/// Each life has a sequence number and a random number. Other nodes remember both, and thereby
-/// recognise a node that runs on an older copy of its folder.
+/// Each life has a sequence number and a random number. Other nodes remember both, and how far the
+/// log was durable. Thereby a node learns that it runs on an older copy of its folder.
 struct Lives {
     /// What the log says about this life.
     private(set) var record: BootRecord
     /// Until then, promises that earlier lives made with their beats may still bind this node.
     let votesHeldUntil: Instant
-    /// The random numbers of the known lives, by the life's number.
-    private var boots: [UInt64: UInt64] = [:]  // ordered: looked up only
+    /// The known lives, by their numbers.
+    private var known: [UInt64: NodeLists.Life] = [:]  // ordered: looked up only
     private let oldest: UInt64
 
     /// Begins a life.
     ///
+    /// - `store`: the id by which others know the folder.
     /// - `boot`: its random number.
     /// - `founding`: how the cluster is founded, if the folder is new.
     init(
-        _ recovered: RecoveredLog, boot: UInt64, leaseMilliseconds: UInt32, founding: Founding,
-        now: Instant
+        _ recovered: RecoveredLog, store: UInt64, boot: UInt64, leaseMilliseconds: UInt32,
+        founding: Founding, now: Instant
     ) {
         let lists = recovered.lists
         // Also count lives whose boot record was lost.
@@ -30,13 +31,14 @@ struct Lives {
         // changed since, so a founding counts only if the program has stated one.
         let isStated = lists.boot?.isEarly == true && !founding.settings.isEmpty
         record = BootRecord(
-            store: recovered.store, lives: lives + 1 + Lives.skipped(by: recovered),
+            store: store, lives: lives + 1 + Lives.skipped(by: recovered),
             leaseMilliseconds: leaseMilliseconds,
             earlierLeaseMilliseconds: isBootLost ? max(promised, leaseMilliseconds) : promised,
             boot: boot, founding: isStated ? founding : lists.boot?.founding ?? founding)
-        for life in lists.lives { boots[life.number] = life.boot }
+        for life in lists.lives { known[life.number] = life }
         oldest = lists.lives.first?.number ?? 0
-        boots[record.lives] = boot
+        known[record.lives] = .init(
+            number: record.lives, boot: boot, firstBatch: recovered.nextSequence)
         let held = max(promised, isBootLost ? record.holdMilliseconds : 0)
         votesHeldUntil = now + .milliseconds(UInt64(held))
     }
@@ -45,7 +47,7 @@ struct Lives {
     /// numbers must not be used again, so this skips more numbers than any node has lives. It skips
     /// more each time, because the log always continues in a later segment. This node needn't know
     /// the lost lives: all its groups are damaged, so nothing that it still holds counts.
-    private static func skipped(by recovered: RecoveredLog) -> UInt64 {
+    static func skipped(by recovered: RecoveredLog) -> UInt64 {
         recovered.isEndLost ? recovered.end.segment << 20 : 0
     }
 
@@ -55,16 +57,24 @@ struct Lives {
 
     /// The newest lives, ascending.
     var newest: [NodeLists.Life] {
-        boots.map { NodeLists.Life(number: $0.key, boot: $0.value) }
-            .sorted { $0.number < $1.number }
-            .suffix(NodeLists.lifeLimit)
+        known.values.sorted { $0.number < $1.number }.suffix(NodeLists.lifeLimit)
     }
 
     /// Whether this node can be the one that another node remembers. If not, this node runs on an
-    /// older copy of its folder.
+    /// older copy of its folder: it doesn't know the lives after the copy was made, has had different
+    /// ones, or has continued a life's log before its end.
     func include(_ remembered: PeerIdentity) -> Bool {
-        remembered.isOurs(store: record.store, lives: boots, oldest: oldest, newest: record.lives)
+        guard remembered.store == record.store, remembered.lives >= max(1, oldest) else {
+            return true
+        }
+        // Earlier lives that are missing were lost by damage.
+        guard let life = known[remembered.lives] else { return remembered.lives < record.lives }
+        let next = known[life.number + 1]?.firstBatch ?? .max
+        return life.boot == remembered.boot && remembered.durable < next
     }
+
+    /// From now on, others know the folder by this id.
+    mutating func rename(to store: UInt64) { record.store = store }
 
     /// Records the founding that a node has learnt from another one after joining.
     mutating func learn(_ founding: Founding) { record.founding = founding }

@@ -23,6 +23,8 @@ struct Roster {
         fileprivate var needsRemovalNotice = false
         fileprivate(set) var folder = AdmittedFolder.unnamed
         fileprivate(set) var identity = PeerIdentity()
+        /// `identity.durable` has risen since it was logged.
+        fileprivate var isDurableNews = false
         /// The address that the node itself announced first; empty before the first handshake.
         fileprivate var announcedAddress = ""
         /// Where the node says that it is, if it has moved.
@@ -90,11 +92,10 @@ struct Roster {
     private let node: NodeID
     private let address: String
     /// This node's own data folder.
-    private let store: UInt64
+    private var store: UInt64
     private var members: [Member]
     private var own: RosterEntry
-    /// Another folder that this node had before, if others remember one. 0: none.
-    private var formerStore: UInt64 = 0
+    private(set) var succession = Succession()
 
     /// - `members`: the other nodes, as configured.
     init(node: NodeID, address: String, store: UInt64, members: [EngineConfiguration.Peer]) {
@@ -106,15 +107,21 @@ struct Roster {
     }
 
     /// This node itself has left the cluster, or another data folder has taken its place.
-    var hasLeft: Bool { own.hasLeft || own.folder.isNamed && !own.folder.admits(store) }
+    var hasLeft: Bool { own.hasLeft || namesLaterFolder && !own.folder.admits(store) }
+
+    /// Whether the cluster has named a folder for this node, other than the one of which this is a copy.
+    private var namesLaterFolder: Bool {
+        let isOriginal = succession.newStore != 0 && own.folder.store == succession.formerStore
+        return own.folder.isNamed && (own.folder.isAwaited || !isOriginal)
+    }
 
     /// Another data folder had this node's id before.
     var isSuccessor: Bool {
-        formerStore != 0 || own.folder.isSuccessor && own.folder.store == store
+        succession.formerStore != 0 || own.folder.isSuccessor && own.folder.store == store
     }
 
     /// Another data folder had this node's id before, and nobody has let this one in yet.
-    var isShutOut: Bool { formerStore != 0 && !own.folder.isNamed }
+    var isShutOut: Bool { succession.formerStore != 0 && !namesLaterFolder }
 
     var count: Int { members.count }
     subscript(place: Int) -> Member { members[place] }
@@ -371,7 +378,10 @@ struct Roster {
     }
 
     /// Others remember that this node had another data folder.
-    mutating func hadFolder(_ store: UInt64) { formerStore = store }
+    mutating func hadFolder(_ succession: Succession) {
+        self.succession = succession
+        if succession.newStore != 0 { store = succession.newStore }
+    }
 
     /// Whether a data folder isn't the one that a node has.
     func isStranger(_ store: UInt64, at place: Int) -> Bool {
@@ -395,9 +405,26 @@ struct Roster {
 
     /// Records how to recognise a node. Returns whether that is new.
     mutating func recognise(_ identity: PeerIdentity, at place: Int) -> Bool {
-        guard identity != members[place].identity else { return false }
-        members[place].identity = identity
-        return true
+        var known = members[place].identity
+        known.durable = identity.durable
+        defer {
+            if known != identity || identity.durable > 0 { members[place].identity = identity }
+        }
+        return known != identity
+    }
+
+    /// A connected node says how far its log is durable.
+    mutating func heard(durable: UInt64, at place: Int) {
+        guard durable > members[place].identity.durable else { return }
+        members[place].identity.durable = durable
+        members[place].isDurableNews = true
+    }
+
+    /// The node's identity, if what it has said about its log isn't logged yet.
+    mutating func takeDurableNews(at place: Int) -> NodeLists.Neighbour? {
+        guard members[place].isDurableNews else { return nil }
+        members[place].isDurableNews = false
+        return .init(node: members[place].node, identity: members[place].identity)
     }
 
     // MARK: The log
@@ -408,8 +435,8 @@ struct Roster {
     ///   them.
     func add(to lists: inout NodeLists, configured: [EngineConfiguration.Peer]) {
         if own.generation > 0 { lists.roster.append(own) }
-        if formerStore != 0 {
-            lists.neighbours.append(.init(node: node, identity: PeerIdentity(store: formerStore)))
+        if succession != Succession() {
+            lists.neighbours.append(.init(node: node, identity: succession.record))
         }
         for member in members {
             let isConfigured = configured.contains { $0.node == member.node }

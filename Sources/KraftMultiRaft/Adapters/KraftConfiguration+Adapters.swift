@@ -100,6 +100,25 @@ extension KraftConfiguration {
         }
     }
 
+    /// Names the adapters whose folders have been used.
+    private var usedAdapters: MarkFile {
+        MarkFile(folder: Folder(dataDirectory), name: "adapters-used")
+    }
+
+    /// Throws `storage` if the folder of an adapter is empty although it has been used.
+    func refuseEmptiedAdapters() throws(KraftError) {
+        let used = try usedAdapters.read() ?? []
+        for (adapter, part) in parts {
+            guard let adapter, used.contains(adapter) else { continue }
+            let log = try FileLogDirectory(dataFolder: Folder(part.dataDirectory))
+            guard try log.segmentNumbers().isEmpty else { continue }
+            throw .missingPart("the log of its adapter (adapters/\(adapter)) is missing")
+        }
+    }
+
+    /// To be called when all adapters have started.
+    func markAdapters() throws(KraftError) { try usedAdapters.write(adapters.map(\.name)) }
+
     /// Throws `configuration` if the data folder has an adapter that is no longer configured.
     /// Otherwise its groups would silently disappear.
     func refuseForgottenAdapters() throws(KraftError) {

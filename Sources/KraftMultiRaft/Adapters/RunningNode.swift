@@ -11,18 +11,35 @@ final class RunningNode: Sendable {
     let runtimes: [NodeRuntime]
     let fence: Fence
     private let places: GroupPlaces?
+    /// Until then it begins no cluster.
+    let listensUntil: ContinuousClock.Instant
+    private let isBegun = Atomic(false)
 
     var shared: NodeRuntime { runtimes[0] }
 
     private init(_ runtimes: [NodeRuntime], _ places: GroupPlaces?, _ fence: Fence) {
         (self.runtimes, self.places, self.fence) = (runtimes, places, fence)
+        listensUntil = .now + (runtimes.first?.configuration.listeningTime ?? .zero)
     }
+
+    /// Whether the cluster has begun, here or on a node that is connected.
+    func hasBegun() async -> Bool {
+        if isBegun.load(ordering: .relaxed) { return true }
+        guard await all({ $0.engine.hasBegun })?.contains(true) == true else { return false }
+        begin()
+        return true
+    }
+
+    /// Returns false if it had begun.
+    @discardableResult
+    func begin() -> Bool { !isBegun.exchange(true, ordering: .relaxed) }
 
     /// Starts all adapters, or none.
     static func start(
         _ configuration: KraftConfiguration, hub: EventHub
     ) async throws(KraftError) -> RunningNode {
         try configuration.refuseForgottenAdapters()
+        try configuration.refuseEmptiedAdapters()
         let parts = configuration.parts
         let places = parts.count > 1 ? GroupPlaces(parts.map(\.adapter)) : nil
         // Must come before the first work on any loop. `FileSnapshots` leaves one of four threads
@@ -38,6 +55,7 @@ final class RunningNode: Sendable {
                         part.configuration, adapter: part.adapter,
                         place: places.map { ($0, place) }, hub: hub, whenFenced: fence.raise))
             }
+            try configuration.markAdapters()
         } catch {
             await RunningNode(runtimes, places, fence).end()
             throw error

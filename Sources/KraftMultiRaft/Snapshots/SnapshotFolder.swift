@@ -3,15 +3,20 @@ import KraftLoop
 /// The folder with the snapshots, `snapshots/<group>-<index>-<term>-<nonce>.snap`.
 ///
 /// All calls block. A file gets its name only when it is complete and durable. Until then it is
-/// called `….snap.part`; such files left by a crash are removed when the folder is opened.
+/// called `….snap.part`; such files left by a crash are removed by `tidy`.
 struct SnapshotFolder: Sendable {
     static let folderName = "snapshots"
     private static let unfinishedSuffix = ".part"
 
     private let folder: Folder
 
-    init(dataFolder: Folder) throws(LoopError) {
-        folder = Folder(dataFolder.path(of: SnapshotFolder.folderName))
+    init(dataFolder: Folder) { folder = Folder(dataFolder.path(of: SnapshotFolder.folderName)) }
+
+    /// Hidden, so that it stays when somebody removes all snapshots.
+    var mark: MarkFile { MarkFile(folder: folder, name: ".id") }
+
+    /// Creates the folder, and removes unfinished files.
+    func tidy() throws(LoopError) {
         try folder.make()
         for name in try folder.names() where name.hasSuffix(SnapshotFolder.unfinishedSuffix) {
             try folder.remove(name)
@@ -34,7 +39,6 @@ struct SnapshotFolder: Sendable {
         do throws(LoopError) {
             return try folder.names().compactMap { SnapshotName(fileName: $0) }
         } catch {
-            // The folder is missing only beside a copy of a log.
             if error.isNoSuchFile { return [] }
             throw error
         }

@@ -17,6 +17,7 @@ struct NodeRunner {
         case asked(signal: Int32)
         case httpEnded(reason: String)
         case fenced(reason: String)
+        case notOpened(KraftError)
     }
 
     init(_ settings: NodeSettings) {
@@ -42,9 +43,11 @@ struct NodeRunner {
             try await manager.start()
             do throws(KraftError) {
                 if entry.isNew || entry.isChanged { try file.write(entry.record) }
-                try await openGroups(manager, entry)
+                // Only the HTTP port can end that wait.
+                let isOpen = await !manager.awaitsInitialization
+                if isOpen { try await openGroups(manager, entry) }
                 signals.serve()
-                let failure = try await serve(manager, entry.record, events, post)
+                let failure = try await serve(manager, entry, isOpen: isOpen, events, post)
                 if let failure { throw failure }
             } catch {
                 await manager.shutdown()
@@ -62,6 +65,7 @@ struct NodeRunner {
         do throws(KraftError) {
             try file.migrate { $0.node == settings.node && $0.clusterID == settings.clusterID }
             stored = try file.read()
+            try file.checkParts(stored, joins: !settings.join.isEmpty)
         } catch {
             throw NodeFailure(error)
         }
@@ -84,6 +88,7 @@ struct NodeRunner {
             listen: settings.listen.description, peers: entry.peers)
         configuration.join = entry.join
         configuration.founding = entry.founding
+        configuration.awaitsInitialization = settings.foundsOnInit
         configuration.clusterID = settings.clusterID
         configuration.advertise = settings.advertise?.description
         configuration.logger = logger
@@ -115,9 +120,10 @@ struct NodeRunner {
 
     /// Serves until something ends it, then shuts down. Returns the error if there was one.
     private func serve(
-        _ manager: KraftMultiRaft, _ record: NodeRecord, _ events: AsyncStream<Event>,
+        _ manager: KraftMultiRaft, _ entry: NodeEntry, isOpen: Bool, _ events: AsyncStream<Event>,
         _ post: AsyncStream<Event>.Continuation
     ) async throws(KraftError) -> KraftError? {
+        let record = entry.record
         let server = AdminServer(
             node: settings.node, manager: manager,
             router: try record.routing.map(NodeRunner.router),
@@ -140,6 +146,14 @@ struct NodeRunner {
                     case .snapshot(let now) where now.isFenced:
                         post.yield(.fenced(reason: "the disk failed while the node started"))
                     default: continue
+                    }
+                }
+            }
+            if !isOpen {
+                logger.notice("this node waits for its cluster; found one with 'kraft-node init'")
+                tasks.addTask {
+                    do throws(KraftError) { try await openGroups(manager, entry) } catch {
+                        post.yield(.notOpened(error))
                     }
                 }
             }
@@ -196,6 +210,7 @@ struct NodeRunner {
             case .asked(let signal):
                 logger.info("shutting down", metadata: ["signal": "\(signal)"])
                 return nil
+            case .notOpened(let error): return error
             case .httpEnded(let reason):
                 return KraftError(.configuration, "http: can't serve \(settings.http): \(reason)")
             case .fenced(let reason):

@@ -44,6 +44,12 @@ struct RunCommand: AsyncParsableCommand {
     @Option(help: "All nodes, including this one: 1=host:port,2=host:port,…") var peers: String?
     @Option(help: "Peer ports of a running cluster to join: host:port,host:port,…")
     var join: String?
+    @Option(
+        help: """
+            When an unused data folder begins a cluster: auto, or on-init, which waits for 'kraft-node \
+            init' and is the one for production. (default: auto)
+            """)
+    var founding: String?
     @Option(help: "Number of groups. (default: 8)") var groups: String?
     @Option(
         help: """
@@ -103,7 +109,7 @@ struct RunCommand: AsyncParsableCommand {
             SettingsLayer(flags: [
                 (.id, id), (.dataDirectory, dataDir), (.listen, listen), (.advertise, advertise),
                 (.http, http), (.redis, redis), (.clusterID, clusterId), (.peers, peers),
-                (.join, join), (.groups, groups), (.router, router),
+                (.join, join), (.founding, founding), (.groups, groups), (.router, router),
                 (.placement, placement), (.datacenter, datacenter), (.leaseMilliseconds, leaseMs),
                 (.catchUpMilliseconds, catchUpMs), (.snapshotEntries, snapshotEntries),
                 (.snapshotBytes, snapshotBytes), (.snapshotMilliseconds, snapshotIntervalMs),

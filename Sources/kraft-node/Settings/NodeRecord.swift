@@ -119,6 +119,22 @@ struct NodeRecordFile {
         return record
     }
 
+    /// Throws `storage` if the folder has been used, but lacks this file or the log.
+    ///
+    /// - `joins`: the node can learn the routing from others.
+    func checkParts(_ record: NodeRecord?, joins: Bool) throws(KraftError) {
+        guard try LogFolder.exists(in: directory) else {
+            guard record == nil else { throw .missingPart("its log (wal) is missing") }
+            return
+        }
+        // The file is written after the log is created, but before any group is.
+        guard record == nil, !joins,
+            try LogFolder.report(of: directory, pause: {})?.groups.isEmpty == false
+        else { return }
+        throw .missingPart(
+            "its file 'routing' is missing, which --join would get from another node")
+    }
+
     /// If the folder's log has format 2, records what that implies: keys are placed by their whole
     /// hash, and replicas by hand. Call this before the log is opened, because that converts it.
     ///

@@ -17,6 +17,8 @@ struct NodeSettings: Equatable {
     var peers: [NodeID: String]
     /// Peer ports of a cluster to join.
     var join: [String]
+    /// An unused folder waits for `kraft-node init`.
+    var foundsOnInit: Bool
     var groupCount: Int
     var router: Router.Kind
     var hashing: KeyHashing
@@ -86,6 +88,9 @@ struct NodeSettings: Equatable {
             .router, default: "hash", "hash, consistent-hash, range or prefix"
         ) { BootstrapRouting(kind: $0, groupCount: 1) }
         (router, hashing) = (routing.kind, routing.hashing)
+        foundsOnInit = try reader.value(.founding, default: "auto", "auto or on-init") {
+            ["auto": false, "on-init": true][$0]
+        }
         placement = try reader.optional(.placement, "manual or automatic") {
             Placement(rawValue: $0)
         }

@@ -9,6 +9,7 @@ enum SettingsField: String, CaseIterable, Sendable {
     case clusterID = "cluster-id"
     case peers
     case join
+    case founding
     case groups
     case router
     case placement

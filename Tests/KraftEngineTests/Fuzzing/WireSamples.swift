@@ -215,6 +215,7 @@ enum WireSamples {
             message(.roster) { RosterEntry.writeAll(roster, into: &$0) },
             message(.folders) { KnownFolder.writeAll([.init(node: 3, store: 9)], into: &$0) },
             message(.formats) { $0.write(raw: [4, 0, 3, 0]) },
+            message(.durable) { $0.write(UInt64(3)) },
             message(.change) { out in
                 for number in [1, group.rawValue] { out.write(number) }
                 MembershipChange(add: [.init(4, .witness)], remove: [2]).encode(into: &out)
@@ -349,6 +350,7 @@ enum WireSamples {
             message(.roster) { RosterEntry.writeAll(entries, into: &$0) }
         case .folders(let folders):
             message(.folders) { KnownFolder.writeAll(folders, into: &$0) }
+        case .durable(let batch): message(.durable) { $0.write(batch) }
         case .formats(let m):
             message(.formats) { out in
                 for format in [m.folder, m.inUse] { out.write(format.rawValue) }

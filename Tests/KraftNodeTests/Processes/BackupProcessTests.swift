@@ -209,7 +209,7 @@ extension ProcessTests {
                     #expect(try await new.get("k3", from: leader).status == 404)
                     let names = try FileManager.default.contentsOfDirectory(
                         atPath: "\(new.directory)/\(leader)/snapshots")
-                    #expect(names == [])
+                    #expect(names == [".id"])
                     try await run(["restore", "--node", try new.url(leader), "--from", folder])
                     try await waitUntilWhole(new)
                     for number in 0..<20 {

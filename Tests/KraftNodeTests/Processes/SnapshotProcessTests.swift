@@ -20,7 +20,8 @@ extension ProcessTests {
 
         private func files(_ cluster: TestCluster, _ id: Int) throws -> [String] {
             try FileManager.default.contentsOfDirectory(
-                atPath: "\(cluster.directory)/\(id)/snapshots")
+                atPath: "\(cluster.directory)/\(id)/snapshots"
+            ).filter { $0 != ".id" }
         }
 
         @Test("one is taken when it is asked for, over HTTP and by the command line")

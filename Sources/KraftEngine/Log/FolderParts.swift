@@ -1,0 +1,61 @@
+import KraftRouting
+
+/// The ids of the log that a data folder and its part with the snapshots are marked with. Nil if there
+/// is no mark, 0 if it is illegible.
+public struct FolderMarks: Hashable, Sendable {
+    public var folder: UInt64?
+    public var snapshots: UInt64?
+
+    public init(folder: UInt64? = nil, snapshots: UInt64? = nil) {
+        (self.folder, self.snapshots) = (folder, snapshots)
+    }
+}
+
+/// Checks that a used data folder has both its log and its snapshots. Either may be a volume that isn't
+/// mounted. A node that took it for empty would delete or give up what the other part holds.
+struct FolderParts {
+    let snapshots: [SnapshotName]
+    private let marks: FolderMarks?
+    private let isNew: Bool
+
+    /// Call this before a log is created. Throws `storage` if the folder had one.
+    init(_ directory: inout some LogDirectory) throws(KraftError) {
+        marks = try directory.marks()
+        snapshots = try directory.snapshotNames()
+        isNew = try directory.segmentNumbers().isEmpty
+        guard !isNew || snapshots.isEmpty && marks?.folder == nil else {
+            throw .missingPart("its log (wal) is missing")
+        }
+    }
+
+    /// Throws `storage` unless the snapshots' part belongs to this log. Marks the parts if it does.
+    func check(_ log: RecoveredLog, _ directory: inout some LogDirectory) throws(KraftError) {
+        guard let marks else { return }
+        if !isNew {
+            guard marks.folder ?? 0 == 0 || marks.folder == log.store else {
+                throw .missingPart("its log (wal) is another folder's, or damaged throughout")
+            }
+            guard marks.snapshots ?? 0 == 0 || marks.snapshots == log.store else {
+                throw .missingPart("its snapshots are another folder's")
+            }
+            // Some releases don't mark their folders, and a copy may leave the mark out.
+            let needed = log.groups.compactMap { $0.snapshot?.name }
+            let isThere =
+                needed.isEmpty ? marks.folder == nil : !Set(snapshots).isDisjoint(with: needed)
+            guard marks.snapshots != nil || isThere else {
+                throw .missingPart("its snapshots are missing")
+            }
+        }
+        try directory.mark(store: log.store)
+    }
+}
+
+extension KraftError {
+    /// - `what`: a clause about the data folder.
+    package static func missingPart(_ what: String) -> KraftError {
+        KraftError(
+            .storage,
+            "the data folder has been used, but \(what). Mount that part or put it back. If it is "
+                + "lost for good, empty the whole folder")
+    }
+}

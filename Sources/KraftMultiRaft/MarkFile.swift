@@ -1,0 +1,44 @@
+import KraftLoop
+
+/// A small file of lines that says what a data folder consists of. Calls block.
+struct MarkFile {
+    private static let sizeLimitBytes = 64 << 10
+
+    let folder: Folder
+    let name: String
+
+    /// Nil if there is no such file.
+    func read() throws(KraftError) -> [String]? {
+        do throws(LoopError) {
+            let file = try File(folder.path(of: name), .read)
+            let size = min(try file.size(), MarkFile.sizeLimitBytes)
+            let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 1)
+            defer { buffer.deallocate() }
+            let count = try file.read(into: buffer, at: 0)
+            return String(decoding: buffer[..<count], as: UTF8.self).split(separator: "\n")
+                .map(String.init)
+        } catch {
+            guard error.isNoSuchFile else { throw KraftError(storage: error) }
+            return nil
+        }
+    }
+
+    /// Replaces the file durably and in one step, unless it has these lines. Returns false if the disk
+    /// is full, which must not keep a node from starting.
+    @discardableResult
+    func write(_ lines: [String]) throws(KraftError) -> Bool {
+        guard try read() ?? [] != lines else { return true }
+        let draft = name + Folder.temporarySuffix
+        do throws(LoopError) {
+            let file = try File(folder.path(of: draft), .create)
+            try file.write(Array(lines.map { $0 + "\n" }.joined().utf8), at: 0)
+            try file.syncAll()
+            try folder.move(draft, to: name)
+            try folder.sync()
+            return true
+        } catch {
+            guard error.isOutOfSpace else { throw KraftError(storage: error) }
+            return false
+        }
+    }
+}
