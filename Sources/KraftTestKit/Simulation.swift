@@ -78,6 +78,8 @@ public final class Simulation<Machine: StateMachine> {
     public var bootCrashPermille = 0
     /// The only node whose disk was ever damaged.
     var decayingNode: Int?
+    /// The node that runs on an older copy of its folder, until it has been let in again.
+    var rolledBack: Int?
 
     /// Starts all nodes at time zero; each opens the groups that it votes in.
     ///

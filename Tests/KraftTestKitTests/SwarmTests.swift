@@ -44,6 +44,7 @@ struct SwarmTests {
         }
         #expect(unreached.isEmpty, "never reached: \(unreached)")
         #expect(total.injected.allSatisfy { $0 > 0 }, "some fault was never injected")
+        #expect(total.partsEmptied > 0 && total.foldersRolledBack > 0)
     }
 
     private static func run(shard: UInt64, count: UInt64) -> SwarmSummary {

@@ -13,6 +13,8 @@ package final class FaultInjector<Machine: StateMachine> {
         _, _, _, _ in
     }
     private(set) var injected = [UInt64](repeating: 0, count: Fault.allCases.count)
+    var partsEmptied = 0
+    var foldersRolledBack = 0
 
     public init(_ simulation: Simulation<Machine>, _ plan: Plan) {
         self.simulation = simulation

@@ -15,6 +15,8 @@ public final class SwarmRun {
         public var simulated: Nanoseconds
         /// How often each fault was injected, by `Fault.rawValue`.
         public var injected: [UInt64]
+        /// How often a node was started without a part of its folder, and on an older copy of it.
+        public var partsEmptied = 0, foldersRolledBack = 0
 
         public var isClean: Bool { violations.isEmpty }
         /// The command that runs this again.
@@ -58,13 +60,15 @@ public final class SwarmRun {
         workload.start()
         sessionClients.start()
         injector.start()
+        injector.startOnFolders()
         keepAlive()
         simulation.run(for: plan.duration)
         calmDown()
         let report = Report(
             plan: plan, violations: simulation.violations, coverage: simulation.coverage,
             traceHash: simulation.traceHash, simulated: simulation.now,
-            injected: injector.injected)
+            injected: injector.injected, partsEmptied: injector.partsEmptied,
+            foldersRolledBack: injector.foldersRolledBack)
         simulation.close()
         return report
     }

@@ -6,6 +6,8 @@ public struct SwarmSummary: Sendable {
     public private(set) var coverage = Coverage()
     /// By `Fault.rawValue`.
     public private(set) var injected = [UInt64](repeating: 0, count: Fault.allCases.count)
+    public private(set) var partsEmptied = 0
+    public private(set) var foldersRolledBack = 0
     public private(set) var violations = 0
 
     public init() {}
@@ -16,6 +18,8 @@ public struct SwarmSummary: Sendable {
         simulatedNanoseconds += report.simulated.rawValue
         coverage += report.coverage
         for fault in Fault.allCases { injected[fault.rawValue] += report.injected[fault.rawValue] }
+        partsEmptied += report.partsEmptied
+        foldersRolledBack += report.foldersRolledBack
         if !report.isClean { violations += 1 }
     }
 
@@ -27,6 +31,8 @@ public struct SwarmSummary: Sendable {
         for fault in Fault.allCases {
             total.injected[fault.rawValue] += part.injected[fault.rawValue]
         }
+        total.partsEmptied += part.partsEmptied
+        total.foldersRolledBack += part.foldersRolledBack
         total.violations += part.violations
     }
 
@@ -53,6 +59,7 @@ public struct SwarmSummary: Sendable {
     public var lines: [String] {
         coverage.lines
             + Fault.allCases.map { "fault \($0): \(injected[$0.rawValue])" }
+            + ["parts emptied: \(partsEmptied)", "folders rolled back: \(foldersRolledBack)"]
     }
 
     /// - `cpuSeconds`: the CPU time of all processes together.

@@ -80,19 +80,31 @@ final class SimulatedDisk: LogDirectory {
     /// Where the last synced write begins.
     private var lastSync: (segment: UInt64, offset: Int) = (0, 0)
 
+    private var folderMarks = FolderMarks()
+
     init(random: SeededRandom) { self.random = random }
 
     /// A copy of the disk as it is now, whose future may differ.
     func copy(random: SeededRandom) -> SimulatedDisk {
         let copy = SimulatedDisk(random: random)
         (copy.sizeBytes, copy.foreignBytes) = (sizeBytes, foreignBytes)
-        copy.snapshots = snapshots
-        copy.unfinished = unfinished
-        copy.segments = segments
-        copy.ghosts = ghosts
-        copy.firstNeeded = firstNeeded
-        (copy.isDecayed, copy.mark, copy.lastSync) = (isDecayed, mark, lastSync)
+        copy.takeFiles(of: self)
+        (copy.isDecayed, copy.mark) = (isDecayed, mark)
         return copy
+    }
+
+    /// Puts an older copy in the place of everything on the disk.
+    func rollBack(to copy: SimulatedDisk) {
+        takeFiles(of: copy)
+        isDecayed = true
+    }
+
+    private func takeFiles(of other: SimulatedDisk) {
+        (snapshots, unfinished) = (other.snapshots, other.unfinished)
+        (segments, ghosts) = (other.segments, other.ghosts)
+        (firstNeeded, lastSync, folderMarks) = (
+            other.firstNeeded, other.lastSync, other.folderMarks
+        )
     }
 
     private func position(of number: UInt64) -> Int? {
@@ -545,6 +557,12 @@ final class SimulatedDisk: LogDirectory {
         guard cache(Write(offset: offset, bytes: Array(bytes)), segment: number) else {
             throw KraftError(.storage, "no room in segment \(number)")
         }
+    }
+
+    func marks() throws(KraftError) -> FolderMarks? { folderMarks }
+
+    func mark(store: UInt64) throws(KraftError) {
+        folderMarks = FolderMarks(folder: store, snapshots: store)
     }
 
     func sync() throws(KraftError) {

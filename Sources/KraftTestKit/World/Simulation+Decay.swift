@@ -58,18 +58,19 @@ extension Simulation {
             guard let box = node.box, let slot = box.engine.slot(of: groupNames[place]) else {
                 return true
             }
-            return !EngineView.look(box.engine, slot).isDamaged
+            return !EngineView.look(box.engine, slot).isDamaged && rolledBack != node.position
         }
     }
 
     /// Whether there is damage that may not be repaired yet.
     public var hasDecayed: Bool {
         guard let decayingNode else { return false }
-        return !nodes[decayingNode].isUp || !groupNames.allSatisfy { isHealed($0.string) }
+        return !nodes[decayingNode].isUp || rolledBack != nil
+            || !groupNames.allSatisfy { isHealed($0.string) }
     }
 
-    private func canSpare(_ node: SimulatedNode<Machine>) -> Bool {
-        guard decayingNode ?? node.position == node.position, nodes.count > 2,
+    func canSpare(_ node: SimulatedNode<Machine>) -> Bool {
+        guard decayingNode ?? node.position == node.position, nodes.count > 2, rolledBack == nil,
             nodes.allSatisfy({ $0.isUp && !$0.isPaused && !$0.isFenced }),
             !requests.contains(where: { $0.kind == .change && !$0.isEnded })
         else { return false }
@@ -107,7 +108,7 @@ extension Simulation {
             oracles.durability.damage(node: node.position) { track in
                 glances.first { $0.id == ids[track] }.map {
                     (
-                        $0.replica.id, $0.state == .damaged, $0.lastIndex,
+                        $0.replica.id, $0.state == .damaged || rolledBack != nil, $0.lastIndex,
                         HardState(term: $0.term, vote: $0.vote)
                     )
                 }

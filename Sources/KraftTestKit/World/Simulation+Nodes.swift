@@ -49,7 +49,7 @@ extension Simulation {
 
     var clusterID: String { "simulation" }
 
-    private func configuration(of node: SimulatedNode<Machine>) -> EngineConfiguration {
+    func configuration(of node: SimulatedNode<Machine>) -> EngineConfiguration {
         let peers = nodes.filter { $0 !== node }.map { other in
             EngineConfiguration.Peer(node: other.id, address: "node-\(other.id)")
         }
@@ -365,9 +365,11 @@ extension Simulation {
             }
         case .restoreFailed(_, let reason):
             note("node \(node.id) can't restore a group's state: \(reason)")
+        case .folderDoubted where rolledBack != node.position:
+            report((.durability, "node \(node.id) doubts its folder without a reason"))
         case .replicaDamaged(_, let reason):
             note("node \(node.id) lost a group's state: \(reason)")
-            if !node.disk.snapshots.contains(where: \.isRotten) {
+            if !node.disk.snapshots.contains(where: \.isRotten), rolledBack != node.position {
                 report((.durability, "node \(node.id) lost a group's state: \(reason)"))
             }
         case .peerAlive(let peer, let isAlive):

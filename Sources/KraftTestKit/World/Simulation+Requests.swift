@@ -26,7 +26,7 @@ public enum RequestOutcome<Value> {
 /// What the simulation knows about a request. Its position in `Simulation.requests` is `token - 1`.
 struct Request<Machine: StateMachine> {
     enum Kind {
-        case open, propose, read, transfer, remove, change, session, snapshot, shape
+        case open, propose, read, transfer, remove, change, session, snapshot, shape, readmission
         /// Removes an incarnation of a group, so that the next can be created.
         case replace
     }
@@ -365,7 +365,7 @@ extension Simulation {
             replica.isOpen = true
             // The operators may want something else by now.
             reconcile(request.group, on: node)
-        case .remove: break
+        case .remove, .readmission: break
         case .replace: reconcile(request.group, on: node)
         case .change: pastCoverage.count(.changesBegun)
         case .snapshot, .shape: requests[place].sessions = .done(index: index, Array(bytes))

@@ -1,0 +1,40 @@
+import KraftEngine
+import RaftCore
+
+/// Mistakes with data folders. They aren't cases of `Fault`, because released programs switch over it.
+/// A plan without faults has none of them either.
+extension FaultInjector {
+    func startOnFolders() {
+        var random = SeededRandom(seed: plan.seed, stream: 19)
+        let duration = plan.duration.rawValue
+        guard !plan.faults.isEmpty, duration > 0 else { return }
+        if random.chance(150) {
+            let (node, isLog) = (random.pick(nodes), random.chance(500))
+            after(0...duration) { injector in
+                injector.restartLater(node) { injector, node in
+                    guard injector.simulation.startWithoutPart(node, isLog: isLog) else { return }
+                    injector.partsEmptied += 1
+                }
+            }
+        }
+        guard random.chance(300), nodes.count > 2, nodes.contains(plan.decayingNode) else { return }
+        after(0...duration / 3) { injector in
+            guard let copy = injector.simulation.copyFolder(of: injector.plan.decayingNode) else {
+                return
+            }
+            injector.rollBack(to: copy, triesLeft: 12)
+        }
+    }
+
+    private func rollBack(to copy: SimulatedDisk, triesLeft: Int) {
+        after(200_000_000...1_000_000_000) { injector in
+            let node = injector.plan.decayingNode
+            if injector.simulation.rollBack(node, to: copy) {
+                injector.foldersRolledBack += 1
+                injector.restartLater(node) { _, _ in }
+            } else if triesLeft > 0 {
+                injector.rollBack(to: copy, triesLeft: triesLeft - 1)
+            }
+        }
+    }
+}

@@ -1,0 +1,131 @@
+import KraftEngine
+import RaftCore
+
+/// What operators do to data folders by mistake.
+extension Simulation {
+    /// Kills a node, and starts it once without its log or without its snapshots. It must refuse.
+    /// Returns whether that was done.
+    func startWithoutPart(_ id: NodeID, isLog: Bool) -> Bool {
+        let node = nodes[position(of: id)]
+        guard node.isUp else { return false }
+        kill(id)
+        note("node \(id) starts without its \(isLog ? "log" : "snapshots")")
+        var directory = PartlyMounted(disk: node.disk.copy(random: diskRandom), lacksLog: isLog)
+        do throws(KraftError) {
+            _ = try Engine(
+                configuration(of: node), directory: &directory, boot: 1, seed: 1, now: .zero)
+            report((.durability, "node \(id) starts although a part of its folder is missing"))
+        } catch {
+            if directory.isChanged { report((.durability, "node \(id) replaces a missing part")) }
+        }
+        return true
+    }
+
+    /// A snapshot of a running node's volume.
+    func copyFolder(of id: NodeID) -> SimulatedDisk? {
+        let node = nodes[position(of: id)]
+        guard node.isUp, !node.disk.hasDecayed else { return nil }
+        let copy = node.disk.copy(random: diskRandom)
+        copy.losePower()
+        return copy
+    }
+
+    /// Cuts a node's power and puts an older copy of its folder back, if each group can do without the
+    /// node, and all others have logged more about it than the copy holds. Returns whether that was done.
+    func rollBack(_ id: NodeID, to copy: SimulatedDisk) -> Bool {
+        let node = nodes[position(of: id)]
+        guard canSpare(node), !hasDecayed, let older = reopened(copy, of: node) else {
+            return false
+        }
+        let isKnown = nodes.allSatisfy { other in
+            other === node
+                || reopened(other.disk, of: other)?.engine.knowsMore(than: older.engine) == true
+        }
+        guard isKnown else { return false }
+        crash(id)
+        node.disk.rollBack(to: copy)
+        (decayingNode, rolledBack) = (node.position, node.position)
+        note("node \(id) gets an older copy of its folder")
+        trace(node, 48, 1)
+        letIn(node)
+        return true
+    }
+
+    /// An engine on what is certainly durable on a disk.
+    private func reopened(_ disk: SimulatedDisk, of node: SimulatedNode<Machine>) -> EngineBox? {
+        var copy = disk.copy(random: diskRandom)
+        copy.losePower(.lost)
+        copy.sizeBytes = .max
+        var configuration = configuration(of: node)
+        configuration.newestFormat = .newest
+        return try? EngineBox(
+            Engine(configuration, directory: &copy, boot: .max, seed: 1, now: .zero))
+    }
+
+    /// Lets a node in again as soon as another one has refused it, as the directory does.
+    private func letIn(_ node: SimulatedNode<Machine>) {
+        after(.milliseconds(300)) { [self] in
+            let peers = node.box?.engine.peerStatus(now: instant(node)) ?? []
+            guard !peers.contains(where: \.isConnected) else {
+                rolledBack = nil
+                return
+            }
+            for other in nodes where !other.isPaused && !other.isFenced {
+                let seen = other.box?.engine.peerStatus(now: instant(other))
+                guard let stranger = seen?.first(where: { $0.node == node.id })?.stranger else {
+                    continue
+                }
+                let token = begin(.readmission, on: other, group: 0)
+                do throws(KraftError) {
+                    try other.box?.engine.readmit(
+                        node.id, address: "", store: stranger.store, token: token,
+                        now: instant(other))
+                } catch {
+                    end(Int(token) - 1, .unknown)
+                }
+                touch(other)
+                break
+            }
+            letIn(node)
+        }
+    }
+}
+
+/// A disk of which the log's or the snapshots' part is empty.
+private struct PartlyMounted: LogDirectory {
+    let disk: SimulatedDisk
+    let lacksLog: Bool
+    /// Whether something was written into the empty part.
+    var isChanged = false
+
+    func segmentNumbers() throws(KraftError) -> [UInt64] {
+        lacksLog ? [] : try disk.segmentNumbers()
+    }
+
+    func snapshotNames() throws(KraftError) -> [SnapshotName] {
+        lacksLog ? try disk.snapshotNames() : []
+    }
+
+    func marks() throws(KraftError) -> FolderMarks? {
+        var marks = try disk.marks()
+        if !lacksLog { marks?.snapshots = nil }
+        return marks
+    }
+
+    mutating func mark(store: UInt64) { isChanged = true }
+
+    mutating func prepare(_ segment: SegmentPreparation) throws(KraftError) {
+        isChanged = isChanged || lacksLog
+        try disk.prepare(segment)
+    }
+
+    func load(segment number: UInt64) throws(KraftError) -> Block { try disk.load(segment: number) }
+
+    func rewrite(
+        segment number: UInt64, offset: Int, _ bytes: UnsafeRawBufferPointer
+    ) throws(KraftError) {
+        try disk.rewrite(segment: number, offset: offset, bytes)
+    }
+
+    func sync() throws(KraftError) { try disk.sync() }
+}
