@@ -137,7 +137,8 @@ final class HTTPNodes: Sendable {
             case (409, "session_expired"): .sessionExpired
             // The others can serve the request.
             case (409, "divided"): .unavailable
-            case (409, _): .conflict
+            // A proxy's own 409 isn't what the session remembers.
+            case (409, _) where fault != nil: .conflict
             case (413, _): .tooLarge
             case (429, _): .overloaded
             case (501, _): .notImplemented

@@ -186,6 +186,10 @@ package struct DistantGroups<Schema: KeyspaceSchema>: GroupAccess {
             let answer = try await transport.ask(node, request)
             return (try answer.content.get(group), answer.leader)
         } catch {
+            // Nodes of format 3 refuse a route by their table, which says nothing about earlier attempts.
+            if error.code == .staleRoute, error.message == KeyspaceTable.foreignKeys {
+                throw KraftError(.unavailable, error.message, group: group)
+            }
             guard error.code == .notFound else { throw error }
             return nil
         }

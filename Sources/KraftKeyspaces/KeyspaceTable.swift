@@ -106,6 +106,8 @@ package final class KeyspaceTable: Sendable {
 
     /// Why a transaction's command can't be passed on to a group; nil if it can. Programs outside the cluster may
     /// send any.
+    ///
+    /// Never `staleRoute`: that says that no attempt has taken effect, which only the group's log knows.
     package func objection(to command: TransactionCommand, for route: Route) -> KraftError? {
         let router = self.router
         let known = router.epoch(of: route.group) ?? Epoch(0)
@@ -119,9 +121,10 @@ package final class KeyspaceTable: Sendable {
             known > route.epoch
             || command.ownKeys.allSatisfy { router.route($0.bytes) == route }
         return isAllowed
-            ? nil
-            : KraftError(.staleRoute, "the keys aren't those of the group", group: route.group)
+            ? nil : KraftError(.unavailable, KeyspaceTable.foreignKeys, group: route.group)
     }
+
+    static let foreignKeys = "the keys aren't those of the group"
 
     /// Whether the group refuses keys that aren't its own. One that doesn't keep track of its keys yet can't.
     func isTracking(_ group: GroupName) -> Bool {

@@ -20,9 +20,9 @@ package struct SessionRetries {
         // The outcome of every attempt is known, so this error is conclusive.
         guard isUnknown else { throw error }
         switch error.code {
-        // These apply to all attempts: repeating a command that was carried out never fails like
-        // this.
-        case .badRequest, .staleRoute: throw error
+        // Only the group's log refuses a route. It has looked the command up in its session first, and epochs
+        // only rise, so this holds for all attempts. Any other refusal may be one node's opinion.
+        case .staleRoute: throw error
         case .outcomeUnknown, .unavailable, .overloaded: break
         default: throw unknown(error)
         }

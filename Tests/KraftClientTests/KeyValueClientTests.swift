@@ -69,6 +69,7 @@ import Testing
             // What the session remembers is true of the first attempt, too.
             ([.lost, .conflict()], .conflict),
             ([.lost, .answer(413, "")], .outcomeUnknown),
+            ([.lost, .answer(409, "a proxy")], .outcomeUnknown),
             // An older node may refuse what a newer one has carried out.
             ([.lost, .answer(400, "")], .outcomeUnknown),
             ([.lost, .conflict("session_expired")], .outcomeUnknown),

@@ -75,8 +75,8 @@ struct KeyspaceSessionTests {
             }
         }
         #expect(codes(own, own) == [nil, nil, nil])
-        #expect(codes(foreign, own) == [nil, .staleRoute, nil])
-        #expect(codes(own, foreign) == [.staleRoute, nil, nil])
+        #expect(codes(foreign, own) == [nil, .unavailable, nil])
+        #expect(codes(own, foreign) == [.unavailable, nil, nil])
 
         // This node may lag behind. Earlier epochs are refused by the group itself.
         let later = Claim(group: second, epoch: Epoch(2), part: KeyPart(noneOf: .key))

@@ -256,7 +256,7 @@ private func blockAllTasks(for duration: Duration) async -> Duration {
         #expect(told([.outcomeUnknown, .sessionExpired]).error?.code == .outcomeUnknown)
         #expect(told([.outcomeUnknown, .notFound]).error?.code == .outcomeUnknown)
         #expect(told([.outcomeUnknown, .staleRoute]).error?.code == .staleRoute)
-        #expect(told([.outcomeUnknown, .badRequest]).error?.code == .badRequest)
+        #expect(told([.outcomeUnknown, .badRequest]).error?.code == .outcomeUnknown)
     }
 }
 

@@ -9,9 +9,9 @@ extension KeyspaceTable {
             let command = ByteReader.value(TransactionCommand.self, of: bytes, as: .command)
         else { return nil }
         let route = Route(group: group, epoch: Epoch(epoch))
-        if self.epoch(of: group) < route.epoch,
-            case .done(let claims) = await serve(KeyspaceRequest(group, .claims, timeout: .zero))
-        {
+        guard objection(to: command, for: route) != nil else { return nil }
+        // The table may be old, or know of only one of the two groups between which keys have moved.
+        if case .done(let claims) = await serve(KeyspaceRequest(group, .claims, timeout: .zero)) {
             _ = try? learn(claims.withUnsafeBytes { [Claim](bytes: $0) })
         }
         return objection(to: command, for: route)
