@@ -533,7 +533,7 @@ public final class AdminServer: Sendable {
             let outcome = await transactions.carryOut(body.transaction, in: nil, timeout: timeout)
             return try body.answer(outcome, id: .random(in: .min ... .max))
         }
-        let tag = SessionTag(session: session.token.id, sequence: session.sequence)
+        let tag = session.tag
         let outcome = await transactions.carryOut(body.transaction, in: tag, timeout: timeout)
         switch outcome {
         case .committed, .refused: sessions.used(session.token)
@@ -566,10 +566,13 @@ public final class AdminServer: Sendable {
         guard range.contains(ttl) else {
             throw .badRequest("ttl_ms: must be from \(range.lowerBound) to \(range.upperBound)")
         }
+        guard let prefersBrief = Bool(parameters["brief"] ?? "false") else {
+            throw .badRequest("brief: must be true or false")
+        }
         do throws(KraftError) {
-            let token = try await sessions.open(ttlMilliseconds: ttl, deadline: deadline)
-            return .json(
-                ["session": .string(token.text), "ttl_ms": .unsigned(ttl)], status: 201)
+            let token = try await sessions.begin(
+                ttlMilliseconds: ttl, prefersBrief: prefersBrief, deadline: deadline)
+            return .json(token.json, status: 201)
         } catch {
             throw await keys.book.fault(error)
         }

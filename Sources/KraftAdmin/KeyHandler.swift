@@ -42,9 +42,8 @@ struct KeyHandler: Sendable {
                 return try await KeyHandler.propose(
                     command, group, route: epoch, deadline: deadline)
             }
-            let tag = SessionTag(session: session.token.id, sequence: session.sequence)
             let result = try await group.proposeIndexed(
-                command, as: tag, route: epoch, timeout: timeout)
+                command, as: session.tag, route: epoch, timeout: timeout)
             sessions.used(session.token)
             return result
         }

@@ -7,7 +7,7 @@ import KraftLoop
 /// Speaks HTTP with one node, and goes on to the next if that fails. Any node can answer.
 ///
 /// Each write takes effect once, even if it has to be sent again because an answer was lost. It throws `outcomeUnknown`
-/// only if the time ran out before there was an answer, the task was cancelled, or the cluster could open no session.
+/// only if the time ran out before there was an answer, the task was cancelled, or a retry was refused.
 /// After any other error it has no effect.
 ///
 /// ```swift

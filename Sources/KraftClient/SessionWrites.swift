@@ -3,8 +3,7 @@ import Synchronization
 
 /// Carries out a client's writes in a session, so that each takes effect once.
 ///
-/// Nodes open a session in all groups. If one group has no majority, or too many sessions, there is none. Then a write is
-/// sent only once, and its outcome is unknown if the answer is lost.
+/// No write is sent without one. It is a brief session if the cluster has those, and then no group is needed to begin it.
 final class SessionWrites: Sendable {
     private struct Session {
         var token: String
@@ -14,13 +13,13 @@ final class SessionWrites: Sendable {
     private struct State {
         var session: Session?
         var isOpening = false
-        /// No session could be opened. Until there is one, writes do without.
-        var hasFailed = false
+        /// Why the last session could not be opened.
+        var failure: KraftError?
     }
 
-    /// How long the first writes wait for a session.
+    /// How long one attempt to open a session may take.
     private static let openingPatience: Duration = .seconds(2)
-    private static let pauseAfterFailure: Duration = .seconds(1)
+    private static let pauseAfterFailure: Duration = .milliseconds(100)
 
     private let nodes: HTTPNodes
     private let state = Mutex(State())
@@ -32,17 +31,16 @@ final class SessionWrites: Sendable {
     ) async throws(KraftError) -> Answer {
         var pause = GrowingPause()
         while true {
-            guard let session = try await current(deadline: deadline) else {
-                return try await nodes.ask(request, as: type, deadline: deadline)
-            }
+            let session = try await current(deadline: deadline)
             var failure: KraftError
             do throws(KraftError) {
                 return try await session.commands.use(deadline: deadline) {
-                    _ throws(KraftError) in
-                    // A node has opened it.
-                } propose: { _, sequence throws(KraftError) in
+                    _ throws(KraftError) -> GroupTime? in
+                    // A node has begun it, and the token says how.
+                    nil
+                } propose: { tag throws(KraftError) in
                     var request = request
-                    request.tag = (session: session.token, sequence: sequence)
+                    request.tag = (session: session.token, sequence: tag.sequence)
                     return try await nodes.ask(request, as: type, deadline: deadline)
                 }
             } catch {
@@ -59,40 +57,57 @@ final class SessionWrites: Sendable {
         }
     }
 
-    /// The session for a new write; nil if there can be none now.
-    private func current(
-        deadline: ContinuousClock.Instant
-    ) async throws(KraftError) -> Session? {
+    /// The session for a new write. Throws `unavailable` if there is none by the deadline.
+    private func current(deadline: ContinuousClock.Instant) async throws(KraftError) -> Session {
         var pause = GrowingPause()
         while true {
-            let (session, hasFailed, mustOpen) = state.withLock { state -> (Session?, Bool, Bool) in
+            let (session, cause, mustOpen) = state.withLock {
+                state -> (Session?, KraftError?, Bool) in
                 if let session = state.session, session.commands.isUsable {
-                    return (session, false, false)
+                    return (session, nil, false)
                 }
                 defer { state.isOpening = true }
-                return (nil, state.hasFailed, !state.isOpening)
+                return (nil, state.failure, !state.isOpening)
             }
             if let session { return session }
             // A task of its own: others wait for the session, too, even if this write is cancelled.
             if mustOpen { Task { await open() } }
-            if hasFailed { return nil }
-            let failure = KraftError(.unavailable, "no session was opened in time")
+            let failure = KraftError(
+                .unavailable,
+                "no session was opened in time" + (cause.map { ": \($0.message)" } ?? ""))
             try await pause.wait(after: failure, deadline: deadline)
         }
     }
 
     private func open() async {
-        struct Answer: Decodable, Sendable { var session: String }
-        let commands = CommandSession(group: nil)
-        let ttl = CommandSession.timeToLive.wholeMilliseconds
-        let request = NodeRequest(method: .post, path: "/v1/sessions", query: "&ttl_ms=\(ttl)")
-        let answer = try? await nodes.ask(
-            request, as: Answer.self, deadline: .now + SessionWrites.openingPatience)
-        state.withLock { state in
-            state.session = answer.map { Session(token: $0.session, commands: commands) }
-            state.hasFailed = answer == nil
+        let mayBeBrief = state.withLock { $0.session?.commands.wasCutShort != true }
+        do throws(KraftError) {
+            let session = try await askForSession(mayBeBrief: mayBeBrief)
+            state.withLock { $0 = State(session: session) }
+        } catch {
+            state.withLock { $0 = State(isOpening: true, failure: error) }
+            try? await Task.sleep(for: SessionWrites.pauseAfterFailure)
+            state.withLock { $0.isOpening = false }
         }
-        if answer == nil { try? await Task.sleep(for: SessionWrites.pauseAfterFailure) }
-        state.withLock { $0.isOpening = false }
+    }
+
+    private func askForSession(mayBeBrief: Bool) async throws(KraftError) -> Session {
+        struct Answer: Decodable, Sendable {
+            var session: String
+            var brief: Bool?
+        }
+        let ttl = CommandSession.timeToLive.wholeMilliseconds
+        let query = "&ttl_ms=\(ttl)" + (mayBeBrief ? "&brief=true" : "")
+        do throws(KraftError) {
+            let answer = try await nodes.ask(
+                NodeRequest(method: .post, path: "/v1/sessions", query: query), as: Answer.self,
+                deadline: .now + SessionWrites.openingPatience)
+            let commands = CommandSession(group: nil, isBrief: answer.brief == true)
+            return Session(token: answer.session, commands: commands)
+        } catch {
+            // Nodes of format 3 don't know the parameter.
+            guard mayBeBrief, error.code == .badRequest else { throw error }
+            return try await askForSession(mayBeBrief: false)
+        }
     }
 }

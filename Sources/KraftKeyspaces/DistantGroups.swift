@@ -19,6 +19,24 @@ package struct DistantGroups<Schema: KeyspaceSchema>: GroupAccess {
         return claims.withUnsafeBytes { [Claim](bytes: $0) }
     }
 
+    package func sessionBirth(
+        for group: GroupName, deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> GroupTime? {
+        let bytes: [UInt8]
+        do throws(KraftError) {
+            bytes = try await ask(group, .open(session: 0), deadline: deadline)
+        } catch {
+            guard error.code == .badRequest else { throw error }
+            return nil
+        }
+        return bytes.withUnsafeBytes { bytes -> GroupTime? in
+            var reader = ByteReader(bytes)
+            guard let milliseconds = try? reader.read(UInt64.self) else { return nil }
+            let birth = GroupTime(milliseconds: milliseconds)
+            return birth < SessionTag.birthLimit ? birth : nil
+        }
+    }
+
     package func openSession(
         _ session: SessionID, in group: GroupName, deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
@@ -26,7 +44,7 @@ package struct DistantGroups<Schema: KeyspaceSchema>: GroupAccess {
     }
 
     package func propose(
-        _ command: Schema.Command, _ session: SessionID, _ sequence: UInt64, to route: Route,
+        _ command: Schema.Command, _ tag: SessionTag, to route: Route,
         deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Schema.Reply {
         var writer = ByteWriter()
@@ -34,7 +52,7 @@ package struct DistantGroups<Schema: KeyspaceSchema>: GroupAccess {
         let bytes = try await askOnce(
             route.group,
             .propose(
-                command: writer.bytes, session: session.rawValue, sequence: sequence,
+                command: writer.bytes, session: tag.session.rawValue, sequence: tag.sequence,
                 epoch: route.epoch.rawValue), deadline: deadline)
         guard !bytes.withUnsafeBytes({ TransactionMark.begins($0) }) else {
             throw .locked(route.group)

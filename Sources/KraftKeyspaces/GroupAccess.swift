@@ -17,16 +17,19 @@ package protocol GroupAccess<Command, Reply, Query, Answer>: Sendable {
         _ group: GroupName, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> [Claim]
 
+    /// The birth of a brief session that begins now; nil if there can be none.
+    func sessionBirth(
+        for group: GroupName, deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> GroupTime?
+
     /// Opens a session that lives for `CommandSession.timeToLive` after its last use.
     func openSession(
         _ session: SessionID, in group: GroupName, deadline: ContinuousClock.Instant
     ) async throws(KraftError)
 
     /// Proposes a command until its outcome is known or the deadline has passed.
-    ///
-    /// - `sequence`: the command's number in the session.
     func propose(
-        _ command: Command, _ session: SessionID, _ sequence: UInt64, to route: Route,
+        _ command: Command, _ tag: SessionTag, to route: Route,
         deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Reply
 

@@ -169,13 +169,8 @@ extension Keyspace {
                 deadline: deadline)
         }
         // Like any other command to one group, it is repeated until its reply arrives.
-        return try await self.session(of: route.group).use(deadline: deadline) {
-            session throws(KraftError) in
-            try await access.openSession(session, in: route.group, deadline: deadline)
-        } propose: { session, sequence throws(KraftError) in
-            try await access.transact(
-                command, in: SessionTag(session: session, sequence: sequence), to: route,
-                deadline: deadline)
+        return try await inSession(of: route.group, deadline) { tag throws(KraftError) in
+            try await access.transact(command, in: tag, to: route, deadline: deadline)
         }
     }
 

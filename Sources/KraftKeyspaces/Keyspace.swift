@@ -54,12 +54,8 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     ) async throws(KraftError) -> Schema.Reply {
         try await atOwner(of: Schema.key(of: command), timeout) {
             route, deadline throws(KraftError) in
-            try await session(of: route.group).use(deadline: deadline) {
-                session throws(KraftError) in
-                try await access.openSession(session, in: route.group, deadline: deadline)
-            } propose: { session, sequence throws(KraftError) in
-                try await access.propose(
-                    command, session, sequence, to: route, deadline: deadline)
+            try await inSession(of: route.group, deadline) { tag throws(KraftError) in
+                try await access.propose(command, tag, to: route, deadline: deadline)
             }
         }
     }
@@ -195,13 +191,28 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         try table.learn(try await access.track(group, deadline: deadline))
     }
 
-    func session(of group: GroupName) -> CommandSession {
-        sessions.withLock { sessions in
+    /// Calls `propose` with the tag of a new command for a group. See `CommandSession.use`.
+    func inSession<Reply>(
+        of group: GroupName, _ deadline: ContinuousClock.Instant,
+        propose: (SessionTag) async throws(KraftError) -> Reply
+    ) async throws(KraftError) -> Reply {
+        let session = sessions.withLock { sessions in
             if let known = sessions[group], known.isUsable { return known }
-            let session = CommandSession(group: group)
+            let session = CommandSession(group: group, after: sessions[group])
             sessions[group] = session
             return session
         }
+        return try await session.use(
+            deadline: deadline,
+            begin: { id throws(KraftError) -> GroupTime? in
+                if session.mayBeBrief,
+                    let birth = try await access.sessionBirth(for: group, deadline: deadline)
+                {
+                    return birth
+                }
+                try await access.openSession(id, in: group, deadline: deadline)
+                return nil
+            }, propose: propose)
     }
 
     /// Waits until another attempt makes sense. Throws if there should be none.

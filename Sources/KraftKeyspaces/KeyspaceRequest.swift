@@ -5,6 +5,8 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         case claims
         /// The same, once the named group keeps track of its own.
         case track
+        /// Session 0 asks for the birth of a brief session instead: 8 bytes, or none if there can be no such session.
+        /// Nodes of format 3 refuse that as `badRequest`.
         case open(session: UInt64)
         /// A `TransactionCommand`. Session 0 is none.
         case transact(command: [UInt8], session: UInt64, sequence: UInt64, epoch: UInt64)

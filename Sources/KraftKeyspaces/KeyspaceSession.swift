@@ -7,6 +7,9 @@ import Synchronization
 /// effect if it hasn't yet, and the replies are the same. Until there is an answer, only the 255 numbers after it may
 /// be used. After 30 seconds without a transaction, the session may have ended.
 ///
+/// If a group has no room for the session, it is a brief one. Then repeat a transaction within 20 seconds of its
+/// first attempt. Later, the error may be `sessionExpired`.
+///
 /// <!-- snippet:
 /// func use<Accounts: KeyedStateMachine>(
 ///     _ accounts: Keyspace<Accounts>, _ withdrawal: Accounts.Command, _ deposit: Accounts.Command
@@ -25,10 +28,13 @@ import Synchronization
 /// ```
 public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
     private let keyspace: Keyspace<Schema>
-    private let id = SessionID.random()
-    private let history = Mutex(SessionHistory(.now))
+    private let id: SessionID
+    private let history: Mutex<SessionHistory>
 
-    fileprivate init(_ keyspace: Keyspace<Schema>) { self.keyspace = keyspace }
+    fileprivate init(_ keyspace: Keyspace<Schema>, _ id: SessionID, _ history: SessionHistory) {
+        (self.keyspace, self.id) = (keyspace, id)
+        self.history = Mutex(history)
+    }
 
     /// Like `Keyspace.transaction`, but takes effect only once for each number.
     ///
@@ -41,8 +47,11 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
     public func transaction(
         _ commands: [Schema.Command], number: UInt64, timeout: Duration? = nil
     ) async throws(KraftError) -> [Schema.Reply] {
-        guard number > 0 else { throw KraftError(.badRequest, "number: begins at 1") }
+        guard (1..<1 << 62).contains(number) else {
+            throw KraftError(.badRequest, "number: must be from 1 to 2^62 - 1")
+        }
         let deadline = keyspace.deadline(timeout)
+        if history.withLock({ $0.needsBirth(at: .now) }) { await renewBirth(deadline: deadline) }
         let (need, isRepeated) = history.withLock { ($0.need(at: .now), $0.use(number)) }
         switch need {
         case .nothing: break
@@ -53,16 +62,25 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
         case .otherSession:
             throw KraftError(.sessionExpired, "the session wasn't used for too long")
         }
+        guard let tag = history.withLock({ $0.tag(of: number, in: id) }) else {
+            throw KraftError(.outcomeUnknown, "the number is too old to tell what became of it")
+        }
         return try await keyspace.transaction(
-            commands, in: SessionTag(session: id, sequence: number), isRepeated: isRepeated,
-            timeout: deadline.timeLeft)
+            commands, in: tag, isRepeated: isRepeated, timeout: deadline.timeLeft)
     }
 
-    /// Opens the session in all groups, or keeps it open. Any of them may have to remember a transaction.
-    fileprivate func open(deadline: ContinuousClock.Instant) async throws(KraftError) {
+    /// Keeps the session open in all groups. Any of them may have to remember a transaction.
+    private func open(deadline: ContinuousClock.Instant) async throws(KraftError) {
         let start = ContinuousClock.now
-        try await keyspace.openSession(id, deadline: deadline)
+        _ = try await keyspace.openSession(id, mayBeBrief: false, deadline: deadline)
         history.withLock { $0.wasOpened(at: start) }
+    }
+
+    /// If this fails, new numbers get the last birth. That is safe: groups refuse it if it is too old.
+    private func renewBirth(deadline: ContinuousClock.Instant) async {
+        let start = ContinuousClock.now
+        guard let birth = await keyspace.sessionBirth(deadline: deadline) else { return }
+        history.withLock { $0.wasBorn(birth, at: start) }
     }
 }
 
@@ -71,14 +89,23 @@ extension Keyspace {
     public func openSession(
         timeout: Duration? = nil
     ) async throws(KraftError) -> KeyspaceSession<Schema> {
-        let session = KeyspaceSession(self)
-        try await session.open(deadline: deadline(timeout))
-        return session
+        let (id, start) = (SessionID.random(), ContinuousClock.now)
+        var history = SessionHistory(start)
+        if let birth = try await openSession(id, mayBeBrief: true, deadline: deadline(timeout)) {
+            history.wasBorn(birth, at: start)
+        }
+        return KeyspaceSession(self, id, history)
     }
 
+    fileprivate func sessionBirth(deadline: ContinuousClock.Instant) async -> GroupTime? {
+        guard let group = table.claims.first?.group else { return nil }
+        return try? await access.sessionBirth(for: group, deadline: deadline)
+    }
+
+    /// Returns a birth if a group has no room for the session, and it is a brief one instead.
     fileprivate func openSession(
-        _ id: SessionID, deadline: ContinuousClock.Instant
-    ) async throws(KraftError) {
+        _ id: SessionID, mayBeBrief: Bool, deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> GroupTime? {
         var pause = GrowingPause()
         while true {
             let version = table.version
@@ -92,13 +119,18 @@ extension Keyspace {
             }
             let failures = errors.compactMap { $0 }
             if let ended = failures.first(where: { $0.code == .sessionExpired }) { throw ended }
+            if mayBeBrief, failures.contains(where: { $0.code == .overloaded }),
+                let birth = await sessionBirth(deadline: deadline)
+            {
+                return birth
+            }
             if let failure = failures.first ?? obstacle {
                 try await recover(from: failure, version, &pause, deadline)
                 continue
             }
             // A group that was split before the session came to it has not passed it on.
             try await refresh()
-            if table.version == version { return }
+            if table.version == version { return nil }
         }
     }
 }

@@ -231,7 +231,7 @@ enum Endpoint: Equatable {
         case .incrementKey: ["by"]
         case .scanKeys: ["start", "end", "prefix", "limit", "encoding"]
         case .transact: ["encoding"]
-        case .openSession: ["ttl_ms"]
+        case .openSession: ["ttl_ms", "brief"]
         default: []
         }
     }

@@ -3,28 +3,53 @@ import KraftMultiRaft
 /// Identifies a session to HTTP clients: 16 hex digits of its id, a hyphen, and its time to live in
 /// milliseconds. Opaque to clients. Because it includes the time to live, every node that sees a
 /// session in use knows how often to touch it in the other groups.
+///
+/// A brief session has `b` and its birth in place of the time to live.
 struct SessionToken: Hashable, Sendable {
     var id: SessionID
     var ttlMilliseconds: UInt64
+    /// Set for a brief session.
+    private(set) var birth: GroupTime?
 
     static let ttlDefaultMilliseconds: UInt64 = 60_000
     static let ttlRange: ClosedRange<UInt64> = 1_000...SessionChange.ttlLimitMilliseconds
 
-    var text: String { "\(id)-\(ttlMilliseconds)" }
+    var text: String { birth.map { "\(id)-b\($0.milliseconds)" } ?? "\(id)-\(ttlMilliseconds)" }
     var timeToLive: Duration { .milliseconds(Int64(ttlMilliseconds)) }
+
+    /// What `POST /v1/sessions` answers.
+    var json: JSON {
+        guard birth != nil else {
+            return ["session": .string(text), "ttl_ms": .unsigned(ttlMilliseconds)]
+        }
+        return ["session": .string(text), "ttl_ms": .unsigned(ttlMilliseconds), "brief": true]
+    }
 
     init(id: SessionID, ttlMilliseconds: UInt64) {
         self.id = id
         self.ttlMilliseconds = ttlMilliseconds
     }
 
+    init(brief id: SessionID, born birth: GroupTime) {
+        self.init(id: id, ttlMilliseconds: SessionToken.ttlDefaultMilliseconds)
+        self.birth = birth
+    }
+
     /// Nil if the text isn't a token that a client can have received.
     init?(_ text: String) {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 2, parts[0].utf8.count == 16, let id = UInt64(parts[0], radix: 16),
-            let ttl = UInt64(parts[1]), id != 0, SessionToken.ttlRange.contains(ttl)
+            id != 0
         else { return nil }
-        self.init(id: SessionID(id), ttlMilliseconds: ttl)
+        if let ttl = UInt64(parts[1]), SessionToken.ttlRange.contains(ttl) {
+            self.init(id: SessionID(id), ttlMilliseconds: ttl)
+        } else if let birth = UInt64(parts[1].dropFirst()),
+            birth < SessionTag.birthLimit.milliseconds
+        {
+            self.init(brief: SessionID(id), born: GroupTime(milliseconds: birth))
+        } else {
+            return nil
+        }
         guard self.text == text else { return nil }
     }
 }
@@ -33,6 +58,11 @@ struct SessionToken: Hashable, Sendable {
 struct SessionUse: Hashable, Sendable {
     var token: SessionToken
     var sequence: UInt64
+
+    var tag: SessionTag {
+        token.birth.map { SessionTag(brief: token.id, born: $0, number: sequence) }
+            ?? SessionTag(session: token.id, sequence: sequence)
+    }
 
     /// Read from the headers `Kraft-Session` and `Kraft-Sequence`; nil if both are missing.
     ///

@@ -14,6 +14,8 @@ final class SessionKeeper: Sendable {
     /// others, because this many rounds of touches may be in flight.
     private static let touchPatience: Duration = .seconds(2)
     private static let roundLimit = 16
+    /// After a group had no room for a session, the next ones are brief for this long without asking.
+    private static let pauseWhenFull: Duration = .seconds(1)
 
     private let manager: KraftMultiRaft
     private let directory: RoutingDirectory
@@ -25,6 +27,7 @@ final class SessionKeeper: Sendable {
         var plan = TouchPlan()
         /// When the timer fires.
         var timer: (due: ContinuousClock.Instant, task: Task<Void, Never>)?
+        var fullUntil = ContinuousClock.now
         var isStopped = false
     }
 
@@ -42,8 +45,34 @@ final class SessionKeeper: Sendable {
 
     // MARK: Opening
 
+    /// Begins a session. It is brief if the client prefers that or a group has no room, unless it must live longer
+    /// than those do or the cluster has none.
+    func begin(
+        ttlMilliseconds: UInt64, prefersBrief: Bool, deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> SessionToken {
+        if prefersBrief || state.withLock({ $0.fullUntil > .now }),
+            let token = await brief(ttlMilliseconds: ttlMilliseconds)
+        {
+            return token
+        }
+        do throws(KraftError) {
+            return try await open(ttlMilliseconds: ttlMilliseconds, deadline: deadline)
+        } catch {
+            guard error.code == .overloaded,
+                let token = await brief(ttlMilliseconds: ttlMilliseconds)
+            else { throw error }
+            state.withLock { $0.fullUntil = .now + SessionKeeper.pauseWhenFull }
+            return token
+        }
+    }
+
+    private func brief(ttlMilliseconds: UInt64) async -> SessionToken? {
+        guard ttlMilliseconds <= SessionToken.ttlDefaultMilliseconds else { return nil }
+        return await manager.sessionBirth().map { SessionToken(brief: .random(), born: $0) }
+    }
+
     /// Opens one session in all groups. If one group fails, the session can't be used.
-    func open(
+    private func open(
         ttlMilliseconds: UInt64, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> SessionToken {
         let token = SessionToken(id: .random(), ttlMilliseconds: ttlMilliseconds)
@@ -156,7 +185,9 @@ final class SessionKeeper: Sendable {
     // MARK: Keeping sessions alive
 
     /// A command of the session was carried out in one of the groups.
-    func used(_ token: SessionToken) { schedule { $0.used(token, now: .now) } }
+    func used(_ token: SessionToken) {
+        if token.birth == nil { schedule { $0.used(token, now: .now) } }
+    }
 
     /// Touches sessions until the task is cancelled.
     func run() async {

@@ -17,7 +17,11 @@ extension Engine {
         _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, session tag: SessionTag,
         route: Epoch? = nil, token: RequestToken, deadline: Instant, now: Instant
     ) {
-        guard tag.isValid else { return refuse(.local(token), .malformed) }
+        guard tag.isSound else { return refuse(.local(token), .malformed) }
+        // Whoever is refused like this opens a session instead.
+        guard tag.isValid || format >= .briefSessions else {
+            return refuse(.local(token), .sessionExpired)
+        }
         proposeEntry(slot, .sessionCommand, token: token, deadline: deadline) { writer in
             SessionEntry.write(tag, route: route?.rawValue ?? 0, command, into: &writer)
         }
@@ -31,8 +35,8 @@ extension Engine {
         now: Instant
     ) {
         guard change.isValid else { return refuse(.local(token), .malformed) }
-        proposeEntry(slot, .session, token: token, deadline: deadline) { writer in
-            SessionEntry.write(change, into: &writer)
+        proposeEntry(slot, .session, token: token, deadline: deadline) { [format] writer in
+            SessionEntry.write(change, format: format, into: &writer)
         }
     }
 
@@ -62,6 +66,7 @@ extension Engine {
         }
         let sessions = sessions(of: slot)
         advanceClock(sessions, slot, by: payload)
+        if SessionEntry.isUpgrading(payload) { sessions.table.upgrade() }
         let ending: GroupSessions.Ending
         switch change {
         case .open(let id, let ttl):

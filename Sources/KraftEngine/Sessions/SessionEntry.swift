@@ -11,6 +11,8 @@ enum SessionEntry {
     private static let open: UInt8 = 1
     private static let touch: UInt8 = 2
     private static let close: UInt8 = 3
+    /// Like `open`, and the group's table follows the rules of format 4 from then on.
+    private static let upgradingOpen: UInt8 = 4
 
     struct Command {
         var stamp: UInt64
@@ -37,11 +39,13 @@ enum SessionEntry {
         writer.write(raw: command)
     }
 
-    static func write(_ change: SessionChange, into writer: inout ByteWriter) {
+    static func write(
+        _ change: SessionChange, format: FormatVersion = .oldest, into writer: inout ByteWriter
+    ) {
         writer.write(UInt64(0))
         switch change {
         case .open(let id, let ttl):
-            writer.write(open)
+            writer.write(format >= .briefSessions ? upgradingOpen : open)
             writer.write(id.rawValue)
             writer.write(ttl)
         case .touch(let ids):
@@ -54,6 +58,11 @@ enum SessionEntry {
     }
 
     // MARK: Reading
+
+    /// For a sound change.
+    static func isUpgrading(_ payload: UnsafeRawBufferPointer) -> Bool {
+        payload[changeHeaderSize - 1] == upgradingOpen
+    }
 
     /// Whether an entry of one of the two kinds may have this payload.
     static func isSound(_ kind: EntryKind, _ payload: UnsafeRawBufferPointer) -> Bool {
@@ -70,7 +79,7 @@ enum SessionEntry {
             stamp: load(0),
             tag: SessionTag(session: SessionID(load(8)), sequence: load(16)), route: load(24),
             bytes: UnsafeRawBufferPointer(rebasing: payload[commandHeaderSize...]))
-        guard command.stamp < ByteReader.numberLimit, command.tag.isValid else { return nil }
+        guard command.stamp < ByteReader.numberLimit, command.tag.isSound else { return nil }
         return command
     }
 
@@ -81,7 +90,7 @@ enum SessionEntry {
             guard try reader.read(UInt64.self) < ByteReader.numberLimit else { return nil }
             let change: SessionChange
             switch try reader.read(UInt8.self) {
-            case open:
+            case open, upgradingOpen:
                 change = .open(
                     SessionID(try reader.read()), ttlMilliseconds: try reader.read())
             case touch:

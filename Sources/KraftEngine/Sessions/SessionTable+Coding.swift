@@ -7,11 +7,14 @@ extension SessionTable {
     fileprivate static let keptByte: UInt8 = 0
     fileprivate static let refusedByte: UInt8 = 1
     fileprivate static let droppedByte: UInt8 = 2
+    private static let renewalFlag: UInt8 = 1
+    private static let briefFlag: UInt8 = 2
 
     /// Must not be called between a command's `record` and its `finish`.
     func encode(into writer: inout ByteWriter) {
         writer.write(clock)
-        writer.write(UInt8(isRenewalDue ? 1 : 0))
+        let renewal = isRenewalDue ? SessionTable.renewalFlag : 0
+        writer.write(renewal | (brief == nil ? 0 : SessionTable.briefFlag))
         writer.write(UInt32(ended.count))
         for id in ended { writer.write(id.rawValue) }
         writer.write(UInt32(ids.count))
@@ -19,6 +22,7 @@ extension SessionTable {
             writer.write(id.rawValue)
             session.encode(into: &writer)
         }
+        brief?.encode(into: &writer)
     }
 
     /// Equal on every replica that has applied the same index.
@@ -31,7 +35,11 @@ extension SessionTable {
     /// - `isEarly`: it was written in format 2, which renewed no sessions.
     init(from reader: inout ByteReader, isEarly: Bool = false) throws(ByteReader.Malformed) {
         clock = try reader.readNumber()
-        if !isEarly { isRenewalDue = try reader.readFlag() }
+        let flags = isEarly ? 0 : try reader.read(UInt8.self)
+        guard flags <= SessionTable.renewalFlag | SessionTable.briefFlag else {
+            throw ByteReader.Malformed()
+        }
+        isRenewalDue = flags & SessionTable.renewalFlag != 0
         let endedCount = try reader.read(UInt32.self)
         guard endedCount <= SessionTable.endedLimit else { throw ByteReader.Malformed() }
         for _ in 0..<endedCount { ended.append(SessionID(try reader.read())) }
@@ -47,13 +55,16 @@ extension SessionTable {
             ids.append(id)
             sessions.append(session)
         }
-        guard !isRenewalDue || !ids.isEmpty else { throw ByteReader.Malformed() }
+        if flags & SessionTable.briefFlag != 0 {
+            brief = try BriefSessions(from: &reader, clock: clock)
+        }
+        guard !isRenewalDue || !isEmpty else { throw ByteReader.Malformed() }
         findQuietTime()
     }
 }
 
 extension SessionTable.Session {
-    fileprivate func encode(into writer: inout ByteWriter) {
+    func encode(into writer: inout ByteWriter) {
         writer.write(openedAt.rawValue)
         writer.write(ttl)
         writer.write(lastUse)
@@ -63,7 +74,7 @@ extension SessionTable.Session {
         for record in records { record.encode(into: &writer) }
     }
 
-    fileprivate init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         openedAt = LogIndex(try reader.readNumber())
         ttl = try reader.readNumber()
         lastUse = try reader.readNumber()

@@ -4,12 +4,42 @@ import RaftCore
 /// What becomes of two groups' sessions when keys go from one group to the other. Whatever took effect
 /// in either group is known afterwards, so that no retry takes effect again.
 extension SessionTable {
-    /// Adds another group's sessions. A session that has ended in either group has ended. All others get
-    /// their whole time to live again: their clients could not use them for the keys under way.
+    /// Adds another group's sessions, for a backup or a hand-over of format 3. All get their whole time to live
+    /// again.
     ///
     /// - `time`: what the group's clock shows.
     mutating func unite(with other: SessionTable, at time: GroupTime) {
         clock = max(clock, max(other.clock, time.milliseconds))
+        add(other)
+        renewAll()
+    }
+
+    /// The group's clock shows `time`, and now jumps ahead by `lag`. Each session keeps the time that it has left.
+    /// Call `advance` before the table is stored.
+    mutating func jump(from time: GroupTime, by lag: UInt64) {
+        upgrade()
+        catchUp(to: time.milliseconds)
+        clock += lag
+        extendLives(by: lag)
+    }
+
+    /// Adds the sessions that came with a part. Both tables must have jumped to the same clock. Sessions that are new
+    /// here get their whole time to live, because their clients could not use them for the keys under way. No later
+    /// part renews them.
+    mutating func absorb(_ other: SessionTable) {
+        let own = Set(ids)  // ordered: only for look-ups
+        clock = max(clock, other.clock)
+        add(other)
+        for place in ids.indices where !own.contains(ids[place]) { sessions[place].lastUse = clock }
+        findQuietTime()
+    }
+
+    /// A session that has ended in either group has ended.
+    private mutating func add(_ other: SessionTable) {
+        if let theirs = other.brief {
+            upgrade()
+            brief?.unite(with: theirs)
+        }
         let known = Set(ended)  // ordered: only for look-ups
         let news = other.ended.filter { !known.contains($0) }
         let over = known.union(news)  // ordered: only for look-ups
@@ -39,13 +69,12 @@ extension SessionTable {
         ended.removeFirst(max(0, ended.count - SessionTable.endedLimit))
         ids = united.map(\.id)
         sessions = united.map(\.session)
-        renewAll()
     }
 }
 
 extension SessionTable.Session {
     /// Adds the commands that the session has carried out in another group. The higher floor wins.
-    fileprivate mutating func unite(with other: SessionTable.Session) {
+    mutating func unite(with other: SessionTable.Session) {
         lastUse = max(lastUse, other.lastUse)
         floor = max(floor, other.floor)
         let own = records

@@ -31,6 +31,9 @@ struct SessionTable: Sendable {
     private var quietUntil: UInt64 = .max
     /// The leader has changed since the last session entry.
     var isRenewalDue = false
+    /// Nil until the group has applied something about sessions that came with format 4. Until then, the table
+    /// keeps the bytes and the rules of format 3.
+    var brief: BriefSessions?
 
     struct Session: Sendable {
         let openedAt: LogIndex
@@ -79,14 +82,19 @@ struct SessionTable: Sendable {
 
     init() {}
 
+    /// How many sessions are open. Brief ones don't count.
     var count: Int { ids.count }
+    var isEmpty: Bool { ids.isEmpty && brief?.count ?? 0 == 0 }
+
+    /// From now on the rules of format 4 apply.
+    mutating func upgrade() { if brief == nil { brief = BriefSessions() } }
 
     // MARK: Time
 
     /// Called at each session entry with the group's clock. Returns how many sessions have expired.
     mutating func advance(to time: UInt64) -> Int {
-        clock = max(clock, time)
-        if isRenewalDue { renewAll() }
+        catchUp(to: time)
+        brief?.expire(at: clock)
         guard clock > quietUntil else { return 0 }
         var kept = 0
         quietUntil = .max
@@ -108,9 +116,27 @@ struct SessionTable: Sendable {
         return expired
     }
 
-    /// A new leader has begun. While there was none, no client could use its session, so each gets its
-    /// whole time to live again, from the next session entry on.
-    mutating func leaderChanged() { isRenewalDue = !ids.isEmpty }
+    /// A new leader has begun. While there was none, no client could use its session. So the time between the last
+    /// session entry and the next one doesn't count. In format 3, each session gets its whole time to live again.
+    mutating func leaderChanged() { isRenewalDue = !isEmpty }
+
+    /// Sets the clock, but ends no session.
+    mutating func catchUp(to time: UInt64) {
+        let before = clock
+        clock = max(clock, time)
+        guard isRenewalDue else { return }
+        guard brief != nil else { return renewAll() }
+        isRenewalDue = false
+        extendLives(by: clock - before)
+    }
+
+    /// The clock must have moved on by as much.
+    mutating func extendLives(by span: UInt64) {
+        guard span > 0 else { return }
+        for place in sessions.indices { sessions[place].lastUse += span }
+        brief?.extendLives(by: span)
+        findQuietTime()
+    }
 
     mutating func renewAll() {
         isRenewalDue = false
@@ -189,20 +215,19 @@ struct SessionTable: Sendable {
     /// Decides what to do with a command, and counts it as a use of its session. A new command
     /// changes nothing else yet, because it may still be refused and retried.
     mutating func fate(of tag: SessionTag) -> Fate {
+        if let command = BriefSessions.Command(tag) { return brief?.fate(of: command) ?? .new }
         guard let place = place(of: tag.session) else { return .expired }
         sessions[place].lastUse = clock
-        let position = sessions[place].lowerBound(tag.sequence)
-        if position < sessions[place].records.count {
-            let record = sessions[place].records[position]
-            if record.sequence == tag.sequence {
-                return .repeated(index: record.index, record.reply)
-            }
-        }
-        return tag.sequence <= sessions[place].floor ? .forgotten : .new
+        return sessions[place].fate(of: tag.sequence)
     }
 
     /// Records a new command that is about to be carried out. Pass the ticket to `finish`.
     mutating func record(_ tag: SessionTag, at index: LogIndex) -> Ticket {
+        if let command = BriefSessions.Command(tag) {
+            upgrade()
+            brief?.record(command, at: index, clock: clock)
+            return Ticket(tag: tag, openedAt: index)
+        }
         guard let place = place(of: tag.session) else {
             preconditionFailure("records a command of an unknown session")
         }
@@ -217,6 +242,10 @@ struct SessionTable: Sendable {
 
     /// Stores the machine's reply; nil if it could not decode the command. Call in log order.
     mutating func finish(_ ticket: Ticket, reply: UnsafeRawBufferPointer?) {
+        if let command = BriefSessions.Command(ticket.tag) {
+            brief?.finish(command, reply: reply)
+            return
+        }
         // A later entry of the same run may have ended the session.
         guard let place = place(of: ticket.tag.session),
             sessions[place].openedAt == ticket.openedAt
@@ -227,6 +256,14 @@ struct SessionTable: Sendable {
 
 extension SessionTable.Session {
     typealias Record = SessionTable.Record
+
+    func fate(of sequence: UInt64) -> SessionTable.Fate {
+        let position = lowerBound(sequence)
+        if position < records.count, records[position].sequence == sequence {
+            return .repeated(index: records[position].index, records[position].reply)
+        }
+        return sequence <= floor ? .forgotten : .new
+    }
 
     func lowerBound(_ sequence: UInt64) -> Int {
         // The sequence is nearly always higher than the last one.

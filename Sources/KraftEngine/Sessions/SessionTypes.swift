@@ -3,6 +3,9 @@ extension SessionTag {
     public var isValid: Bool {
         session.rawValue != 0 && (1..<ByteReader.numberLimit).contains(sequence)
     }
+
+    /// Whether it is valid, or that of a brief session.
+    package var isSound: Bool { isValid || brief != nil }
 }
 
 /// A change to a group's sessions. Each is an entry of the group's log.

@@ -165,6 +165,10 @@ extension KraftMultiRaft {
         case .claims, .track:
             _ = try await trackedStatus(of: name, deadline: deadline)
             return try await claimBytes(beside: name)
+        case .open(session: 0):
+            var writer = ByteWriter()
+            if let birth = await sessionBirth() { writer.write(birth.milliseconds) }
+            return writer.bytes
         case .open(let session):
             try await group.openCommandSession(SessionID(session), deadline: deadline)
             return []
@@ -184,7 +188,7 @@ extension KraftMultiRaft {
             }
             try await check(Machine.key(of: decoded), isIn: name, at: Epoch(epoch))
             let (_, reply) = try await group.proposeIndexed(
-                .own(decoded), session: SessionID(session), sequence: sequence,
+                .own(decoded), as: SessionTag(session: SessionID(session), sequence: sequence),
                 route: Epoch(epoch), timeout: deadline.timeLeft)
             return ByteWriter.bytes(of: reply) ?? []
         case .read(let query, let freshness, let epoch):

@@ -38,6 +38,10 @@ struct NodeGroups<Machine: KeyedStateMachine & Sendable>: GroupAccess {
         return status.claim.map { [$0] } ?? []
     }
 
+    func sessionBirth(
+        for group: GroupName, deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> GroupTime? { await kraft.sessionBirth() }
+
     func openSession(
         _ session: SessionID, in group: GroupName, deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
@@ -48,15 +52,15 @@ struct NodeGroups<Machine: KeyedStateMachine & Sendable>: GroupAccess {
     }
 
     func propose(
-        _ command: Machine.Command, _ session: SessionID, _ sequence: UInt64, to route: Route,
+        _ command: Machine.Command, _ tag: SessionTag, to route: Route,
         deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Machine.Reply {
         guard let here = try here(route.group) else {
             return try await others.propose(
-                command, session, sequence, to: route, deadline: deadline)
+                command, tag, to: route, deadline: deadline)
         }
         let (_, reply) = try await here.proposeIndexed(
-            .own(command), session: session, sequence: sequence, route: route.epoch,
+            .own(command), as: tag, route: route.epoch,
             timeout: deadline.timeLeft)
         guard case .own(let reply) = reply else { throw .locked(route.group) }
         return reply

@@ -13,9 +13,9 @@ extension Group {
         ttl: Duration = .seconds(60), timeout: Duration? = nil
     ) async throws(KraftError) -> GroupSession {
         let deadline = ContinuousClock.now + (timeout ?? requestTimeout)
+        // All attempts use the same id, so that no second session is opened.
+        let id = SessionID.random()
         while true {
-            // All attempts use the same id, so that no second session is opened.
-            let id = SessionID.random()
             do throws(KraftError) {
                 try await openSession(id, ttl: ttl, timeout: max(.zero, deadline - .now))
                 return GroupSession(id: id, group: name, timeToLive: ttl, loop: queue.loop) {
@@ -81,11 +81,12 @@ extension Group {
         timeout: Duration? = nil
     ) async throws(KraftError) -> (index: LogIndex, reply: S.Reply) {
         let tag = SessionTag(session: session, sequence: sequence)
+        guard tag.isValid else { throw badSequence }
         return try await proposeIndexed(
             command, as: tag, route: route, timeout: timeout ?? requestTimeout)
     }
 
-    /// The same for anything that the state machine can decode, and answers with a `Reply`.
+    /// The same for anything that the state machine can decode, and answers with a `Reply`. The session may be brief.
     package func proposeIndexed(
         _ command: some BinaryCodable, as tag: SessionTag, route: Epoch?, timeout: Duration
     ) async throws(KraftError) -> (index: LogIndex, reply: S.Reply) {
@@ -139,6 +140,10 @@ extension Group {
 
     // MARK: Implementation
 
+    private var badSequence: KraftError {
+        KraftError(.badRequest, "sequence: must be from 1 to 2^62 - 1", group: name)
+    }
+
     /// Changes the group's sessions and returns the reply.
     private func changeSessions(
         _ change: SessionChange, timeout: Duration?
@@ -156,9 +161,7 @@ extension Group {
     func finalCall(
         _ command: some BinaryCodable, _ tag: SessionTag, _ route: Epoch?, timeout: Duration
     ) async throws(KraftError) -> ProposeCall {
-        guard tag.isValid else {
-            throw KraftError(.badRequest, "sequence: must be from 1 to 2^62 - 1", group: name)
-        }
+        guard tag.isSound else { throw badSequence }
         var writer = ByteWriter(capacity: 80)
         writer.write(tag.session.rawValue)
         writer.write(tag.sequence)
@@ -179,5 +182,13 @@ extension Group {
                 after: error, rest: Task.isCancelled ? .zero : deadline - .now)
             try? await Task.sleep(for: pause)
         }
+    }
+}
+
+extension KraftMultiRaft {
+    /// The birth of a brief session that begins now; nil if there can be none.
+    package func sessionBirth() async -> GroupTime? {
+        guard let shared = running?.shared else { return nil }
+        return await shared.run { $0.engine.sessionBirth(now: $0.now) }.flatMap { $0 }
     }
 }

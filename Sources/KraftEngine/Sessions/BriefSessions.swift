@@ -1,0 +1,170 @@
+import DequeModule
+import RaftCore
+
+/// The brief sessions of one group. Nobody opens, touches or closes them, and they never run out: a session's first
+/// command creates it, and the oldest ones make room.
+///
+/// Sessions end in the order of their births. So the group knows every command of a session that was born after
+/// `horizon`, and refuses all others. That holds whatever the clocks show, and after any union.
+struct BriefSessions: Sendable {
+    typealias Session = SessionTable.Session
+
+    /// The most sessions. Beyond it, the oldest one ends.
+    static let limit = 32_768
+    /// How long a session lives after its first command, unless it has to make room.
+    static let lifeMilliseconds: UInt64 = 60_000
+
+    struct Key: Hashable, Comparable, Sendable {
+        var birth: UInt64
+        var id: SessionID
+
+        static func < (a: Key, b: Key) -> Bool { (a.birth, a.id) < (b.birth, b.id) }
+    }
+
+    /// A command's session, and its number there.
+    struct Command {
+        let key: Key
+        let number: UInt64
+
+        /// Nil for a command of a session that was opened.
+        init?(_ tag: SessionTag) {
+            guard let (birth, number) = tag.brief else { return nil }
+            key = Key(birth: birth.milliseconds, id: tag.session)
+            self.number = number
+        }
+    }
+
+    /// The youngest session that has ended.
+    private var horizon = Key(birth: 0, id: SessionID(0))
+    /// Ascending, and all above `horizon`. A session's `lastUse` is the time of its first command.
+    private var entries = Deque<(key: Key, session: Session)>()
+
+    init() {}
+
+    var count: Int { entries.count }
+
+    // MARK: Commands
+
+    func fate(of command: Command) -> SessionTable.Fate {
+        guard command.key > horizon else { return .expired }
+        guard let place = place(of: command.key) else { return .new }
+        return entries[place].session.fate(of: command.number)
+    }
+
+    /// Records a command whose fate is `new`.
+    mutating func record(_ command: Command, at index: LogIndex, clock: UInt64) {
+        let place = lowerBound(command.key)
+        if place == count || entries[place].key != command.key {
+            let life = BriefSessions.lifeMilliseconds
+            entries.insert(
+                (command.key, Session(openedAt: index, ttl: life, lastUse: clock)), at: place)
+        }
+        entries[place].session.insert(.init(sequence: command.number, index: index))
+        makeRoom()
+    }
+
+    mutating func finish(_ command: Command, reply: UnsafeRawBufferPointer?) {
+        // It may have ended in the same run.
+        guard let place = place(of: command.key) else { return }
+        entries[place].session.finish(command.number, reply: reply)
+    }
+
+    private func place(of key: Key) -> Int? {
+        let place = lowerBound(key)
+        return place < count && entries[place].key == key ? place : nil
+    }
+
+    private func lowerBound(_ key: Key) -> Int {
+        var (low, high) = (0, count)
+        while low < high {
+            let middle = (low + high) / 2
+            if entries[middle].key < key { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+
+    // MARK: Ending
+
+    /// A session that a wrong clock has dated ahead stays. Its end would refuse all that begin until then.
+    mutating func expire(at clock: UInt64) {
+        while count > 0, entries[0].session.expiry < clock,
+            entries[0].key.birth + BriefSessions.lifeMilliseconds < clock
+        {
+            horizon = entries.removeFirst().key
+        }
+    }
+
+    private mutating func makeRoom() {
+        while count > BriefSessions.limit { horizon = entries.removeFirst().key }
+    }
+
+    mutating func extendLives(by span: UInt64) {
+        for place in entries.indices { entries[place].session.lastUse += span }
+    }
+
+    /// Adds another group's sessions. Those that either group may have forgotten have ended.
+    mutating func unite(with other: BriefSessions) {
+        horizon = max(horizon, other.horizon)
+        let own = entries
+        var theirs = other.entries.drop { $0.key <= horizon }
+        entries = []
+        for var entry in own where entry.key > horizon {
+            while let next = theirs.first, next.key <= entry.key {
+                theirs.removeFirst()
+                if next.key < entry.key {
+                    entries.append(next)
+                } else {
+                    entry.session.unite(with: next.session)
+                }
+            }
+            entries.append(entry)
+        }
+        entries.append(contentsOf: theirs)
+        makeRoom()
+    }
+}
+
+// MARK: Encoding
+
+extension BriefSessions {
+    func encode(into writer: inout ByteWriter) {
+        writer.write(horizon.birth)
+        writer.write(horizon.id.rawValue)
+        writer.write(UInt32(count))
+        for (key, session) in entries {
+            writer.write(key.birth)
+            writer.write(key.id.rawValue)
+            session.encode(into: &writer)
+        }
+    }
+
+    /// - `clock`: of the table that they belong to.
+    init(from reader: inout ByteReader, clock: UInt64) throws(ByteReader.Malformed) {
+        horizon = Key(birth: try reader.readNumber(), id: SessionID(try reader.read()))
+        let count = try reader.read(UInt32.self)
+        guard count <= BriefSessions.limit else { throw ByteReader.Malformed() }
+        for _ in 0..<count {
+            let key = Key(birth: try reader.readNumber(), id: SessionID(try reader.read()))
+            let session = try Session(from: &reader)
+            guard key > entries.last?.key ?? horizon, session.lastUse <= clock else {
+                throw ByteReader.Malformed()
+            }
+            entries.append((key, session))
+        }
+    }
+}
+
+extension FormatVersion {
+    /// The first format with brief sessions, and in which a new leader doesn't renew sessions in full.
+    static var briefSessions: FormatVersion { FormatVersion(4) }
+}
+
+extension Engine {
+    /// The birth of a brief session that begins now. Nil if there can be none, because the cluster's format is too old
+    /// or this node doesn't know the time.
+    package func sessionBirth(now: Instant) -> GroupTime? {
+        let time = clock.time(at: now)
+        return format >= .briefSessions && clock.isSettled && time < SessionTag.birthLimit
+            ? time : nil
+    }
+}
