@@ -44,6 +44,7 @@
 @_exported import struct KraftMachines.CommittedBatch
 @_exported import struct KraftMachines.EncodedSnapshot
 @_exported import protocol KraftMachines.KeyedStateMachine
+@_exported import protocol KraftMachines.PostponableStateMachine
 @_exported import struct KraftMachines.ReplyBuffer
 @_exported import struct KraftMachines.SnapshotPieces
 @_exported import protocol KraftMachines.SplittableStateMachine

@@ -463,14 +463,26 @@ struct RecordTable: Sendable {
         }
     }
 
-    private mutating func vacate(_ number: Number) {
+    /// Every record that expires does so later by this much.
+    mutating func postpone(by span: Duration) {
+        guard expiringCount > 0 else { return }
+        for raw in 0..<UInt32(recordCount) {
+            let number = Number(rawValue: raw)
+            guard let time = withRecord(number, { $0.expiry.time }) else { continue }
+            setExpiry(Expiry(time + span), at: place(ofRecord: number))
+        }
+    }
+
+    private mutating func vacate(_ number: Number) { vacate(place(ofRecord: number)) }
+
+    private func place(ofRecord number: Number) -> Place {
         let (bytes, keyCount) = withRecord(number) { ($0.bytes, $0.keyCount) }
         let place = bytes.withUnsafeBytes { bytes in
             let key = UnsafeRawBufferPointer(rebasing: bytes[..<keyCount])
             return find(key, hash: hash(of: key))
         }
         guard let place else { preconditionFailure("no slot refers to the record") }
-        vacate(place)
+        return place
     }
 
     private mutating func noteExpiry(of number: Number, from old: Expiry, to new: Expiry) {

@@ -61,3 +61,16 @@ extension KeyValueStore: SplittableStateMachine {
         return sample.sorted { $0.position.lexicographicallyPrecedes($1.position) }
     }
 }
+
+extension KeyValueStore: PostponableStateMachine {
+    /// Versions stay the same.
+    public mutating func postpone(by span: Duration) {
+        time = time + span
+        table.postpone(by: span)
+        transactions.postpone(by: span) { effect in
+            guard case .record(let value, let version, let expiry?) = effect else { return effect }
+            return .record(
+                value: value, version: version, expiry: RecordTable.Expiry(expiry + span).time)
+        }
+    }
+}

@@ -37,7 +37,9 @@ package enum PartExchange {
     /// Take these keys out of the state. The only reply is their encoded state.
     case pack(KeyPart)
     /// Add the keys that another machine has packed. There is no reply.
-    case unpack([UInt8])
+    ///
+    /// - `ownLag`, `partLag`: by how much the state and the part are postponed first.
+    case unpack([UInt8], ownLag: Duration = .zero, partLag: Duration = .zero)
     /// Remove all keys. There is no reply.
     case clear
 }
@@ -90,13 +92,15 @@ extension StateMachine {
     }
 
     /// Gives a part of the state away, or takes one in. Stops if the part can't be read because a newer
-    /// version of the program has packed it.
+    /// version of the program has packed it, or if only such a version can postpone it.
     package mutating func exchange(_ exchange: PartExchange, replies: inout ReplyBuffer) {
         switch exchange {
         case .pack(let part): replies.append(raw: cut(off: part).packed())
-        case .unpack(let bytes):
+        case .unpack(let bytes, let ownLag, let partLag):
             var part = cut(off: KeyPart(noneOf: .key))
-            guard part.unpack(bytes) else { return replies.stop() }
+            guard part.unpack(bytes), part.catchUp(by: partLag), catchUp(by: ownLag) else {
+                return replies.stop()
+            }
             join(part)
         case .clear: _ = cut(off: KeyPart(allOf: .key))
         }

@@ -3,7 +3,7 @@ import KraftKeyValue
 import KraftRouting
 
 /// A store whose commands are those of transactions.
-struct LedgerStore: SplittableStateMachine, Sendable {
+struct LedgerStore: PostponableStateMachine, Sendable {
     var store = KeyValueStore()
 
     mutating func apply(
@@ -25,4 +25,5 @@ struct LedgerStore: SplittableStateMachine, Sendable {
         LedgerStore(store: store.split(off: part))
     }
     mutating func absorb(_ part: LedgerStore) { store.absorb(part.store) }
+    mutating func postpone(by span: Duration) { store.postpone(by: span) }
 }

@@ -203,6 +203,15 @@ extension AuditLog: SplittableStateMachine {
     }
 }
 
+extension AuditLog: PostponableStateMachine {
+    public mutating func postpone(by span: Duration) {
+        for place in expiring.indices {
+            expiring[place].time = expiring[place].time + span
+            hash.mix(expiring[place].time.milliseconds)
+        }
+    }
+}
+
 extension AuditLog {
     /// What is wrong with a keyspace: its groups together must be one log that was never split, with each
     /// acknowledged command once.

@@ -40,6 +40,8 @@ public struct CommandCheck {
 
     fileprivate var machine: ObjectIdentifier { ObjectIdentifier(type) }
 
+    fileprivate var isPostponable: Bool { type is any PostponableStateMachine.Type }
+
     // Through the metatype rather than a closure, which would be retained and released each time.
     @inline(__always)
     package func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
@@ -89,6 +91,8 @@ struct CommandChecks {
     /// The name of the state machine's type; empty if it isn't known.
     func machine(_ slot: Int) -> String { check(of: slot)?.machineName ?? "" }
 
+    func isPostponable(_ slot: Int) -> Bool { check(of: slot)?.isPostponable ?? false }
+
     func describe(_ command: UnsafeRawBufferPointer, _ slot: Int) -> String {
         check(of: slot)?.describe(command) ?? name(slot)
     }
@@ -105,7 +109,7 @@ extension Engine {
     @inline(__always)
     func canDecode(_ payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: Int) -> Bool {
         guard kind != .session, kind != .shape else {
-            return kind == .session || fits(payload, slot)
+            return kind == .session || objection(toOrder: payload, slot) == nil
         }
         let command = UnsafeRawBufferPointer(rebasing: payload[kind.proposalHeaderSize...])
         return checks.allows(command, slot)

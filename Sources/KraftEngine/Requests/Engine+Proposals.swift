@@ -47,7 +47,10 @@ extension Engine {
             guard !disk.isReadOnly, hasLogRoom else {
                 return refuse(origin, disk.isFull ? .diskFull : .overloaded)
             }
-            guard canDecode(command, kind, slot) else { return refuse(origin, .malformed) }
+            guard canDecode(command, kind, slot) else {
+                let objection = kind == .shape ? objection(toOrder: command, slot) : nil
+                return refuse(origin, objection ?? .malformed)
+            }
         }
         requests.admit()
         groups[slot].proposals.admit(command.count)

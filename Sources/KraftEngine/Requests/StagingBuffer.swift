@@ -73,7 +73,7 @@ struct StagingBuffer {
     func stampSize(of first: Proposal) -> Int { first.kind == .command ? EntryStamp.size : 0 }
 
     /// Writes a proposal as an entry and returns where the next one goes. `stamp` is used only for
-    /// session entries.
+    /// session entries and some shapes.
     @inline(__always)
     func write(
         _ proposal: Proposal, stamp: GroupTime, to target: UnsafeMutableRawPointer
@@ -89,6 +89,7 @@ struct StagingBuffer {
         }
         place.copyMemory(from: bytes.base + proposal.offset, byteCount: proposal.count)
         if kind.isOfSession { EntryStamp.write(stamp, to: place) }
+        if kind == .shape { ShapeOrder.stamp(place, count: proposal.count, stamp) }
         return place + proposal.count
     }
 

@@ -49,7 +49,8 @@ extension Engine {
         groups[slot].reshaped(shape)
         withdrawReads(slot)
         rare.partsGiven += 1
-        handOvers.begin(groups[slot].id, now: turnTime)
+        handOvers.begin(
+            groups[slot].id, mayHaveDeadlines: groups[slot].deadline != .never, now: turnTime)
         updateNodeDeadline()
         return .pack(part)
     }
@@ -111,13 +112,35 @@ extension Engine {
         guard let parcel = Parcel(Array(shape.staged.joined())) else { throw .notOwned }
         shape.staged = []
         groups[slot].reshaped(shape)
+        withdrawReads(slot)
+        rare.partsTaken += 1
+        if let clocks = order.clocks { return (answer, takeIn(parcel, by: clocks, slot)) }
         groups[slot].clockAdvanced(to: parcel.time)
         if let sessions = parcel.sessions {
             self.sessions(of: slot).table.unite(with: sessions, at: groups[slot].time)
         }
-        withdrawReads(slot)
-        rare.partsTaken += 1
         return (answer, .unpack(parcel.content))
+    }
+
+    /// Brings the group and the part to the later of their clocks, and unites their sessions.
+    private mutating func takeIn(
+        _ parcel: Parcel, by stamps: HandOverClocks, _ slot: Int
+    ) -> PartExchange {
+        var clocks = stamps
+        clocks.giver = max(stamps.giver, parcel.time)
+        clocks.receiver = max(stamps.receiver, groups[slot].time)
+        groups[slot].clockAdvanced(to: max(clocks.giver, clocks.receiver))
+        // Even a leader must count from the new time.
+        if clocks.receiverLag > 0 { groups[slot].clockLead = nil }
+        groups[slot].sessions?.table.jump(from: clocks.receiver, by: clocks.receiverLag)
+        if var arrived = parcel.sessions {
+            arrived.jump(from: clocks.giver, by: clocks.giverLag)
+            sessions(of: slot).table.absorb(arrived)
+        }
+        let time = groups[slot].time.milliseconds
+        let expired = groups[slot].sessions?.table.advance(to: time) ?? 0
+        rare.sessionsExpired += UInt64(expired)
+        return clocks.exchange(parcel.content)
     }
 
     mutating func decline(
@@ -130,12 +153,18 @@ extension Engine {
         return answer
     }
 
-    /// Whether the group's state machine can read the part that an order is about. The receiver's leader
-    /// checks this before the order goes into the log.
-    func fits(_ order: UnsafeRawBufferPointer, _ slot: Int) -> Bool {
-        guard case .absorb(let absorption) = ShapeOrder.decode(order) else { return true }
+    /// Why the group's state machine can't take the part that an order is about; nil if it can. The receiver's
+    /// leader checks this before the order goes into the log.
+    func objection(toOrder order: UnsafeRawBufferPointer, _ slot: Int) -> Completion.Refusal? {
+        guard case .absorb(let absorption) = ShapeOrder.decode(order) else { return nil }
         let machine = checks.machine(slot)
-        return machine.isEmpty || absorption.machine.isEmpty || machine == absorption.machine
+        guard machine.isEmpty || absorption.machine.isEmpty || machine == absorption.machine else {
+            return .malformed
+        }
+        guard var clocks = absorption.clocks else { return nil }
+        clocks.receiver = time(of: GroupSlot(rawValue: slot), now: turnTime)
+        let hasDeadlines = groups[slot].deadline != .never
+        return clocks.cutsShort(receiverHasDeadlines: hasDeadlines) ? .clocksDiffer : nil
     }
 
     // MARK: Driving
@@ -156,7 +185,8 @@ extension Engine {
                 handOvers.forget(giver)
                 continue
             }
-            guard groups[slot].isRunning, groups[slot].raft.isLeader, !groups[slot].isRestoring
+            guard groups[slot].isRunning, groups[slot].raft.isLeader, !groups[slot].isRestoring,
+                !clock.isWaiting
             else {
                 handOvers.postpone(giver, now: now)
                 continue
@@ -198,7 +228,7 @@ extension Engine {
                     .init(
                         id: outgoing.id, part: outgoing.part, stream: stream, pieceCount: count,
                         version: outgoing.version, machine: checks.machine(slot),
-                        epoch: outgoing.receiverEpoch))
+                        epoch: outgoing.receiverEpoch, clocks: clocks(ofGiver: slot, now: now)))
             }
         } else {
             order = .decline(outgoing.id, at: outgoing.receiverEpoch)
@@ -206,6 +236,15 @@ extension Engine {
         var writer = ByteWriter()
         order.encode(into: &writer)
         writer.bytes.withUnsafeBytes { send($0, to: outgoing.receiver, next, now: now) }
+    }
+
+    private func clocks(ofGiver slot: Int, now: Instant) -> HandOverClocks? {
+        guard format >= .handOverClocks else { return nil }
+        let otherwise: HandOverClocks.Deadlines =
+            handOvers.mayHaveDeadlines(groups[slot].id) ? .fixed : .absent
+        return HandOverClocks(
+            deadlines: checks.isPostponable(slot) ? .postponable : otherwise,
+            giver: time(of: GroupSlot(rawValue: slot), now: now))
     }
 
     /// Sends an order to the receiver's leader, or to a node that may know who that is.

@@ -38,6 +38,8 @@ struct HandOvers {
 
     struct HandOver {
         let giver: GroupID
+        /// False if the state machine is known to have had no deadline when the part was cut off.
+        var mayHaveDeadlines = true
         /// The term in which this node leads the giver.
         var stream = Term.zero
         var step = Step.deliver(0)
@@ -66,9 +68,10 @@ struct HandOvers {
     static let patience = Nanoseconds.seconds(1)
 
     /// A group on this node has just cut off a part. Forgets the progress of its previous hand-over.
-    mutating func begin(_ giver: GroupID, now: Instant) {
+    mutating func begin(_ giver: GroupID, mayHaveDeadlines: Bool = true, now: Instant) {
         forget(giver)
         watch(giver, now: now)
+        all[all.count - 1].mayHaveDeadlines = mayHaveDeadlines
     }
 
     /// Follows a hand-over that may have begun earlier.
@@ -81,6 +84,10 @@ struct HandOvers {
     /// Why the group's part was refused, as far as this node knows.
     func refusal(of giver: GroupID) -> Completion.Refusal? {
         all.first { $0.giver == giver }?.refusal
+    }
+
+    func mayHaveDeadlines(_ giver: GroupID) -> Bool {
+        all.first { $0.giver == giver }?.mayHaveDeadlines ?? true
     }
 
     mutating func forget(_ giver: GroupID) { all.removeAll { $0.giver == giver } }
@@ -104,7 +111,9 @@ struct HandOvers {
     ) -> Order? {
         guard let place = all.firstIndex(where: { $0.giver == giver }) else { return nil }
         if all[place].stream != stream {
-            all[place] = HandOver(giver: giver, stream: stream, due: now)
+            all[place] = HandOver(
+                giver: giver, mayHaveDeadlines: all[place].mayHaveDeadlines, stream: stream,
+                due: now)
             // No receiver ever takes that much, so there is no need to ask.
             if byteCount > Parcel.sizeLimitBytes { all[place].step = .settle(.takeBack) }
         }
@@ -164,7 +173,7 @@ extension HandOvers.HandOver {
             return
         }
         switch refusal {
-        case .staleRoute, .badChange, .malformed, .tooLarge:
+        case .staleRoute, .badChange, .malformed, .tooLarge, .clocksDiffer:
             // The receiver won't take the part. This is final only once it is in the receiver's log.
             step = .decline
             self.refusal = refusal
@@ -183,4 +192,10 @@ extension HandOvers.HandOver {
         step = .decline
         refusal = .conflict
     }
+}
+
+extension Completion.Refusal {
+    /// The receiver refuses a part because a deadline would come early. Programs switch over the public cases, so this
+    /// borrows one that no order gets otherwise.
+    static var clocksDiffer: Completion.Refusal { .sessionExpired }
 }

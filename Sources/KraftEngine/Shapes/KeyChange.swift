@@ -56,6 +56,8 @@ extension KeyChange {
         case .staleRoute: "its own keys have changed meanwhile"
         case .conflict: "it was busy with other keys"
         case .malformed: "its state machine is of another type"
+        case .some(.clocksDiffer):
+            "the groups' clocks differ, and the state machine isn't a PostponableStateMachine"
         case .badChange, .tooLarge: "it can't take them"
         default: "it has declined them"
         }

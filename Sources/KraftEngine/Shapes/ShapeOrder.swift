@@ -48,6 +48,8 @@ enum ShapeOrder: Hashable {
         /// The type of the giver's state machine. A leader refuses the order if its own is another.
         var machine: String
         var epoch: Epoch
+        /// Nil in format 3. Then the receiver takes the later clock, postpones nothing, and renews all sessions.
+        var clocks: HandOverClocks?
     }
 
     /// Nil for anything that `encode` could not have written.
@@ -61,8 +63,15 @@ enum ShapeOrder: Hashable {
 extension ShapeOrder: BinaryCodable {
     private enum Kind: UInt8 {
         case own = 1
-        case split, safe, give, piece, absorb, decline, settle
+        case split, safe, give, piece, absorb, decline, settle, absorbWithClocks
         case restore = 16
+    }
+
+    /// Writes the leader's time into an encoded order, if it has a place for that.
+    @inline(never)
+    static func stamp(_ order: UnsafeMutableRawPointer, count: Int, _ time: GroupTime) {
+        guard order.load(as: UInt8.self) == Kind.absorbWithClocks.rawValue else { return }
+        EntryStamp.write(time, to: order + count - EntryStamp.size)
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -95,8 +104,9 @@ extension ShapeOrder: BinaryCodable {
             writer.write(UInt64(number))
             writer.writeBlob(bytes)
         case .absorb(let absorption):
-            writer.write(Kind.absorb.rawValue)
+            writer.write((absorption.clocks == nil ? Kind.absorb : .absorbWithClocks).rawValue)
             absorption.encode(into: &writer)
+            absorption.clocks?.encode(into: &writer)
         case .decline(let id, let epoch):
             writer.write(Kind.decline.rawValue)
             writer.write(epoch.rawValue)
@@ -125,7 +135,10 @@ extension ShapeOrder: BinaryCodable {
             let number = Int(try reader.readNumber())
             self = .piece(
                 number, Array(try reader.readBlob()), of: id, stream: stream, at: epoch)
-        case .absorb: self = .absorb(try Absorption(from: &reader))
+        case .absorb, .absorbWithClocks:
+            var absorption = try Absorption(from: &reader)
+            if kind == .absorbWithClocks { absorption.clocks = try HandOverClocks(from: &reader) }
+            self = .absorb(absorption)
         case .decline:
             let epoch = Epoch(try reader.readNumber())
             self = .decline(try HandOverID(from: &reader), at: epoch)

@@ -215,6 +215,20 @@ package struct TransactionTable: Sendable {
         return other
     }
 
+    /// The group's clock jumps ahead. The deadlines of attempts stay, because other groups know them, too: an attempt
+    /// that is late then begins anew.
+    ///
+    /// - `effect`: postpones what a lock will write.
+    package mutating func postpone(by span: Duration, effect: (Effect) -> Effect) {
+        for place in locks.indices {
+            sizeBytes -= locks[place].sizeBytes
+            locks[place].time = locks[place].time + span
+            locks[place].effect = effect(locks[place].effect)
+            sizeBytes += locks[place].sizeBytes
+        }
+        for place in decisions.indices { decisions[place].time = decisions[place].time + span }
+    }
+
     /// Keeps what is here already. Only a client that breaks the rules can have locked the same key in two groups,
     /// or have two of them decide about the same attempt. Then all replicas must do the same, and none may trap.
     package mutating func absorb(_ part: TransactionTable) {

@@ -227,6 +227,21 @@ extension TransactionalMachine: SplittableStateMachine {
     }
 }
 
+extension TransactionalMachine: PostponableStateMachine where Machine: PostponableStateMachine {
+    package mutating func postpone(by span: Duration) {
+        machine.postpone(by: span)
+        guard !transactions.isEmpty else { return }
+        var empty = machine.split(off: [])
+        transactions.postpone(by: span) { effect in
+            var records = empty.split(off: [])
+            guard case .record(let state, let version, let expiry) = effect, records.unpack(state)
+            else { preconditionFailure("a lock has the records that its key will have") }
+            records.postpone(by: span)
+            return .record(value: records.packed(), version: version, expiry: expiry)
+        }
+    }
+}
+
 // MARK: Transactions
 
 extension TransactionalMachine: TransactionalState {

@@ -1,0 +1,28 @@
+/// A state machine whose keys keep the time that they have left when they move between groups with different clocks.
+///
+/// Conform to it if the state holds times of the group's clock. Otherwise a move is refused while the clocks differ by
+/// more than a second and the state on the earlier clock has a `nextDeadline`.
+public protocol PostponableStateMachine: SplittableStateMachine {
+    /// Adds `span` to every time in the state, because the clock that it lives by jumps ahead by as much.
+    ///
+    /// It is called on a group's state or on an arriving part, before `absorb` joins the two. Like `apply`, it must
+    /// give the same state on every replica. Runs on the event loop.
+    mutating func postpone(by span: Duration)
+}
+
+extension StateMachine {
+    /// Calls `postpone(by:)` unless `span` is zero. False if this version of the program doesn't have that.
+    mutating func catchUp(by span: Duration) -> Bool {
+        guard span > .zero else { return true }
+        guard let type = Self.self as? any PostponableStateMachine.Type else { return false }
+        withUnsafeMutablePointer(to: &self) { machine in
+            func postpone<Machine: PostponableStateMachine>(_: Machine.Type) {
+                // `Machine` is `Self`. Casting the value instead would copy it.
+                UnsafeMutableRawPointer(machine).assumingMemoryBound(to: Machine.self)
+                    .pointee.postpone(by: span)
+            }
+            postpone(type)
+        }
+        return true
+    }
+}
