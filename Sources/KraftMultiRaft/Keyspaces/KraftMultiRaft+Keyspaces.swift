@@ -167,7 +167,7 @@ extension KraftMultiRaft {
             return try await claimBytes(beside: name)
         case .open(session: 0):
             var writer = ByteWriter()
-            if let birth = await sessionBirth() { writer.write(birth.milliseconds) }
+            if let birth = await sessionBirth(for: name) { writer.write(birth.milliseconds) }
             return writer.bytes
         case .open(let session):
             try await group.openCommandSession(SessionID(session), deadline: deadline)

@@ -40,7 +40,7 @@ struct NodeGroups<Machine: KeyedStateMachine & Sendable>: GroupAccess {
 
     func sessionBirth(
         for group: GroupName, deadline: ContinuousClock.Instant
-    ) async throws(KraftError) -> GroupTime? { await kraft.sessionBirth() }
+    ) async throws(KraftError) -> GroupTime? { await kraft.sessionBirth(for: group) }
 
     func openSession(
         _ session: SessionID, in group: GroupName, deadline: ContinuousClock.Instant

@@ -187,8 +187,12 @@ extension Group {
 
 extension KraftMultiRaft {
     /// The birth of a brief session that begins now; nil if there can be none.
-    package func sessionBirth() async -> GroupTime? {
-        guard let shared = running?.shared else { return nil }
-        return await shared.run { $0.engine.sessionBirth(now: $0.now) }.flatMap { $0 }
+    ///
+    /// - `group`: its adapter is asked if it is on this node.
+    package func sessionBirth(for group: GroupName? = nil) async -> GroupTime? {
+        guard let node = running else { return nil }
+        let runtime = group.flatMap { try? node.runtime(of: $0) } ?? node.shared
+        let birth = await runtime.run { $0.engine.sessionBirth(now: $0.now) }
+        return birth.flatMap { $0 }
     }
 }
