@@ -72,7 +72,7 @@ private final class SplitAfterCommit: KeyspaceTransport {
 struct DoubtTests {
     private func transact(_ nodes: SplitAfterCommit) async throws -> [Int] {
         let table = try KeyspaceTable("sums", SimulatedNodes.division)
-        return try await Keyspace(table, DistantGroups<Sums>(table, nodes))
+        return try await Keyspace<Sums>(table, DistantGroups<Sums>(table, nodes))
             .transaction([.init(key: "a")])
     }
 

@@ -136,15 +136,20 @@ import Testing
         #expect(Set(nodes.asked).count == 400)
     }
 
-    @Test func `without a session, a write is repeated only if it had no effect`() async throws {
-        // A proxy may have lost the answer.
-        for end in [ScriptedNodes.Step.lost, .answer(503, "a proxy")] {
-            let nodes = ScriptedNodes([.unavailable, end], offersSessions: false)
-            let keys = try nodes.client()
-            let found = await code { () throws(KraftError) in try await keys.increment("n") }
-            #expect(found == .outcomeUnknown)
-            #expect(nodes.asked == ["a", "b"].map { "POST \($0):1/v1/kv/n/increment?by=1" })
+    @Test func `without a session, no write is sent`() async throws {
+        let nodes = ScriptedNodes([.answer(200, #"{"value":1}"#)], sessions: .refused)
+        let keys = try nodes.client()
+        let found = await code { () throws(KraftError) in
+            try await keys.increment("n", timeout: .milliseconds(300))
         }
+        #expect(found == .unavailable && nodes.asked.isEmpty)
+    }
+
+    @Test func `after a young brief session was refused, the next one is opened`() async throws {
+        let nodes = ScriptedNodes(
+            [.conflict("session_expired"), .answer(200, #"{"value":1}"#)], sessions: .brief)
+        #expect(try await nodes.client().increment("n") == 1)
+        #expect(nodes.asked.map { $0.suffix(4) } == ["b1/1", "s2/1"])
     }
 
     // MARK: Scans

@@ -24,6 +24,21 @@ struct KeyspaceSessionTests {
         #expect(wasUsed == [false, false, false, true, false, true, true, false, true])
     }
 
+    @Test("in a brief session, a number keeps the birth with which it was first used")
+    func births() {
+        var history = SessionHistory(start)
+        history.wasBorn(GroupTime(milliseconds: 5), at: start)
+        _ = history.use(1)
+        let later = start + .seconds(100)
+        #expect(history.needsBirth(at: later) && !history.needsBirth(at: start + .seconds(9)))
+        history.wasBorn(GroupTime(milliseconds: 6), at: later)
+        func birth(_ number: UInt64) -> UInt64? {
+            _ = history.use(number)
+            return history.tag(of: number, in: SessionID(7))?.brief?.birth.milliseconds
+        }
+        #expect([1, 2, 257, 1].map(birth) == [5, 6, 6, nil])
+    }
+
     @Test("a transaction that was sent before may have taken effect, whatever fails now")
     func repeated() async throws {
         let nodes = try SimulatedNodes()

@@ -22,6 +22,13 @@ final class ScriptedNodes: Sendable {
         }
     }
 
+    enum Sessions: Sendable {
+        /// Like nodes of format 3, which don't know brief ones.
+        case opened
+        case brief
+        case refused
+    }
+
     private struct State {
         var steps: [Step]
         var asked: [String] = []
@@ -29,12 +36,12 @@ final class ScriptedNodes: Sendable {
     }
 
     private let state: Mutex<State>
-    private let offersSessions: Bool
+    private let sessions: Sessions
 
     /// - `steps`: the answers to all requests but those for sessions. The last one is repeated.
-    init(_ steps: [Step], offersSessions: Bool = true) {
+    init(_ steps: [Step], sessions: Sessions = .opened) {
         state = Mutex(State(steps: steps))
-        self.offersSessions = offersSessions
+        self.sessions = sessions
     }
 
     /// Method, node, path, parameters, session, number and body of each request. Those for sessions are only counted.
@@ -53,9 +60,13 @@ final class ScriptedNodes: Sendable {
     ) -> Result<HTTPClientAnswer, HTTPClientError> {
         state.withLock { state in
             if request.url.contains("/v1/sessions?") {
+                let isBrief = request.url.contains("&brief=true")
+                if sessions == .refused { return .success(ScriptedNodes.answer(501, "")) }
+                if isBrief, sessions == .opened { return .success(ScriptedNodes.answer(400, "")) }
                 state.sessionCount += 1
-                let session = #"{"session":"s\#(state.sessionCount)","ttl_ms":60000}"#
-                return .success(ScriptedNodes.answer(offersSessions ? 201 : 501, session))
+                let token = "\(isBrief ? "b" : "s")\(state.sessionCount)"
+                let session = #"{"session":"\#(token)","ttl_ms":60000,"brief":\#(isBrief)}"#
+                return .success(ScriptedNodes.answer(201, session))
             }
             state.asked.append(ScriptedNodes.line(request))
             switch state.steps.count > 1 ? state.steps.removeFirst() : state.steps[0] {

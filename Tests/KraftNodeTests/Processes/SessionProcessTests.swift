@@ -156,6 +156,33 @@ extension ProcessTests {
             }
         }
 
+        @Test("when a group has no room, sessions are brief, and their writes take effect once")
+        func full() async throws {
+            try await TestCluster.with(nodes: 1, groups: 1) { cluster in
+                try await withThrowingTaskGroup(of: Void.self) { tasks in
+                    for _ in 0..<64 {
+                        tasks.addTask {
+                            for _ in 0..<64 {
+                                _ = try await cluster.openSession(on: 1, query: "?ttl_ms=3600000")
+                            }
+                        }
+                    }
+                    try await tasks.waitForAll()
+                }
+                for (query, status) in [("ttl_ms=3600000", 429), ("brief=yes", 400)] {
+                    let answer = try await cluster.send(.post, "/v1/sessions?\(query)", to: 1)
+                    #expect(answer.status == status, "\(answer.text)")
+                }
+                for query in ["", "?brief=true"] {
+                    let session = try await cluster.openSession(on: 1, query: query)
+                    for _ in 0..<2 {
+                        #expect(try await cluster.increment("n", session, 1, to: 1).status == 200)
+                    }
+                }
+                #expect(try await cluster.get("n", from: 1).text == "2")
+            }
+        }
+
         @Test("a session that is used in one group lives on in all")
         func keptAlive() async throws {
             try await TestCluster.with { cluster in

@@ -19,6 +19,17 @@ struct SessionValueTests {
         ] { #expect(SessionToken(text) == nil, "\(text)") }
     }
 
+    @Test("a brief session's text has its birth, which goes into the tags of its writes")
+    func briefTokens() throws {
+        let text = "00000000000000ab-b1800000000000"
+        let use = try #require(try SessionUse.read(session: text, sequence: "17"))
+        #expect(use.token.text == text)
+        #expect(use.tag.brief?.birth.milliseconds == 1_800_000_000_000)
+        for end in ["b", "c5", "b05", "b+5", "b4398046511104"] {
+            #expect(SessionToken("00000000000000ab-\(end)") == nil, "\(end)")
+        }
+    }
+
     @Test("session and sequence go together")
     func headers() throws {
         #expect(try SessionUse.read(session: nil, sequence: nil) == nil)
