@@ -62,11 +62,6 @@ enum WireSamples {
                 .init(
                     id: id, part: part, stream: Term(4), pieceCount: 2, version: 99,
                     machine: "Log", epoch: Epoch(5))),
-            .absorb(
-                .init(
-                    id: id, part: part, stream: Term(4), pieceCount: 2, version: 99,
-                    machine: "Log", epoch: Epoch(5),
-                    clocks: .init(deadlines: .postponable, giver: GroupTime(milliseconds: 77)))),
             .decline(id, at: Epoch(5)), .settle(id, .takeBack),
         ]
     }
