@@ -188,7 +188,8 @@ extension KraftMultiRaft {
             }
             try await check(Machine.key(of: decoded), isIn: name, at: Epoch(epoch))
             let (_, reply) = try await group.proposeIndexed(
-                .own(decoded), as: SessionTag(session: SessionID(session), sequence: sequence),
+                TransactionalMachine<Machine>.Command.own(decoded),
+                as: SessionTag(session: SessionID(session), sequence: sequence),
                 route: Epoch(epoch), timeout: deadline.timeLeft)
             return ByteWriter.bytes(of: reply) ?? []
         case .read(let query, let freshness, let epoch):

@@ -60,7 +60,7 @@ struct NodeGroups<Machine: KeyedStateMachine & Sendable>: GroupAccess {
                 command, tag, to: route, deadline: deadline)
         }
         let (_, reply) = try await here.proposeIndexed(
-            .own(command), as: tag, route: route.epoch,
+            TransactionalMachine<Machine>.Command.own(command), as: tag, route: route.epoch,
             timeout: deadline.timeLeft)
         guard case .own(let reply) = reply else { throw .locked(route.group) }
         return reply
