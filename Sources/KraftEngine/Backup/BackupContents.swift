@@ -34,7 +34,8 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
     private var files: [Summary] = []
     private var committed: Set<TransactionID> = []  // ordered: only for look-ups
     private var lastVersion: UInt64 = 0
-    /// Whether each group gets the sessions of all files, unless one file has exactly its keys.
+    /// Whether each group gets the sessions of all files, unless one file has exactly its keys. Brief ones are
+    /// always united.
     package var unitesSessions = false
     /// Whether two states have a key in common. Needed for files that don't say which keys they have.
     package var overlap: @Sendable (Machine, Machine) -> Bool = { _, _ in false }
@@ -149,7 +150,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
             let takers = parts.indices.filter { summary.mayHave(parts[$0]) }
             guard !takers.isEmpty else { continue }
             var file = try resolved(summary)
-            if unitesSessions, let table = file.state.sessions {
+            if let table = unitesSessions ? file.state.sessions : file.state.sessions?.onlyBrief {
                 if united == nil { united = SessionTable() }
                 united?.unite(with: table, at: .zero)
             }

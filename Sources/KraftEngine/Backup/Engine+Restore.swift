@@ -95,7 +95,7 @@ extension Engine {
 
     private mutating func takeSessions(_ table: SessionTable, _ slot: Int) {
         let own = sessions(of: slot)
-        if own.table.count == 0 {
+        if own.table.isEmpty {
             own.table = table
         } else {
             own.table.unite(with: table, at: groups[slot].time)

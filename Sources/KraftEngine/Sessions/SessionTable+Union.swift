@@ -14,6 +14,15 @@ extension SessionTable {
         renewAll()
     }
 
+    /// Without the opened sessions; nil if nothing is left. A group refuses commands of opened sessions that it doesn't
+    /// know, but would carry out those of brief ones. So these must go wherever their keys go.
+    var onlyBrief: SessionTable? {
+        guard let brief, brief.count > 0 else { return nil }
+        var table = SessionTable()
+        (table.clock, table.brief) = (clock, brief)
+        return table
+    }
+
     /// The group's clock shows `time`, and now jumps ahead by `lag`. Each session keeps the time that it has left.
     /// Call `advance` before the table is stored.
     mutating func jump(from time: GroupTime, by lag: UInt64) {
