@@ -10,6 +10,9 @@ import RaftCore
 /// Coordinators are lost at each step of their transactions, and so are the leaders of the groups that take
 /// part. Half of the transactions belong to sessions: their clients send them again until they know the outcome.
 /// In the end nothing may be left behind, and one order of all transactions must explain every answer.
+///
+/// Backups are taken at any moment. Each counts as a transaction that reads all accounts, and one of them is restored:
+/// see `RestoreRun`.
 package final class TransactionRun {
     /// What a client wants.
     private struct Wish {
@@ -50,11 +53,15 @@ package final class TransactionRun {
     private var counts = Counts(
         [
             "committed", "committed in sessions", "sent again", "without effect", "unknown",
-            "reads", "splits", "moves",
+            "reads", "splits", "moves", "backups", "backups given up",
+            "backups with open transactions", "backups with keys on their way", "pieces restored",
+            "restores killed", "served after restores",
         ] + TransactionRun.deaths)
     /// Of 1,000 moments, at how many somebody dies.
     private let deathPermille: Int
     private var deathsLeft = 12
+    /// The backup that is restored in the end, and all its accounts.
+    private var backup: (contents: BackupTaker.Contents, whole: KeyValueStore)?
 
     private static let names = (0..<16).compactMap { GroupName("part-\($0)") }
     private static let clientCount = 4
@@ -99,10 +106,17 @@ package final class TransactionRun {
         for _ in 0..<TransactionRun.clientCount { begin() }
         changeGroups()
         sweep()
+        backUp()
         simulation.run(for: plan.duration)
         calmDown()
         judge()
-        let report = SeedReport(simulation, counts)
+        var report = SeedReport(simulation, counts)
+        if report.violations.isEmpty, let (contents, whole) = backup {
+            let restore = RestoreRun(
+                contents, whole: whole, seed: simulation.seed, log: simulation.log)
+            report.violations = restore.run()
+            report.counts += restore.counts
+        }
         simulation.close()
         return report
     }
@@ -433,6 +447,32 @@ package final class TransactionRun {
         simulation.give(
             part, of: giver.group.string, at: giver.epoch, to: receiver.group.string,
             at: receiver.epoch, on: node, timeout: .seconds(2))
+    }
+
+    // MARK: Backups
+
+    private func backUp() {
+        after(100...900) { [self] in
+            guard !isStopped else { return }
+            let number = bank.nextNumber
+            bank.begin(Bank.audit, at: simulation.now)
+            BackupTaker(simulation, cut: random.next()) { [self] files in
+                if let files { check(files, number) } else { counts.count("backups given up") }
+            }.start()
+            backUp()
+        }
+    }
+
+    private func check(_ files: [String: [UInt8]], _ number: Int) {
+        guard let contents = try? BackupTaker.contents(of: files), contents.isOneCut,
+            let whole = try? contents.loads(for: [KeyPart(allOf: .key)]).first?.machine
+        else { return simulation.report((.ownership, "a backup doesn't have each key once")) }
+        counts.count("backups")
+        if contents.openTransactionCount > 0 { counts.count("backups with open transactions") }
+        if contents.hasKeysOnTheirWay { counts.count("backups with keys on their way") }
+        let accounts = Bank.accounts.map { whole.bookings(of: $0) }
+        simulation.report(bank.read(number, accounts, at: simulation.now))
+        if backup == nil || random.chance(500) { backup = (contents, whole) }
     }
 
     // MARK: The end

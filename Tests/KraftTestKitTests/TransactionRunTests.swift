@@ -18,10 +18,12 @@ import Testing
         print(
             """
             summary: transactions \(TransactionRunTests.count) seeds, \(counts["committed"]) committed, \
-            \(sum("lost")) coordinators lost, \(sum("killed")) leaders killed, \(counts["splits"]) splits
+            \(sum("lost")) coordinators lost, \(sum("killed")) leaders killed, \(counts["splits"]) splits, \
+            \(counts["backups"]) backups
             """)
         #expect(counts["committed"] > 100 && sum("lost") > 0 && counts["splits"] > 0)
         #expect(counts["committed in sessions"] > 0 && counts["sent again"] > 0)
+        #expect(counts["backups"] > 0 && counts["pieces restored"] > 0)
     }
 
     @Test func `the same seed gives the same run`() {

@@ -54,7 +54,7 @@ extension Simulation {
         }
     }
 
-    private func order(
+    func order(
         _ group: String, on node: NodeID, _ timeout: Nanoseconds,
         _ body: (inout Engine, GroupSlot, RequestToken, Instant) -> Void
     ) -> RequestID {
