@@ -126,11 +126,23 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
 
     // MARK: Dividing
 
+    /// For each file, the places of the parts that it may have keys of. The parts must be disjoint.
+    private func takers(among parts: [KeyPart]) -> [[Int]] {
+        var places: [KeyPart: Int] = [:]  // ordered: only for look-ups
+        for (place, part) in parts.enumerated() { places[part] = place }
+        return files.map { file -> [Int] in
+            // Usually a file is for one group, and needn't be compared with all others.
+            if file.parcel == nil, let owned = file.descriptor?.owned, let place = places[owned] {
+                return [place]
+            }
+            return parts.indices.filter { file.mayHave(parts[$0]) }
+        }
+    }
+
     /// About how many bytes the files have that groups with these keys get, for each of them.
     package func byteCounts(for parts: [KeyPart]) -> [UInt64] {
         var counts = parts.map { _ in UInt64(0) }
-        for file in files {
-            let takers = parts.indices.filter { file.mayHave(parts[$0]) }
+        for (file, takers) in zip(files, self.takers(among: parts)) {
             for place in takers { counts[place] += file.byteCount / UInt64(takers.count) }
         }
         return counts
@@ -146,9 +158,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         var sessions: [SessionTable?] = parts.map { _ in nil }
         var united: SessionTable?
         var isExact = parts.map { _ in false }
-        for summary in files {
-            let takers = parts.indices.filter { summary.mayHave(parts[$0]) }
-            guard !takers.isEmpty else { continue }
+        for (summary, takers) in zip(files, self.takers(among: parts)) where !takers.isEmpty {
             var file = try resolved(summary)
             if let table = unitesSessions ? file.state.sessions : file.state.sessions?.onlyBrief {
                 if united == nil { united = SessionTable() }
