@@ -96,14 +96,16 @@ final class BackupTaker {
     }
 
     static func contents(of files: [String: [UInt8]]) throws(KraftError) -> Contents {
-        try Contents(files: Array(files.keys), firstPart: { _ in nil }, make: { KeyValueStore() }) {
-            name in
+        let open: Contents.Open = { name in
             var unread = files[name] ?? []
             return {
                 defer { unread = [] }
                 return unread
             }
         }
+        return try Contents(
+            files: Array(files.keys), firstPart: { _ in nil }, make: { KeyValueStore() }, open: open
+        )
     }
 }
 

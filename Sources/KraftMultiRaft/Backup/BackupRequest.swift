@@ -56,10 +56,10 @@ extension BackupNodes {
     func groups(
         _ request: BackupRequest, of nodes: [NodeID], only: [String]? = nil, timeout: Duration
     ) async throws(KraftError) -> [LedGroup] {
+        let limit = min(timeout, Self.lookTimeout)
         let answers = await nodes.mapAtOnce { node in
             await outcome { () async throws(KraftError) in
-                try [BackupMark](
-                    encoded: try await self.ask(node, request, timeout: min(timeout, Self.lookTimeout)))
+                try [BackupMark](encoded: try await self.ask(node, request, timeout: limit))
             }
         }
         var found: [String: LedGroup] = [:]
