@@ -33,7 +33,7 @@ final class BackupTaker {
 
     func start() {
         // A cut must also be right if the pause ends too early.
-        let pause = Nanoseconds.milliseconds(random.pick(1, 15, 300, 300))
+        let pause = Nanoseconds.milliseconds(random.pick(1, 15, 300, 300, 300))
         awaited = simulation.nodeIDs.count
         for node in simulation.nodeIDs {
             soon { [self] in

@@ -36,6 +36,8 @@ final class RestoreRun {
         (plan.nodes, plan.groups) = (3, 1)
         plan.faults.removeAll { !$0.fault.isOfKeyspaces }
         plan.options.checks.commandsAreUnique = false
+        // A restore needs the newest format.
+        plan.options.beginsWithOldestFormat = false
         plan.options.limits.commandSizeBytes = 1_024
         simulation = Simulation(
             seed: seed, nodes: 3, groups: RestoreRun.names, options: plan.options,

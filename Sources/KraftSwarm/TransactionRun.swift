@@ -106,7 +106,7 @@ package final class TransactionRun {
         for _ in 0..<TransactionRun.clientCount { begin() }
         changeGroups()
         sweep()
-        backUp()
+        backUpNowAndThen()
         simulation.run(for: plan.duration)
         calmDown()
         judge()
@@ -444,6 +444,8 @@ package final class TransactionRun {
         let part = random.chance(500) ? giver.part : giver.part.intersection(some)
         guard !part.isEmpty else { return }
         counts.count("moves")
+        // Keys are on their way only for moments.
+        if random.chance(500) { backUp() }
         simulation.give(
             part, of: giver.group.string, at: giver.epoch, to: receiver.group.string,
             at: receiver.epoch, on: node, timeout: .seconds(2))
@@ -451,16 +453,20 @@ package final class TransactionRun {
 
     // MARK: Backups
 
-    private func backUp() {
-        after(100...900) { [self] in
+    private func backUpNowAndThen() {
+        after(100...600) { [self] in
             guard !isStopped else { return }
-            let number = bank.nextNumber
-            bank.begin(Bank.audit, at: simulation.now)
-            BackupTaker(simulation, cut: random.next()) { [self] files in
-                if let files { check(files, number) } else { counts.count("backups given up") }
-            }.start()
             backUp()
+            backUpNowAndThen()
         }
+    }
+
+    private func backUp() {
+        let number = bank.nextNumber
+        bank.begin(Bank.audit, at: simulation.now)
+        BackupTaker(simulation, cut: random.next()) { [self] files in
+            if let files { check(files, number) } else { counts.count("backups given up") }
+        }.start()
     }
 
     private func check(_ files: [String: [UInt8]], _ number: Int) {
