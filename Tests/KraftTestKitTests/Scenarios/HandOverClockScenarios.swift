@@ -40,9 +40,10 @@ where
             "right": try #require(KeyPart(.key, from: [], to: AuditLog.key(of: 100))),
             "ahead": try #require(KeyPart(.key, from: AuditLog.key(of: 100))),
         ]
+        let voters: (GroupName) -> [NodeID] = { $0.string == "right" ? [1, 2, 3] : [3] }
         simulation = Simulation(
             seed: 1, nodes: 3, groups: ["right", "ahead"], options: SimulationOptions(),
-            voters: { $0.string == "right" ? [1, 2, 3] : [3] }
+            voters: voters
         ) { _ in make() }
         simulation.run(for: .seconds(3))
         // Node 3 starts alone, and has to believe its wall clock.
