@@ -37,6 +37,11 @@ extension Simulation {
         guard canSpare(node), !hasDecayed, let older = reopened(copy, of: node) else {
             return false
         }
+        // A group that is blank everywhere begins anew with the same replicas. The oracles would take
+        // this node's for lost.
+        guard let box = node.box,
+            box.engine.slots.allSatisfy({ box.engine.glance(at: $0).lastIndex > .zero })
+        else { return false }
         let isKnown = nodes.allSatisfy { other in
             other === node
                 || reopened(other.disk, of: other)?.engine.knowsMore(than: older.engine) == true
