@@ -220,7 +220,9 @@ public final class AdminServer: Sendable {
         }
         var found = await change()
         // Placement may be changing the group just now. That doesn't take long.
-        while found.status == 409, deadline - .now > AdminServer.pause * 2 {
+        while found.status == 409, deadline - .now > AdminServer.pause * 2,
+            !HTTPFault(passedOn: found).message.contains(MembershipChange.wantOfMajority)
+        {
             try? await Task.sleep(for: AdminServer.pause)
             found = await change()
         }

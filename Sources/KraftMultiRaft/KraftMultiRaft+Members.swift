@@ -4,9 +4,10 @@ extension KraftMultiRaft {
     /// group passes through a joint configuration (dissertation sections 4.2.1 and 4.3). The change
     /// continues by itself, even if the leader changes. `state(of:)` reports its progress.
     ///
-    /// Throws `conflict` while another change is in progress, `badRequest` if the change doesn't
-    /// fit the members or names a node outside the cluster, `unavailable` if there is no leader,
-    /// `outcomeUnknown` if the leader was lost meanwhile.
+    /// Throws `conflict` while another change is in progress, or if no majority of the resulting
+    /// voters is alive and current. Throws `badRequest` if the change doesn't fit the members or
+    /// names a node outside the cluster, `unavailable` if there is no leader, `outcomeUnknown` if
+    /// the leader was lost meanwhile.
     public func changeMembers(
         of name: String, add: [MembershipChange.Addition] = [], remove: [NodeID] = [],
         timeout: Duration? = nil

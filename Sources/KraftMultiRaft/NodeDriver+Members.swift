@@ -13,6 +13,9 @@ extension NodeDriver {
             begunChanges.append(change)
             if begunChanges.count > NodeDriver.begunLimit { begunChanges.removeFirst() }
         }
+        call.objection = { [self] in
+            engine.slot(of: name).flatMap { engine.objection(to: change, in: $0) }
+        }
         engine.changeMembers(slot, change, token: token, deadline: deadline, now: now)
     }
 
@@ -132,6 +135,8 @@ extension NodeDriver {
 final class ChangeCall: WaitingCall<Result<ChangeID, KraftError>>, @unchecked Sendable {
     private let name: GroupName
     var whenBegun: (ChangeID) -> Void = { _ in }
+    /// Why the group would stop if it were changed so.
+    var objection: () -> String? = { nil }
 
     init(group: GroupName) {
         name = group
@@ -143,6 +148,9 @@ final class ChangeCall: WaitingCall<Result<ChangeID, KraftError>>, @unchecked Se
     override func completed(
         _ position: Int, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
     ) {
+        if case .refused(.conflict, _) = outcome, let objection = objection() {
+            return fail(KraftError(.conflict, objection, group: name))
+        }
         if let error = error(for: outcome) { return fail(error) }
         var reader = ByteReader(reply)
         guard let term = try? reader.read(UInt64.self), let index = try? reader.read(UInt64.self)

@@ -150,7 +150,7 @@ extension Raft {
     /// begins.
     mutating func advanceStaging(now: Instant, effects: inout RaftEffects) {
         guard isMembershipCommitted, commitIndex >= leadership.termStartIndex, !isTransferring,
-            hasStaged(leadership.stagingMark)
+            hasStaged(leadership.stagingMark), reachesNewMajority
         else { return }
         let isQuick = now - leadership.stagingRoundSince < options.electionTimeout
         leadership.stagingMark = log.lastIndex
@@ -169,6 +169,17 @@ extension Raft {
             leadership.progress[position].match < goal.change.index
         else { return }
         leadership.stagingDeadline = max(leadership.stagingDeadline, now + options.catchUpTimeout)
+    }
+
+    /// Voters may be lost while new ones catch up. A joint configuration can't be given up, so it
+    /// would stop the group.
+    private var reachesNewMajority: Bool {
+        guard let voters = membership.goal?.voters else { return false }
+        let reached = membership.members.indices.count {
+            voters.contains($0)
+                && ($0 == selfPosition || leadership.progress[$0].state != .unreachable)
+        }
+        return reached > voters.count / 2
     }
 
     private func hasStaged(_ mark: LogIndex) -> Bool {

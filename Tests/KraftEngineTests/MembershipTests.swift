@@ -175,6 +175,61 @@ struct MembershipTests {
         cluster.expectClean()
     }
 
+    @Test("No voter is removed or demoted beside a dead one, but the dead one is", arguments: 1...3)
+    func besideDead(seed: UInt64) {
+        let cluster = makeCluster(seed: seed)
+        let leader = cluster.elect()
+        cluster.write(1, on: leader)
+        let (dead, other) = (cluster.others(than: leader)[0], cluster.others(than: leader)[1])
+        cluster.crash(dead)
+        cluster.run(for: .seconds(1))
+        for node in [leader, other] {
+            for change in [
+                MembershipChange(remove: [other]), .init(remove: [leader]),
+                .init(add: [.init(other, .learner)]),
+            ] {
+                let request = cluster.changeMembers(of: "g", change, on: node)
+                cluster.run(for: .seconds(1))
+                #expect(
+                    cluster.isEnded(request) && !cluster.isDone(request), "\(change) on \(node)")
+            }
+        }
+        #expect(cluster.write(2, on: leader).isDone)
+        #expect(change(cluster, remove: [dead], on: other))
+        cluster.expectClean()
+    }
+
+    @Test("A change is given up if its majority dies while a new voter catches up")
+    func majorityDiesMeanwhile() {
+        let cluster = makeCluster(nodes: 6, voters: 5) { $0.timing.catchUpTimeout = .seconds(8) }
+        let leader = cluster.elect()
+        cluster.write(1, on: leader)
+        let others = cluster.others(than: leader)
+        cluster.crash(6)
+        let request = cluster.changeMembers(
+            of: "g", .init(add: [.init(6, .voter)], remove: Array(others[0...1])), on: leader)
+        cluster.run(for: .seconds(1))
+        #expect(cluster.isDone(request))
+        for node in others[2...3] { cluster.kill(node) }
+        cluster.run(for: .seconds(1))
+        cluster.restart(6)
+        cluster.run(for: .seconds(10))
+        #expect(cluster.status(of: "g", on: leader)?.finishedChange?.isAbandoned == true)
+        #expect(cluster.write(2, on: leader).isDone)
+        cluster.expectClean()
+    }
+
+    @Test("Voters that are far behind or away are named")
+    func objections() {
+        let voters = NewVoters([(1, .current), (2, .behind), (3, .unreachable)])
+        #expect(!voters.haveMajority)
+        #expect(
+            voters.objection == "the 3 voters after the change would have no majority: "
+                + "node 3 can't be reached, node 2 is far behind")
+        let unsure = NewVoters([(1, .current), (2, .unknown)])
+        #expect(!unsure.haveMajority && unsure.objection == nil)
+    }
+
     @Test("A new voter that is dead is given up after the catch-up time")
     func abandoned() {
         let cluster = makeCluster { $0.timing.catchUpTimeout = .seconds(3) }

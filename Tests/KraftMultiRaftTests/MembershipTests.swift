@@ -156,6 +156,32 @@ struct MembershipTests {
         }
     }
 
+    @Test func `a removal beside a dead voter is refused, and the error names that voter`()
+        async throws
+    {
+        try await TestCluster.with(nodes: 3) { cluster in
+            let nodes = try await cluster.startFounders(3)
+            await cluster.stop(3)
+            for node in nodes.prefix(2) {
+                try await eventually("node \(node.node) misses node 3") {
+                    await node.peers().contains { $0.node == 3 && !$0.isAlive }
+                }
+            }
+            for node in nodes.prefix(2) {
+                try await eventually("node \(node.node) says why") {
+                    do throws(KraftError) {
+                        _ = try await node.changeMembers(of: "g", remove: [2])
+                        Issue.record("the removal has begun")
+                        return true
+                    } catch {
+                        return error.code == .conflict
+                            && error.message.hasSuffix("no majority: node 3 can't be reached")
+                    }
+                }
+            }
+        }
+    }
+
     @Test func `a removed node keeps its past apart, also over a restart`() async throws {
         try await TestCluster.with(nodes: 3) { cluster in
             let nodes = try await cluster.startFounders(3)

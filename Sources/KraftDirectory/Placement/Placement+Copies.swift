@@ -137,8 +137,11 @@ extension Placement {
         // Most voters must have the data.
         let witnesses = voters.count { members[$0].kind == .witness }
         let mayShrink = witnesses <= (voters.count - 1) / 2
+        // A node may be dead for some seconds before it counts as silent. Its leader knows sooner.
+        let current = voters.count { members[$0].isCurrent }
         let spares = voters.filter { place in
             members[place].node != leader && (mayShrink || members[place].kind == .witness)
+                && current - (members[place].isCurrent ? 1 : 0) > (voters.count - 1) / 2
         }
         let spare = spares.map { members[$0].node }.max { a, b in
             let (one, other) = (nodes[a], nodes[b])

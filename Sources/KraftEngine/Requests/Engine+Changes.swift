@@ -8,7 +8,8 @@ extension Engine {
     /// change has begun. The reply identifies the change by an entry's position (term, then index).
     /// All further steps follow automatically; the change is over when `GroupStatus.finishedChange`
     /// names it. Refused with `conflict` while another change is in progress that doesn't give way
-    /// to it, and with `badChange` if it doesn't fit the current members.
+    /// to it, or if no majority of the new voters is alive and current (see `objection`). Refused
+    /// with `badChange` if it doesn't fit the current members.
     public mutating func changeMembers(
         _ slot: GroupSlot, _ change: MembershipChange, token: RequestToken, deadline: Instant,
         now: Instant
@@ -73,6 +74,14 @@ extension Engine {
             return false
         }
         guard !groups[slot].dependsOnDamaged(after: waiting.change) else { return false }
+        if let voters = voters(after: waiting.change, slot), !voters.haveMajority {
+            // A voter may be about to connect. The answer is due before a forwarded change expires.
+            let grace = Nanoseconds(configuration.timing.electionTimeout.rawValue / 3 * 2)
+            guard voters.objection != nil, now >= waiting.arrival + grace else { return false }
+            let refusal = Completion.Outcome.refused(.conflict, leader: configuration.node)
+            settle(groups[slot].changes.remove(at: place), of: slot, refusal, .start)
+            return true
+        }
         var outcome = Completion.Outcome.done(index: .zero, replyStart: 0, replyCount: 0)
         var position = EntryPosition.start
         do throws(Raft.ChangeRefusal) {
@@ -98,6 +107,22 @@ extension Engine {
         settle(groups[slot].changes.remove(at: place), of: slot, outcome, position)
         absorb(slot, now: now)
         return true
+    }
+
+    private func voters(after change: MembershipChange, _ slot: Int) -> NewVoters? {
+        groups[slot].voters(after: change, lagLimit: configuration.limits.appendWindowEntries) {
+            peers.isAlive($0) && peers.isReady($0)
+        }
+    }
+
+    /// Why a change was refused with `conflict`, as far as this node knows. Nil if another change is
+    /// the reason.
+    package func objection(to change: MembershipChange, in slot: GroupSlot) -> String? {
+        guard let voters = voters(after: change, slot.rawValue) else { return nil }
+        if let objection = voters.objection { return objection }
+        let raft = groups[slot.rawValue].raft
+        guard !raft.isLeader, raft.isMembershipCommitted else { return nil }
+        return "the leader finds no majority of the voters after the change up to date"
     }
 
     private mutating func askForChange(of slot: Int, _ place: Int) {

@@ -66,6 +66,7 @@ struct WaitingChanges {
 struct WaitingChange {
     let change: MembershipChange
     let origin: Origin
+    let arrival: Instant
     let deadline: Instant
     fileprivate(set) var nextTry: Instant
     /// The number of the request to the leader in `asked`; 0 if none was asked yet.
@@ -75,6 +76,7 @@ struct WaitingChange {
     init(_ change: MembershipChange, origin: Origin, deadline: Instant, now: Instant) {
         self.change = change
         self.origin = origin
+        arrival = now
         self.deadline = deadline
         nextTry = now
     }
