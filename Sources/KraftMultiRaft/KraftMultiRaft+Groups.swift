@@ -93,6 +93,12 @@ extension KraftMultiRaft {
         try await onLoop(name) { driver, call in driver.removeGroup(name, call: call) }
     }
 
+    /// Those of a cluster's first groups that this node may still create. Groups that were removed,
+    /// or recovered under another id, must not begin anew.
+    package func creatable(among names: [GroupName]) async -> [GroupName] {
+        await onDriver { driver in names.filter { !driver.engine.hasEnded($0) } } ?? []
+    }
+
     /// Stops a group on this node: it doesn't lead, vote or apply here until `startGroup`.
     public func stopGroup(_ name: String) async throws(KraftError) {
         try await setStopped(name, true)

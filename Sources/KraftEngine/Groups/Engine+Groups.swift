@@ -156,6 +156,10 @@ extension Engine {
         groups.slot(of: id).map { GroupSlot(rawValue: $0) }
     }
 
+    /// Whether a group of this name was removed from this node for good, or recovered here. Opening
+    /// the name without a replica would make another, empty group.
+    package func hasEnded(_ name: GroupName) -> Bool { groups.removedIncarnation(of: name) > 0 }
+
     /// All groups of the node, ascending.
     public var slots: [GroupSlot] {
         groups.indices.filter { groups.isLive($0) }.map { GroupSlot(rawValue: $0) }

@@ -16,21 +16,21 @@ extension NodeRunner {
     }
 
     /// Opens the groups in the data folder, and creates those that a founder of the cluster has yet
-    /// to create. A group that this node was removed from isn't opened.
+    /// to create. A group that was removed, or that this node was removed from, isn't opened.
     func openGroups(
         _ manager: KraftMultiRaft, _ entry: NodeEntry
     ) async throws(KraftError) {
         var names = await manager.status().groups.map(\.name)
         let voters = entry.record.voters(flags: settings.peers)
         if !voters.isEmpty, let routing = entry.record.routing {
-            let held = Set(names)
-            names += routing.groups.filter { !held.contains($0) }
+            var first = routing.groups
             if entry.record.placement(given: settings.placement) == .automatic,
-                !held.contains(.directory),
                 voters.prefix(NodeRunner.directoryVoterLimit).contains(settings.node)
             {
-                names.append(.directory)
+                first.append(.directory)
             }
+            let held = Set(names)
+            names += await manager.creatable(among: first.filter { !held.contains($0) })
         }
         do {
             try await withThrowingTaskGroup(of: Void.self) { tasks in

@@ -1,4 +1,5 @@
 import Foundation
+import KraftMultiRaft
 import Testing
 
 @testable import kraft_node
@@ -56,6 +57,23 @@ extension ProcessTests {
                     #expect(got.text == "three", "k\(number): \(got.status)")
                 }
                 try await check(cluster, "four")
+            }
+        }
+
+        @Test func `a founder doesn't create a first group anew that was removed`() async throws {
+            try await TestCluster.with(nodes: 1, groups: 2) { cluster in
+                #expect(try await cluster.terminate(1) == 0)
+                var configuration = KraftConfiguration(
+                    node: 1, dataDirectory: "\(cluster.directory)/1", listen: "127.0.0.1:0",
+                    peers: [:])
+                configuration.clusterID = "test"
+                let manager = try KraftMultiRaft(configuration)
+                try await manager.start()
+                await #expect(throws: Never.self) { try await manager.removeGroup("kv-1") }
+                await manager.shutdown()
+                try await cluster.start(1)
+                #expect(try await cluster.group("kv-0", on: 1).status == 200)
+                #expect(try await cluster.group("kv-1", on: 1).status != 200)
             }
         }
 
