@@ -17,11 +17,12 @@ extension Engine {
                 snapshot: state == "snapshot"
                     ? snapshots.serves.progress(of: group.id, to: node) : nil)
         }
+        let (id, outgoing) = (group.id, group.shape?.descriptor.outgoing)
         return GroupStatus(
             slot: slot, name: group.name, id: group.id, incarnation: group.incarnation,
             epoch: group.epoch, owned: group.shape?.descriptor.owned,
             splitOff: group.shape?.child,
-            handsOver: group.shape?.descriptor.outgoing.map { ($0.part, $0.receiver) },
+            handsOver: outgoing.map { ($0.part, receiver(of: $0, from: id)) },
             state: group.state, role: group.role,
             term: group.raft.term,
             leader: group.raft.leader,

@@ -7,6 +7,7 @@ extension Engine {
     mutating func endTurnWithoutMachines(now: Instant) {
         endTurn(now: now) { work, replies in
             for _ in work.batch { replies.appendEmpty() }
+            if case .exchange(.pack) = work.division { replies.appendEmpty() }
             return nil
         }
     }

@@ -30,7 +30,7 @@ public struct QuorumRecovery {
     }
 
     /// Names of drafts start with this. No other group's name may.
-    private static let draftPrefix = ":recovery:"
+    static let draftPrefix = ":recovery:"
 
     /// Whether a group was left by an interrupted recovery. Such a group doesn't count.
     package static func isDraft(_ name: GroupName) -> Bool { name.string.hasPrefix(draftPrefix) }
@@ -242,7 +242,7 @@ public struct QuorumRecovery {
         }.batch
     }
 
-    /// Removes the old group and gives the new one its name, atomically.
+    /// Removes the old group, records its successor and gives that the name, atomically.
     private mutating func replace(
         _ old: RecoveredGroup, by checkpoint: Checkpoint, _ id: GroupID,
         _ directory: inout some LogDirectory
@@ -250,10 +250,13 @@ public struct QuorumRecovery {
         try flush(&directory)
         let end = QuorumRecovery.record(of: old).encoded
         let beginning = QuorumRecovery.encoded(checkpoint)
+        var succession = QuorumRecovery.record(of: old)
+        succession.name = RecoveredID(old: old.id, new: id).tombstone
+        let link = succession.encoded
         log.gather(
-            LogFormat.recordSize(payload: end.count)
-                + LogFormat.recordSize(payload: beginning.count))
+            [end, link, beginning].reduce(0) { $0 + LogFormat.recordSize(payload: $1.count) })
         let batch = write(.groupRemoved, end, group: old.id)
+        write(.groupRemoved, link, group: old.id)
         let same = write(.checkpoint, beginning, group: id, checkpoint.base)
         precondition(batch == same, "the old group wasn't found")
         try flush(&directory)

@@ -25,6 +25,8 @@ struct GroupTable: ~Copyable {
 
     /// The last incarnation of each group removed here.
     private var tombstones: [GroupName: UInt64] = [:]  // ordered: looked up only
+    /// The new ids of groups that were recovered here, by their old ones.
+    private var successors: [GroupID: GroupID] = [:]  // ordered: looked up only
     /// The last replica of each group removed here. Neither it nor an older one may return.
     private var formerReplicas: [GroupID: ReplicaID] = [:]  // ordered: looked up only
     /// The outcomes of membership changes in groups that this node was removed from in this life.
@@ -151,6 +153,16 @@ struct GroupTable: ~Copyable {
         tombstones[name] = incarnation
     }
 
+    /// The id that a group has after all its recoveries on this node; its own if there were none.
+    func latestID(of group: GroupID) -> GroupID {
+        var id = group
+        for _ in 0..<successors.count {
+            guard let next = successors[id] else { break }
+            id = next
+        }
+        return id
+    }
+
     /// The last replica of a group that still exists without this node.
     func formerReplica(of id: GroupID) -> ReplicaID? { formerReplicas[id] }
 
@@ -166,6 +178,9 @@ struct GroupTable: ~Copyable {
 
     mutating func restore(_ lists: NodeLists) {
         for tombstone in lists.tombstones { tombstones[tombstone.name] = tombstone.incarnation }
+        for succession in lists.tombstones.compactMap({ RecoveredID(tombstone: $0.name) }) {
+            successors[succession.old] = succession.new
+        }
         for former in lists.formers { formerReplicas[former.group] = former.replica }
     }
 

@@ -40,7 +40,11 @@ extension Engine {
         let origin = Origin.peer(
             peers[place].node, peers[place].connection, request: header.request)
         guard let slot = groups.slot(of: header.group) else {
-            return refuse(origin, .groupNotFound)
+            let id = groups.latestID(of: header.group)
+            guard id != header.group, header.request & HandOvers.requestBit != 0 else {
+                return refuse(origin, .groupNotFound)
+            }
+            return sendSuccessor(id, request: header.request, to: place)
         }
         guard groups[slot].raft.isLeader else {
             return refuse(origin, .unavailable, leader: groups[slot].raft.leader)
@@ -83,6 +87,19 @@ extension Engine {
                 out.place.copyMemory(from: source, byteCount: bytes.count)
             }
         }
+    }
+
+    /// Refuses an order of a hand-over, and names the id that its receiver has now.
+    private mutating func sendSuccessor(_ id: GroupID, request: UInt64, to place: Int) {
+        let size = MemoryLayout<UInt64>.size
+        var out = FieldWriter(
+            reserve(NodeMessage.ForwardedOutcome.headerSize + size, to: place), .outcome)
+        out.put(request)
+        out.put(Completion.Refusal.groupNotFound.rawValue)
+        out.put(NodeID.none.rawValue)
+        out.put(LogIndex.zero.rawValue)
+        out.put(UInt32(size))
+        out.put(id.rawValue)
     }
 
     mutating func onOutcome(
@@ -130,6 +147,9 @@ extension Engine {
         case NodeMessage.ForwardedOutcome.done: answer = HandOvers.Answer(reply: reply)
         case NodeMessage.ForwardedOutcome.forgotten, NodeMessage.ForwardedOutcome.unknown:
             answer = .unknown
+        case Completion.Refusal.groupNotFound.rawValue where !reply.isEmpty:
+            var reader = ByteReader(reply)
+            answer = (try? reader.read(UInt64.self)).map { .succeeded(by: GroupID($0)) } ?? .unknown
         default:
             answer = .refused(
                 Completion.Refusal(rawValue: outcome.code) ?? .unavailable, leader: outcome.leader)

@@ -314,8 +314,10 @@ extension Engine {
         guard let shape = groups[slot.rawValue].shape else { return true }
         let id = groups[slot.rawValue].id
         for handOver in handOvers.all {
-            guard let giver = groups.slot(of: handOver.giver) else { continue }
-            if groups[giver].shape?.descriptor.outgoing?.receiver == id { return false }
+            guard let giver = groups.slot(of: handOver.giver),
+                let outgoing = groups[giver].shape?.descriptor.outgoing
+            else { continue }
+            if receiver(of: outgoing, from: handOver.giver) == id { return false }
         }
         return shape.child == nil && shape.descriptor.outgoing == nil
             && shape.descriptor.incoming == nil

@@ -21,6 +21,8 @@ struct HandOvers {
         case said(Descriptor.Answer, pieceCount: Int)
         /// The order had no effect.
         case refused(Completion.Refusal, leader: NodeID)
+        /// The order had no effect, because the receiver was recovered and has this id now.
+        case succeeded(by: GroupID)
         /// The order may still take effect.
         case unknown
     }
@@ -52,6 +54,8 @@ struct HandOvers {
         var patience: Instant?
         /// Why the receiver is not to take the part.
         var refusal: Completion.Refusal?
+        /// The receiver's id, if another node has said that it has a new one.
+        var successor: GroupID?
     }
 
     private(set) var all: [HandOver] = []
@@ -89,6 +93,9 @@ struct HandOvers {
     func mayHaveDeadlines(_ giver: GroupID) -> Bool {
         all.first { $0.giver == giver }?.mayHaveDeadlines ?? true
     }
+
+    /// The id of the group's receiver, if another node has said that it has a new one.
+    func successor(for giver: GroupID) -> GroupID? { all.first { $0.giver == giver }?.successor }
 
     mutating func forget(_ giver: GroupID) { all.removeAll { $0.giver == giver } }
 
@@ -160,6 +167,9 @@ extension HandOvers.HandOver {
             // That node may no longer lead the receiver.
             failureCount += 1
             target = leader
+        case .succeeded(let id):
+            due = now + HandOvers.pause
+            successor = id
         case .unknown:
             due = now + HandOvers.pause
             failureCount += 1

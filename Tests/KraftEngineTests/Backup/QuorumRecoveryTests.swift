@@ -88,7 +88,8 @@ struct QuorumRecoveryTests {
             &disk.memory, node: 1, clusterID: "lone", limits: LostLog.limits, seed: 9)
         #expect(log.lists.roster.map(\.node) == [2, 3])
         #expect(log.lists.roster.allSatisfy { $0.hasLeft && $0.generation == 1 })
-        #expect(log.lists.tombstones == [.init(name: try name(0), incarnation: 1)])
+        let names = [try name(0), RecoveredID(old: recovered.oldID, new: recovered.id).tombstone]
+        #expect(log.lists.tombstones == names.map { .init(name: $0, incarnation: 1) })
         #expect(log.groups.map(\.id) == [recovered.id])
         #expect(log.groups.allSatisfy { !$0.isDamaged })
     }

@@ -70,16 +70,18 @@ import Testing
         node.slots.map { node.engine.mayRemove($0) }
     }
 
-    /// Makes `g0` a new group with the same log.
-    private func recover(_ memory: LogMemory) throws -> LoneNode {
+    /// Makes each of these a new group with the same log, one after the other.
+    private func recover(_ memory: LogMemory, _ groups: [String] = ["g0"]) throws -> LoneNode {
         var disk = RecoveryDisk(memory)
-        var recovery = try QuorumRecovery(
-            &disk, owner: LostLog.owner, segmentSizeBytes: LostLog.segmentSizeBytes, seed: 5)
-        let name = try #require(GroupName("g0"))
-        let recovered = try recovery.recover(name, &disk) { _, _, _ throws(KraftError) in
-            throw KraftError(.storage, "there is no snapshot in this log")
+        for group in groups {
+            var recovery = try QuorumRecovery(
+                &disk, owner: LostLog.owner, segmentSizeBytes: LostLog.segmentSizeBytes, seed: 5)
+            let name = try #require(GroupName(group))
+            let recovered = try recovery.recover(name, &disk) { _, _, _ throws(KraftError) in
+                throw KraftError(.storage, "there is no snapshot in this log")
+            }
+            #expect(recovered.id != recovered.oldID)
         }
-        #expect(recovered.id != recovered.oldID)
         return try LoneNode(groups: 2, memory: disk.memory, limits: LostLog.limits, life: 2)
     }
 
@@ -99,7 +101,10 @@ import Testing
 
     // MARK: Recovery from one replica
 
-    @Test func `the giver can be recovered from one replica at any point of a hand-over`() throws {
+    @Test(
+        "either group can be recovered from one replica at any point of a hand-over",
+        arguments: [["g0"], ["g1"], ["g1", "g0", "g1"]])
+    func recovered(groups: [String]) throws {
         let node = try makeNode()
         var images: [LogMemory] = []
         node.onDisk = { images.append($0) }
@@ -108,7 +113,7 @@ import Testing
         expectWhole(node)
         #expect(node.rare.partsTaken == 1 && images.count > 6)
         for image in images {
-            let next = try recover(image)
+            let next = try recover(image, groups)
             try next.run(.seconds(5))
             expectWhole(next)
         }
