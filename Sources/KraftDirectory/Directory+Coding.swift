@@ -123,7 +123,7 @@ extension DirectoryCommand: BinaryCodable {
     private enum Kind: UInt8 {
         case join = 1
         case setMode, setPolicy, createKeyspace, createGroup, removeGroup, publish, setHome, begin,
-            end, renew
+            end, renew, publishKeepingPins
     }
 
     public func encode(into writer: inout ByteWriter) {
@@ -152,8 +152,8 @@ extension DirectoryCommand: BinaryCodable {
             begin(.removeGroup)
             writer.write(name)
             writer.write(id)
-        case .publish(let groups, let isPinned):
-            begin(.publish)
+        case .publish(let groups, let isPinned), .publishKeepingPins(let groups, let isPinned):
+            if case .publish = self { begin(.publish) } else { begin(.publishKeepingPins) }
             writer.write(list: groups) { $1.encode(into: &$0) }
             writer.write(flag: isPinned)
         case .renew(let name, let id, let incarnation):
@@ -198,6 +198,9 @@ extension DirectoryCommand: BinaryCodable {
         case .publish:
             let groups = try groups(&reader)
             self = .publish(groups, isPinned: try reader.readBit())
+        case .publishKeepingPins:
+            let groups = try groups(&reader)
+            self = .publishKeepingPins(groups, isPinned: try reader.readBit())
         case .renew:
             let name = try reader.readName()
             let id = try reader.readGroupID()

@@ -46,7 +46,10 @@ public struct Directory: Hashable, Sendable {
             try create(keyspace, groups, copies: copies)
         case .createGroup(let shape, let copies): try create(shape, copies: copies)
         case .removeGroup(let name, let id): return try remove(name, id)
-        case .publish(let shapes, let isPinned): return try publish(shapes, isPinned: isPinned)
+        case .publish(let shapes, let isPinned):
+            return try publish(shapes, isPinned: isPinned, keepsPins: false)
+        case .publishKeepingPins(let shapes, let isPinned):
+            return try publish(shapes, isPinned: isPinned, keepsPins: true)
         case .renew(let name, let id, let incarnation):
             return try renew(name, id, incarnation)
         case .setHome(let name, let home):
@@ -208,7 +211,7 @@ public struct Directory: Hashable, Sendable {
     /// Takes over what groups have decided in their own logs: which keys they own since which epoch. All
     /// groups between which keys have moved must be given together.
     private mutating func publish(
-        _ shapes: [GroupShape], isPinned: Bool
+        _ shapes: [GroupShape], isPinned: Bool, keepsPins: Bool
     ) throws(Refusal) -> Bool {
         let news = shapes.filter { shape in
             table.group(shape.name).map { $0.id == shape.id && $0.epoch < shape.epoch }
@@ -239,7 +242,8 @@ public struct Directory: Hashable, Sendable {
                 try add(shape, to: name, copies: parent.copies, place, isPinned: isHeld)
                 continue
             }
-            (group.part, group.epoch, group.isPinned) = (part, shape.epoch, isHeld)
+            (group.part, group.epoch) = (part, shape.epoch)
+            group.isPinned = isHeld || keepsPins && group.isPinned
             table.put(group)
         }
         return true

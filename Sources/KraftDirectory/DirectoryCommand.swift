@@ -17,6 +17,8 @@ public enum DirectoryCommand: Hashable, Sendable {
     ///
     /// - `isPinned`: a person has chosen the new borders.
     case publish([GroupShape], isPinned: Bool)
+    /// The same, but a group that is pinned stays so, whichever borders it gets. Needs format 4.
+    case publishKeepingPins([GroupShape], isPinned: Bool)
     /// The group was made anew, from one replica that was left, say, and has another id now. Its keys stay.
     case renew(GroupName, GroupID, incarnation: UInt64)
     /// The datacenter of a group's clients; empty if there is none.

@@ -389,7 +389,7 @@ extension DirectoryCommand {
     /// What the command is about, as in `Keepers.steps`.
     fileprivate var step: String {
         switch self {
-        case .publish: "a publication"
+        case .publish, .publishKeepingPins: "a publication"
         case .removeGroup: "a removal"
         case .end: "the end of a plan"
         default: "an entry"

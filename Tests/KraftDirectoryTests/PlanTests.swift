@@ -5,66 +5,6 @@ import Testing
 
 @testable import KraftDirectory
 
-/// The directory, what the nodes say, and what the plan makes of it.
-private struct Scene {
-    var directory = smallDirectory()
-    var reports = Reports()
-    var steward = Steward(now: .zero)
-
-    init() {
-        for id: NodeID in [4, 5] {
-            directory.take(.join(NodeRecord(id, address: "host\(id):7001")))
-        }
-        for id: NodeID in [1, 2, 3, 4, 5] { say(id, id.rawValue < 4 ? ["a", "b"] : []) }
-        report(
-            GroupReport(
-                "a", id: GroupID(1), leader: 1, members: [.init(1), .init(2), .init(3)],
-                owned: part(from: "", to: "m")))
-        report(
-            GroupReport(
-                "b", id: GroupID(2), leader: 2, members: [.init(1), .init(2), .init(3)],
-                owned: part(from: "m")))
-    }
-
-    mutating func say(_ node: NodeID, _ groups: [GroupName]) {
-        reports.take(NodeReport(node, groups: groups), [])
-    }
-
-    mutating func report(_ group: GroupReport) {
-        let leader = reports.node(group.leader) ?? NodeReport(group.leader, groups: [])
-        reports.take(leader, [group])
-    }
-
-    mutating func change(_ name: GroupName, _ body: (inout GroupReport) -> Void) {
-        var group = reports.group(name)!
-        body(&group)
-        report(group)
-    }
-
-    mutating func begin(_ goal: Goal) -> PlanID {
-        guard case .done(let version) = directory.apply(.begin(goal)) else {
-            Issue.record("refused: \(goal)")
-            return PlanID(0)
-        }
-        return PlanID(version.rawValue)
-    }
-
-    func step(_ id: PlanID) -> PlanStep { directory.nextAction(for: directory.plan(id)!, reports) }
-
-    /// What the steward orders when all nodes have reported. Nothing is balanced.
-    mutating func orders(at seconds: UInt64) -> [Action.Order] {
-        var policy = PlacementPolicy()
-        policy.isBalancing = false
-        directory.take(.setPolicy(policy))
-        let now = Instant.zero + .seconds(seconds)
-        let groups = Array(reports.groups)
-        for node: NodeID in [1, 2, 3, 4, 5] {
-            steward.take(NodeReport(node, groups: []), groups.filter { $0.leader == node }, at: now)
-        }
-        return steward.next(directory, at: now).orders
-    }
-}
-
 @Suite struct PlanTests {
     @Test func `a migration passes through seven phases`() {
         var scene = Scene()
@@ -270,7 +210,9 @@ private struct Scene {
         #expect(outcome(at: 1_000) == nil)
         scene.change("b") { $0.owned = part(from: "t") }
         #expect(outcome(at: 1_099) == nil)
-        #expect(outcome(at: 1_100) == .failed("it wasn't done in time"))
+        #expect(
+            outcome(at: 1_100)
+                == .failed("it wasn't done in time, and waited for: b gives keys to a"))
     }
 
     @Test func `keys are ordered once, however many slices they go in`() {

@@ -12,8 +12,7 @@ extension DirectoryHandler {
         _ receiver: GroupName, _ body: MergeBody, deadline: ContinuousClock.Instant,
         ask: DirectoryKeeper.Ask
     ) async throws(HTTPFault) -> HTTPAnswer {
-        // Not `Goal.merge`, which removes the other group in the end. If it is one of the first groups, nodes
-        // would make it again when they start.
+        // Not `Goal.merge`, which removes the other group in the end. People know it by name.
         try await give(nil, of: body.other, to: receiver, deadline, ask)
     }
 

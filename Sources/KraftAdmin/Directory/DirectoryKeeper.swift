@@ -283,7 +283,10 @@ final class DirectoryKeeper: Sendable {
             errands.commands = DirectoryEntries.missing(
                 in: directory, nodes, office.steward.reports, router)
             // What the steward decides depends on these.
-            if errands.commands.isEmpty { errands = office.steward.next(directory, at: now) }
+            if errands.commands.isEmpty {
+                errands = office.steward.next(
+                    directory, at: now, keepsPins: status.format >= FormatVersion(4))
+            }
             routing.learn(office.steward.leaders)
             state.isInHaste = office.steward.isInHaste
             state.office = office

@@ -50,7 +50,7 @@ extension ClusterView {
                 group.isDivisible = report.isDivisible && record.part != nil
             }
             groups.append(group)
-            parts.append((record.part, record.isPinned, record.keyspace))
+            parts.append((record.part, !record.isDisposable, record.keyspace))
         }
         self.init(nodes: nodes, groups: groups, borders: ClusterView.borders(parts))
     }

@@ -7,7 +7,9 @@ extension Directory {
 
     /// The commands that publish what groups have changed about their keys, as far as the reports are
     /// complete. While keys are on their way, one side's news are missing, and the table stays as it is.
-    public func news(in reports: Reports) -> [DirectoryCommand] {
+    ///
+    /// - `keepsPins`: false while some nodes may not know `DirectoryCommand.publishKeepingPins`.
+    public func news(in reports: Reports, keepsPins: Bool = true) -> [DirectoryCommand] {
         var changes: [Change] = []
         var commands = renewals(in: reports)
         for report in reports.groups {
@@ -27,7 +29,7 @@ extension Directory {
         for first in changes.indices where changes[first].known != nil && !isDone[first] {
             guard let set = Directory.complete(first, changes) else { continue }
             for place in set { isDone[place] = true }
-            commands.append(publication(of: set.map { changes[$0] }))
+            commands.append(publication(of: set.map { changes[$0] }, keepsPins: keepsPins))
         }
         return commands
     }
@@ -72,13 +74,15 @@ extension Directory {
         }
     }
 
-    private func publication(of changes: [Change]) -> DirectoryCommand {
+    private func publication(of changes: [Change], keepsPins: Bool) -> DirectoryCommand {
         let shapes = changes.map { change in
             GroupShape(
                 change.report.name, id: change.report.id, incarnation: change.report.incarnation,
                 epoch: change.report.epoch, part: change.new)
         }
-        return .publish(shapes, isPinned: !isAutomatic(changes))
+        let isPinned = !isAutomatic(changes)
+        return keepsPins
+            ? .publishKeepingPins(shapes, isPinned: isPinned) : .publish(shapes, isPinned: isPinned)
     }
 
     /// Whether nobody has chosen the new borders: a plan left them to the group, or they lie
@@ -98,8 +102,7 @@ extension Directory {
         return switch goal {
         case .split(_, let position, _): position == nil
         case .merge: true
-        // People order merges like this. Groups whose borders they have chosen must stay, because
-        // nodes make the first groups again when they start.
+        // People order merges like this. What is left of a group that they have chosen stays.
         case .move(_, let giver, _):
             goal.kind == .merge && !(table.group(giver)?.isPinned ?? true)
         default: false

@@ -114,6 +114,9 @@ extension Directory {
             return .wait(.planned, for: "news of \(giver)")
         }
         if group.part?.isEmpty ?? false {
+            if let other = OpenHandOvers(table, reports).giver(to: group) {
+                return .wait(.cleanup, for: "\(other) to say that it gives no keys to \(giver)")
+            }
             // Replicas that don't know yet that the keys are gone couldn't find out without the others.
             let late = report.members.first { member in
                 member.progress != .current && reports.node(member.node)?.silence == nil
@@ -195,6 +198,10 @@ extension Directory {
 
     // MARK: Replicas
 
+    /// A migration fails if its target is silent for so long, or for as long as it takes to give up the
+    /// target's replicas.
+    static let targetTime = Nanoseconds.seconds(30)
+
     private func migrate(
         _ id: PlanID, _ name: GroupName, _ from: NodeID, _ to: NodeID, _ reports: Reports
     ) -> PlanStep {
@@ -203,6 +210,16 @@ extension Directory {
             return .wait(.planned, for: "news of \(name)")
         }
         let (old, new) = (group.member(from), group.member(to))
+        let silence = reports.node(to)?.silence
+        if let silence, silence >= min(Directory.targetTime, table.policy.replaceAfter),
+            new?.kind ?? .learner == .learner
+        {
+            // This ends the change that waits for the target, so the group is free for repairs.
+            if new != nil, group.isChanging, !group.isJoint {
+                return .order(.change(name, MembershipChange(remove: [to])), .cleanup)
+            }
+            return .fail("node \(to) doesn't answer")
+        }
         if group.isChanging || group.isJoint {
             guard let new else { return .wait(.planned, for: "another change of \(name) to end") }
             return progress(of: new, in: group)
@@ -217,6 +234,7 @@ extension Directory {
         if group.leader.isNone { return .wait(.planned, for: "\(name) to have a leader") }
         if let new, new.kind != .learner { return .fail("node \(to) has a replica already") }
         guard table.node(to)?.mode == .active else { return .fail("node \(to) takes no replicas") }
+        guard silence == nil else { return .wait(.planned, for: "node \(to) to answer") }
         if let busy = [from, to].first(where: { migrations(at: $0, besides: id, reports) }) {
             return .wait(.planned, for: "a free place: node \(busy) takes part in other migrations")
         }

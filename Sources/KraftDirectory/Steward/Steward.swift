@@ -19,9 +19,7 @@ public struct Steward: Sendable {
     private var loads: [GroupName: LoadHistory] = [:]
     /// How long neighbours must be small and quiet to be merged, from the policy.
     private var quietTime = PlacementPolicy().mergeAfter
-    /// Since when plans that change who owns which keys have got no further, as far as this steward knows.
-    // ordered: looked up only
-    private var standstills: [PlanID: Standstill] = [:]
+    private var deadlines = PlanDeadlines()
     /// The most that plans still had to move since this steward knows them.
     // ordered: looked up only
     private var bytesToMove: [PlanID: UInt64] = [:]
@@ -64,14 +62,11 @@ public struct Steward: Sendable {
     static let patience = Nanoseconds.seconds(5)
     /// After this time an order without effect is given again.
     static let retry = Nanoseconds.seconds(10)
-    /// A split or merge that takes longer is given up, and so are keys that don't get on for so long. While a
-    /// plan runs, placement doesn't move its groups' replicas, so they would keep a node from leaving.
-    static let divisionTime = Nanoseconds.seconds(600)
     /// For how long placement leaves a group alone after somebody has cancelled its migration.
     static let spareTime = Nanoseconds.seconds(600)
     /// How long a group has the wrong number of replicas before placement adds or removes any.
     static let copiesTime = Nanoseconds.seconds(3)
-    /// After this time without news there is no more haste. A plan may wait for ever, for more nodes say.
+    /// After this time without news there is no more haste. A plan may wait for long, for a node say.
     static let hasteTime = Nanoseconds.seconds(60)
     /// How long a group's new leader is told again and again.
     static let newsTime = Nanoseconds.seconds(10)
@@ -99,9 +94,9 @@ public struct Steward: Sendable {
                 loads[group.name, default: LoadHistory(at: now)].take(
                     group.load.now, sizeBytes: group.sizeBytes, epoch: group.epoch, at: now,
                     quietTime: quietTime)
-                if let known = reports.group(group.name), known.leader != node.id {
-                    leaderSince[group.name] = now
-                }
+                let known = reports.group(group.name)
+                if let known, known.leader != node.id { leaderSince[group.name] = now }
+                deadlines.headway.take(group, after: known, at: now)
                 if group.isChanging || group.isJoint {
                     let count = group.arrival.count
                     arrivals[group.name, default: Arrival(count, at: now)].take(count, at: now)
@@ -155,7 +150,11 @@ public struct Steward: Sendable {
     }
 
     /// What to do now. Call it every second or so, and when a plan has begun.
-    public mutating func next(_ directory: Directory, at now: Instant) -> Errands {
+    ///
+    /// - `keepsPins`: false while some nodes may not know `DirectoryCommand.publishKeepingPins`.
+    public mutating func next(
+        _ directory: Directory, at now: Instant, keepsPins: Bool = true
+    ) -> Errands {
         quietTime = directory.table.policy.mergeAfter
         for node in directory.table.nodes where node.mode != .left {
             let silence = now - (heard[node.id] ?? began)
@@ -166,20 +165,21 @@ public struct Steward: Sendable {
             loads[group.name] = nil
             leaderSince[group.name] = nil
             arrivals[group.name] = nil
+            deadlines.headway.forget(group.name)
         }
         turn += 1
         leaders = LeaderHints(reports, turn: turn) { [leaderSince] group in
             leaderSince[group].map { now - $0 < Steward.newsTime } ?? false
         }
         for plan in directory.plans where !plan.isRunning {
-            let wasRunning = standstills.removeValue(forKey: plan.id) != nil
+            let wasRunning = deadlines.forget(plan.id)
             if wasRunning, plan.outcome == .cancelled { putOff(plan.goal, at: now) }
         }
         bytesToMove = bytesToMove.filter { directory.plan($0.key) != nil }
         for order in pending where order.isOver(reports, at: now) { pending.remove(order.group) }
         for group in spared where group.until <= now { spared.remove(group.name) }
         var errands = Errands()
-        errands.commands = directory.news(in: reports)
+        errands.commands = directory.news(in: reports, keepsPins: keepsPins)
         advancePlans(directory, at: now, &errands)
         place(directory, at: now, &errands)
         readmit(directory, at: now, &errands)
@@ -229,6 +229,7 @@ public struct Steward: Sendable {
     private mutating func advancePlans(
         _ directory: Directory, at now: Instant, _ errands: inout Errands
     ) {
+        var wanted: [(order: Action.Order, plan: Plan)] = []
         for plan in directory.plans where plan.isRunning {
             if case .split(let parent, _, let new) = plan.goal, let history = loads[parent] {
                 loads[new]?.comes(from: history)
@@ -236,56 +237,52 @@ public struct Steward: Sendable {
             if let left = directory.bytesLeft(for: plan, reports) {
                 bytesToMove[plan.id] = max(bytesToMove[plan.id] ?? 0, left)
             }
-            if isOverdue(plan, at: now) {
-                errands.commands.append(Steward.giveUp(plan, directory.table))
-                continue
-            }
-            switch directory.nextAction(for: plan, reports).next {
-            case .wait: break
-            case .end(let outcome): errands.commands.append(.end(plan.id, outcome))
-            case .order(.remove(let group, let id)):
+            let step = directory.nextAction(for: plan, reports)
+            let expiry = deadlines.expiry(of: plan, directory.table, reports, at: now)
+            switch (step.next, expiry) {
+            case (.end(let outcome), _): errands.commands.append(.end(plan.id, outcome))
+            case (.order(.remove(let group, let id)), _):
                 errands.commands.append(.removeGroup(group, id))
-            case .order(let order):
-                guard pending[order.group] == nil,
-                    hasPlace(for: order, directory.table.policy.migrationsAtOnce)
-                else { continue }
-                errands.orders.append(order)
-                errands.reasons.append("\(order), for plan \(plan.id): \(plan.goal)")
-                pending.put(PendingOrder(order: order, since: now))
+            case (_, let expiry?):
+                errands.commands.append(
+                    removal(endingLate: plan, directory.table)
+                        ?? .end(plan.id, expiry.outcome(at: step)))
+            case (.order(let order), nil):
+                if pending[order.group] == nil { wanted.append((order, plan)) }
+            case (.wait, nil): break
             }
         }
+        guard !wanted.isEmpty else { return }
+        // Repairs go first. A plan that is refused again and again would keep its group busy.
+        for action in actions(directory, at: now) where action.reason.isRepair {
+            give(action.order, because: action.description, at: now, &errands)
+        }
+        let limit = directory.table.policy.migrationsAtOnce
+        for (order, plan) in wanted {
+            guard pending[order.group] == nil, hasPlace(for: order, limit) else { continue }
+            give(order, because: "\(order), for plan \(plan.id): \(plan.goal)", at: now, &errands)
+        }
     }
 
-    private mutating func isOverdue(_ plan: Plan, at now: Instant) -> Bool {
-        var left: KeyPart?
-        switch plan.goal {
-        case .split, .merge: break
-        case .move(let part, let giver, _):
-            left = reports.group(giver)?.owned?.intersection(part)
-        default: return false
-        }
-        var standstill = standstills[plan.id] ?? Standstill(since: now, left: left)
-        // Much data takes long. Keys that were given back don't count as new ones when they go again.
-        if let left, standstill.left.map({ $0 != left && left.isSubset(of: $0) }) ?? true {
-            standstill = Standstill(since: now, left: left)
-        }
-        standstills[plan.id] = standstill
-        return now - standstill.since >= Steward.divisionTime
+    private mutating func give(
+        _ order: Action.Order, because reason: String, at now: Instant, _ errands: inout Errands
+    ) {
+        errands.orders.append(order)
+        errands.reasons.append(reason)
+        pending.put(PendingOrder(order: order, since: now))
     }
 
-    /// What has moved stays moved. If the time is over, only slow replicas can keep an empty group.
-    private static func giveUp(_ plan: Plan, _ table: DirectoryTable) -> DirectoryCommand {
-        if case .merge(let giver, _) = plan.goal, let group = table.group(giver),
-            group.part?.isEmpty ?? false
-        {
-            return .removeGroup(giver, group.id)
-        }
-        return .end(plan.id, .failed("it wasn't done in time"))
+    /// When the time of a merge is over, slow replicas no longer keep its empty group.
+    private func removal(endingLate plan: Plan, _ table: DirectoryTable) -> DirectoryCommand? {
+        guard case .merge(let giver, _) = plan.goal, let group = table.group(giver),
+            group.part?.isEmpty ?? false, OpenHandOvers(table, reports).giver(to: group) == nil
+        else { return nil }
+        return .removeGroup(giver, group.id)
     }
 
     /// Whether the nodes of a migration take part in few enough others, including those that were just ordered.
     private func hasPlace(for order: Action.Order, _ limit: Int) -> Bool {
-        guard case .change(_, let change) = order else { return true }
+        guard case .change(_, let change) = order, !change.add.isEmpty else { return true }
         return change.nodes.allSatisfy { node in
             let ordered = pending.count { other in
                 guard case .change(_, let change) = other.order else { return false }
@@ -323,7 +320,8 @@ public struct Steward: Sendable {
         wrongCopies = found
     }
 
-    private mutating func place(_ directory: Directory, at now: Instant, _ errands: inout Errands) {
+    /// What placement wants, after the orders that are pending.
+    private mutating func actions(_ directory: Directory, at now: Instant) -> [Action] {
         var view = ClusterView(directory, reports)
         awaitCopies(in: &view, at: now)
         for order in pending { view.expect(order.order) }
@@ -332,15 +330,22 @@ public struct Steward: Sendable {
             view.groups[place].isPlanned = true
         }
         var policy = directory.table.policy
+        if directory.plans.contains(where: { $0.isRunning && $0.goal == .rebalance }) {
+            policy.isBalancing = true
+        }
+        return Placement.actions(for: view, policy: policy)
+    }
+
+    private mutating func place(_ directory: Directory, at now: Instant, _ errands: inout Errands) {
         var divisions = 0
         for plan in directory.plans where plan.isRunning {
             switch plan.goal {
-            case .rebalance: policy.isBalancing = true
             case .split, .merge: divisions += 1
             default: break
             }
         }
-        for action in Placement.actions(for: view, policy: policy) {
+        var handOvers: OpenHandOvers?
+        for action in actions(directory, at: now) {
             let goal: Goal
             switch action.order {
             case .split(let name, _, _):
@@ -348,11 +353,15 @@ public struct Steward: Sendable {
                     continue
                 }
                 goal = .split(name, at: nil, into: child)
-            case .merge(let giver, let receiver): goal = .merge(giver, into: receiver)
+            case .merge(let giver, let receiver):
+                let open = handOvers ?? OpenHandOvers(directory.table, reports)
+                handOvers = open
+                guard let group = directory.table.group(giver), open.giver(to: group) == nil else {
+                    continue
+                }
+                goal = .merge(giver, into: receiver)
             default:
-                errands.orders.append(action.order)
-                errands.reasons.append(action.description)
-                pending.put(PendingOrder(order: action.order, since: now))
+                give(action.order, because: action.description, at: now, &errands)
                 continue
             }
             guard divisions < Steward.divisionLimit else { continue }
@@ -387,13 +396,6 @@ private struct PendingOrder: Keyed {
         case .remove: false
         }
     }
-}
-
-/// A plan that changes who owns which keys.
-private struct Standstill {
-    var since: Instant
-    /// The fewest keys that were still to move. Nil if nobody counts them.
-    var left: KeyPart?
 }
 
 private struct SparedGroup: Keyed {
@@ -443,6 +445,15 @@ extension DirectoryTable {
             }
             if self.group(name) == nil { return name }
             number += 1
+        }
+    }
+}
+
+extension Action.Reason {
+    fileprivate var isRepair: Bool {
+        switch self {
+        case .lost, .incomplete: true
+        default: false
         }
     }
 }

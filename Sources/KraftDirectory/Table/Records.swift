@@ -41,13 +41,20 @@ public struct GroupRecord: Hashable, Sendable {
     /// What the group owned at `epoch`. Nil outside keyspaces and with custom routers.
     public var part: KeyPart?
     public var epoch: Epoch
-    /// A person has set where its keys begin, so it isn't merged into the group before it by itself.
+    /// A person or the founding has made it, or has set where its keys begin.
     public var isPinned: Bool
     /// How many replicas it should have.
     public var copies: Int
     /// The datacenter of its clients; empty if nobody said so.
     public var home = ""
     public internal(set) var version = Epoch(0)
+
+    /// Whether placement may merge it into the group before it. `publish` takes the pin from a group
+    /// whose border moves, so the name must also be like those that placement gives.
+    var isDisposable: Bool {
+        guard !isPinned, let dot = name.string.lastIndex(of: ".") else { return false }
+        return name.string[dot...].dropFirst().allSatisfy(\.isNumber)
+    }
 }
 
 /// A group that no longer exists. Its replicas may be deleted wherever they are; a group that is merely

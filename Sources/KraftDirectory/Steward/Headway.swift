@@ -1,0 +1,62 @@
+import KraftRouting
+import RaftCore
+
+/// When replicas have last got nearer to other nodes. A change that is tried again and again counts
+/// only where it gets further than before.
+struct Headway {
+    /// How far the new replicas of a group have got, at best.
+    private struct Mark {
+        var nodes: [NodeID]
+        var stage: Int
+    }
+
+    // ordered: looked up only
+    private var marks: [GroupName: Mark] = [:]
+    // ordered: looked up only
+    private var byNode: [NodeID: Instant] = [:]
+    private var anywhere: Instant?
+
+    /// The last headway of a change that gives a replica to one of these nodes or takes one away. Without
+    /// nodes, that of any change.
+    func last(at nodes: [NodeID]) -> Instant? {
+        nodes.isEmpty ? anywhere : nodes.compactMap { byNode[$0] }.max()
+    }
+
+    /// A group's leader has reported.
+    mutating func take(_ group: GroupReport, after known: GroupReport?, at now: Instant) {
+        if let known, known.configuration != group.configuration {
+            let (old, new) = (known.voters.map(\.node), group.voters.map(\.node))
+            if old != new {
+                marks[group.name] = nil
+                note(old.filter { !new.contains($0) } + new.filter { !old.contains($0) }, at: now)
+            }
+        }
+        guard group.isChanging else { return }
+        let learners = group.members.filter { $0.kind == .learner }
+        let mark = Mark(
+            nodes: learners.map(\.node), stage: learners.reduce(0) { $0 + $1.progress.stage })
+        let best = marks[group.name].flatMap { $0.nodes == mark.nodes ? $0.stage : nil }
+        guard mark.stage > best ?? 0 else { return }
+        marks[group.name] = mark
+        note(mark.nodes + group.members.filter(\.isLeaving).map(\.node), at: now)
+    }
+
+    mutating func forget(_ group: GroupName) { marks[group] = nil }
+
+    private mutating func note(_ nodes: [NodeID], at now: Instant) {
+        anywhere = now
+        for node in nodes { byNode[node] = now }
+    }
+}
+
+extension GroupReport.Progress {
+    /// Rises as a new replica gets the group's state.
+    fileprivate var stage: Int {
+        switch self {
+        case .unknown: 0
+        case .snapshot(let percent): percent
+        case .behind(let percent): 100 + percent
+        case .current: 201
+        }
+    }
+}
