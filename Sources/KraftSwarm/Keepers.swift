@@ -89,10 +89,10 @@ final class Keepers {
         desks[place(of: node)].table.claims(of: DirectoryEntries.keyspace)
     }
 
-    /// Whether all nodes of the cluster have this version of the table.
-    func isKnown(_ version: Epoch) -> Bool {
+    /// Whether all nodes of the cluster, except a dead one, have this version of the table.
+    func isKnown(_ version: Epoch, except dead: NodeID?) -> Bool {
         simulation.nodeIDs.allSatisfy {
-            outsiders.contains($0) || desks[place(of: $0)].table.version == version
+            outsiders.contains($0) || $0 == dead || desks[place(of: $0)].table.version == version
         }
     }
 

@@ -9,6 +9,7 @@ import RaftCore
 ///
 /// In the end all plans must have ended, and the steward must have nothing left to do. Each group must have its
 /// replicas on nodes that are there for it, each key one owner, and all groups together what clients were told.
+/// In some seeds a node dies for good, and all this must hold without it.
 package final class PlanRun {
     private let plan: KraftTestKit.Plan
     private let simulation: Simulation<ClusterMachine>
@@ -19,12 +20,15 @@ package final class PlanRun {
     private var router: Router
     private var random: SeededRandom
     private var counts = Counts(
-        ["writes", "joins"]
+        ["writes", "joins", "nodes dead for good"]
             + Goal.Kind.allCases.flatMap { kind in PlanRun.ends.map { "\(kind) \($0)" } })
     private var usedNames: Int
     private var isStopped = false
     /// A node that is away until the faults end, so that its replicas are replaced.
     private var absentee: NodeID?
+    /// The node that dies for good, and when. No group is made so small that it needs that node.
+    private let death: (node: NodeID, time: Nanoseconds)?
+    private var hasSentNodeAway = false
     /// Before that the steward may have been quiet only because it couldn't work.
     private var calmBegan = Nanoseconds.zero
     private var lastID: UInt64 = 0
@@ -62,11 +66,24 @@ package final class PlanRun {
         var policy = PlacementPolicy()
         policy.isDividing = false
         policy.replaceAfter = random.pick(.seconds(10), .seconds(300))
+        death = PlanRun.death(seed: seed, plan)
+        if death != nil { policy.replaceAfter = min(policy.replaceAfter, .seconds(40)) }
         keepers = Keepers(
             simulation, router, policy, outsiders: simulation.nodeIDs.filter { $0 > 3 },
             random: SeededRandom(seed: seed, stream: 4_001))
         (self.plan, firstRouter, self.router, self.random) = (plan, router, router, random)
         usedNames = first.count
+    }
+
+    /// Every fourth seed has one, if a node is left to take over. It has random numbers of its own, so
+    /// that the other seeds stay as they are.
+    private static func death(
+        seed: UInt64, _ plan: KraftTestKit.Plan
+    ) -> (node: NodeID, time: Nanoseconds)? {
+        var random = SeededRandom(seed: seed, stream: 4_002)
+        guard plan.nodes > leastNodes, seed % 4 == 3 else { return nil }
+        let node = NodeID(UInt32(random.number(in: 1...leastNodes + 1)))
+        return (node, Nanoseconds(random.number(in: 0...plan.duration.rawValue)))
     }
 
     /// Each group gets the same share of the keys.
@@ -90,6 +107,10 @@ package final class PlanRun {
         injector.start()
         operate()
         if random.chance(300) { sendAway(random.pick(simulation.nodeIDs)) }
+        if let death {
+            counts.count("nodes dead for good")
+            simulation.after(death.time) { [self] in simulation.destroy(death.node) }
+        }
         for _ in 0..<PlanRun.clientCount { act() }
         simulation.run(for: plan.duration)
         calmDown()
@@ -215,7 +236,12 @@ package final class PlanRun {
             guard let old = random.element(members) else { return nil }
             let others = active.filter { !members.contains($0) }
             return .migrate(group, from: old, to: random.element(others) ?? node)
+        case 6 where death != nil: return .copies(group, PlanRun.leastNodes)
         case 6: return .copies(group, random.number(in: 1...PlanRun.leastNodes))
+        case 7 where death != nil:
+            guard active.count > PlanRun.leastNodes, !hasSentNodeAway else { return nil }
+            hasSentNodeAway = true
+            return .leave(node)
         case 7: return active.count > PlanRun.leastNodes || random.chance(300) ? .leave(node) : nil
         case 8: return .maintenance(node)
         default: return .rebalance
@@ -310,12 +336,17 @@ package final class PlanRun {
                 for node in nodes where node.mode == .maintenance {
                     propose(.setMode(node.id, .active))
                 }
-                if nodes.count(where: { $0.mode == .active }) < PlanRun.leastNodes {
+                if holders(directory.table).count < PlanRun.leastNodes {
                     for node in keepers.outsiders { join(node, directory) }
                 }
             }
             provideNodes()
         }
+    }
+
+    /// The nodes that are there for replicas in the end.
+    private func holders(_ table: DirectoryTable) -> [NodeID] {
+        table.nodes.filter { $0.mode == .active && $0.id != death?.node }.map(\.id)
     }
 
     /// What isn't yet as it should be; nil in the end.
@@ -328,21 +359,33 @@ package final class PlanRun {
             let reason = keepers.reason(for: plan, in: directory)
             return "plan \(plan.id), \(plan.goal), still waits for \(reason)"
         }
+        if let plan = directory.plans.first(where: PlanRun.hasStoodStill) {
+            return "plan \(plan.id), \(plan.goal), was given up: \(plan.outcome ?? .done)"
+        }
         let (time, errand) = keepers.lastErrand
         let since = max(time.rawValue, calmBegan.rawValue)
         guard simulation.now.rawValue - since > PlanRun.quietTime.rawValue else {
             return "the steward doesn't come to rest: \(errand)"
         }
-        guard keepers.isKnown(table.version) else { return "some node has an old table" }
+        guard keepers.isKnown(table.version, except: death?.node) else {
+            return "some node has an old table"
+        }
         for group in table.groups {
             if let problem = problem(with: group, table) { return problem }
         }
         return leftover(table)
     }
 
+    /// Nothing in the calm is a reason for replicas or leaders to stay until their plan's time is over.
+    private static func hasStoodStill(_ plan: KraftDirectory.Plan) -> Bool {
+        guard case .failed(let reason)? = plan.outcome else { return false }
+        return ![.split, .merge, .move].contains(plan.goal.kind)
+            && reason.hasPrefix("it wasn't done in time")
+    }
+
     private func problem(with group: GroupRecord, _ table: DirectoryTable) -> String? {
         let name = group.name.string
-        let active = table.nodes.filter { $0.mode == .active }.map(\.id)
+        let active = holders(table)
         let members = simulation.kinds(of: name)
         let isRight =
             members.count == min(group.copies, active.count)

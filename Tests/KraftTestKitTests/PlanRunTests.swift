@@ -25,6 +25,7 @@ import Testing
             done, \(sum("killed")) times the directory's leader was killed
             """)
         #expect(sum(" done") > 0 && sum("killed") > 0)
+        #expect(counts["nodes dead for good"] > 0 || _isDebugAssertConfiguration())
         // The two seeds of a debug build are too few for that.
         for kind in ["split", "merge", "leave"] where PlanRunTests.count > 2 {
             #expect(counts["\(kind) done"] > 0, "\(kind)")

@@ -167,6 +167,8 @@ final class SimulatedNode<Machine: StateMachine> {
         self.disk = disk
     }
 
+    /// It never starts again.
+    var isDestroyed = false
     var isUp: Bool { box != nil }
     var isPaused: Bool { pausedUntil != nil }
 

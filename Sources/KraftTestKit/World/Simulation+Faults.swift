@@ -49,9 +49,15 @@ extension Simulation {
     /// Starts a node that isn't running. It recovers from its disk.
     public func restart(_ node: NodeID) {
         let node = nodes[position(of: node)]
-        guard !node.isUp else { return }
+        guard !node.isUp, !node.isDestroyed else { return }
         pastCoverage.count(.restarts)
         boot(node)
+    }
+
+    /// The node loses power, and `restart` no longer starts it.
+    package func destroy(_ node: NodeID) {
+        nodes[position(of: node)].isDestroyed = true
+        crash(node)
     }
 
     /// Whether the node's process is running (perhaps paused).
