@@ -75,8 +75,8 @@ package final class PlanRun {
         usedNames = first.count
     }
 
-    /// Every fourth seed has one, if a node is left to take over. It has random numbers of its own, so
-    /// that the other seeds stay as they are.
+    /// Every fourth seed has one, if a node is left to take over. It has random numbers of its own,
+    /// so that the other seeds stay as they are.
     private static func death(
         seed: UInt64, _ plan: KraftTestKit.Plan
     ) -> (node: NodeID, time: Nanoseconds)? {
@@ -376,7 +376,8 @@ package final class PlanRun {
         return leftover(table)
     }
 
-    /// Nothing in the calm is a reason for replicas or leaders to stay until their plan's time is over.
+    /// Nothing in the calm is a reason for replicas or leaders to stay until their plan's time is
+    /// over.
     private static func hasStoodStill(_ plan: KraftDirectory.Plan) -> Bool {
         guard case .failed(let reason)? = plan.outcome else { return false }
         return ![.split, .merge, .move].contains(plan.goal.kind)

@@ -1,8 +1,8 @@
 import KraftRouting
 import RaftCore
 
-/// Something that the cluster is to achieve, whoever leads meanwhile. It fails if it gets no further: see
-/// `PlanDeadlines`.
+/// Something that the cluster is to achieve, whoever leads meanwhile. It fails if it gets no
+/// further: see `PlanDeadlines`.
 ///
 /// Only the goal is stored. `PlanStep` says what is missing, from what the groups report. So there is nothing
 /// to resume, and an order that is given twice does no harm.

@@ -198,8 +198,8 @@ extension Directory {
 
     // MARK: Replicas
 
-    /// A migration fails if its target is silent for so long, or for as long as it takes to give up the
-    /// target's replicas.
+    /// A migration fails if its target is silent for so long, or for as long as it takes to give up
+    /// the target's replicas.
     static let targetTime = Nanoseconds.seconds(30)
 
     private func migrate(

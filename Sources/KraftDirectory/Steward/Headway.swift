@@ -16,8 +16,8 @@ struct Headway {
     private var byNode: [NodeID: Instant] = [:]
     private var anywhere: Instant?
 
-    /// The last headway of a change that gives a replica to one of these nodes or takes one away. Without
-    /// nodes, that of any change.
+    /// The last headway of a change that gives a replica to one of these nodes or takes one away.
+    /// Without nodes, that of any change.
     func last(at nodes: [NodeID]) -> Instant? {
         nodes.isEmpty ? anywhere : nodes.compactMap { byNode[$0] }.max()
     }

@@ -3,14 +3,17 @@ import RaftCore
 
 /// Ends the plans that get no further. A new leader of the directory counts from the beginning.
 struct PlanDeadlines {
-    /// A split or merge that takes longer is given up, and so are keys that don't get on for so long.
+    /// A split or merge that takes longer is given up, and so are keys that don't get on for so
+    /// long.
     static let keysTime = Nanoseconds.seconds(600)
-    /// The same for replicas and leaders. It is longer, because placement doesn't move the replicas of
-    /// groups whose keys a plan changes.
+    /// The same for replicas and leaders. It is longer, because placement doesn't move the replicas
+    /// of groups whose keys a plan changes.
     static let replicasTime = Nanoseconds.seconds(900)
-    /// How long a plan waits for nodes to join, if a group is to have more replicas than there are nodes.
+    /// How long a plan waits for nodes to join, if a group is to have more replicas than there are
+    /// nodes.
     static let joinTime = Nanoseconds.seconds(60)
-    /// Other work on the same nodes counts as a plan's headway, but no plan runs for longer than this.
+    /// Other work on the same nodes counts as a plan's headway, but no plan runs for longer than
+    /// this.
     static let longestTime = Nanoseconds.seconds(24 * 3_600)
 
     private struct Watch {
@@ -40,7 +43,8 @@ struct PlanDeadlines {
         switch plan.goal {
         case .split, .merge: break
         case .move(let part, let giver, _):
-            // Much data takes long. Keys that were given back don't count as new ones when they go again.
+            // Much data takes long. Keys that were given back don't count as new ones when they go
+            // again.
             if let left = reports.group(giver)?.owned?.intersection(part),
                 watch.left.map({ $0 != left && left.isSubset(of: $0) }) ?? true
             {
@@ -68,7 +72,7 @@ struct PlanDeadlines {
             switch self {
             case .tooFewNodes(let count):
                 return .failed(
-                    "the cluster has only \(count) nodes: the group gets more replicas when others join"
+                    "the cluster has only \(count) nodes: more replicas follow when others join"
                 )
             case .late:
                 let reason = "it wasn't done in time, and waited for: \(step.waitsFor ?? "nothing")"

@@ -66,7 +66,8 @@ public struct Steward: Sendable {
     static let spareTime = Nanoseconds.seconds(600)
     /// How long a group has the wrong number of replicas before placement adds or removes any.
     static let copiesTime = Nanoseconds.seconds(3)
-    /// After this time without news there is no more haste. A plan may wait for long, for a node say.
+    /// After this time without news there is no more haste. A plan may wait for long, for a node
+    /// say.
     static let hasteTime = Nanoseconds.seconds(60)
     /// How long a group's new leader is told again and again.
     static let newsTime = Nanoseconds.seconds(10)

@@ -49,8 +49,8 @@ public struct GroupRecord: Hashable, Sendable {
     public var home = ""
     public internal(set) var version = Epoch(0)
 
-    /// Whether placement may merge it into the group before it. `publish` takes the pin from a group
-    /// whose border moves, so the name must also be like those that placement gives.
+    /// Whether placement may merge it into the group before it. `publish` takes the pin from a
+    /// group whose border moves, so the name must also be like those that placement gives.
     var isDisposable: Bool {
         guard !isPinned, let dot = name.string.lastIndex(of: ".") else { return false }
         return name.string[dot...].dropFirst().allSatisfy(\.isNumber)

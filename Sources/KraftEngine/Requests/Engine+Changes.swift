@@ -45,6 +45,8 @@ extension Engine {
             WaitingChange(change, origin: origin, deadline: deadline, now: now))
         noteDeadline(deadline, slot)
         tryChanges(of: slot, now: now)
+        // An idle group must wake up for the next try.
+        touch(slot)
     }
 
     /// Begins the waiting changes, or asks the leader to. Retries until the deadline, because the
@@ -115,8 +117,8 @@ extension Engine {
         }
     }
 
-    /// Why a change was refused with `conflict`, as far as this node knows. Nil if another change is
-    /// the reason.
+    /// Why a change was refused with `conflict`, as far as this node knows. Nil if another change
+    /// is the reason.
     package func objection(to change: MembershipChange, in slot: GroupSlot) -> String? {
         guard let voters = voters(after: change, slot.rawValue) else { return nil }
         if let objection = voters.objection { return objection }
@@ -154,7 +156,6 @@ extension Engine {
         takeChange(
             slot, forwarded.change, origin: origin,
             deadline: now + configuration.timing.electionTimeout, now: now)
-        touch(slot)
     }
 
     mutating func onChangeReply(_ place: Int, _ reply: NodeMessage.ChangeReply, now: Instant) {

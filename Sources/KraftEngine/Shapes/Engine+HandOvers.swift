@@ -239,8 +239,8 @@ extension Engine {
         writer.bytes.withUnsafeBytes { send($0, to: receiver, next, now: now) }
     }
 
-    /// The id that a part's receiver has now, as far as this node knows. A group that is recovered from
-    /// one replica keeps its log, so it answers for the old one.
+    /// The id that a part's receiver has now, as far as this node knows. A group that is recovered
+    /// from one replica keeps its log, so it answers for the old one.
     func receiver(of outgoing: Descriptor.Outgoing, from giver: GroupID) -> GroupID {
         groups.latestID(of: handOvers.successor(for: giver) ?? outgoing.receiver)
     }
