@@ -50,7 +50,7 @@ private struct Leases: KeyedStateMachine, PostponableStateMachine, BinaryCodable
 @Suite("A state is postponed when its clock jumps ahead")
 struct PostponeTests {
     private let head = TransactionHead(
-        id: TransactionID(process: 1, number: 1), home: KeyBytes("home")!, deadline: .zero)
+        id: TransactionID(process: 1, number: 1), home: KeyBytes("home"), deadline: .zero)
 
     private func at(_ time: UInt64) -> ApplyContext {
         ApplyContext(index: LogIndex(9), time: GroupTime(milliseconds: time))
@@ -72,7 +72,7 @@ struct PostponeTests {
         var store = KeyValueStore()
         _ = store.apply(try put("a", .after(milliseconds: 1_000)), at: at(time))
         _ = store.apply(try put("b", .never), at: at(time))
-        let share = share(try put("c", .after(milliseconds: 1_000)), on: KeyBytes("c")!)
+        let share = share(try put("c", .after(milliseconds: 1_000)), on: KeyBytes("c"))
         _ = store.apply(TransactionCommand.prepare(head, share), at: at(time))
         return store
     }
@@ -88,7 +88,7 @@ struct PostponeTests {
         func machine(at time: UInt64) -> TransactionalMachine<Leases> {
             var machine = TransactionalMachine(Leases())
             _ = machine.apply(.own(.init(key: "a")), at: at(time))
-            let share = share(Leases.Take(key: "b"), on: KeyBytes("b")!)
+            let share = share(Leases.Take(key: "b"), on: KeyBytes("b"))
             _ = machine.apply(TransactionCommand.prepare(head, share), at: at(time))
             return machine
         }

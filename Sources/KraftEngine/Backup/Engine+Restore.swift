@@ -15,6 +15,13 @@ extension Engine {
         self.order(ShapeOrder.restore(order), slot, .local(token), deadline: deadline)
     }
 
+    /// Whether a piece that ends a slice is the next one. Otherwise its slice can't be tried.
+    package func awaits(_ piece: RestorePiece, _ slot: GroupSlot) -> Bool {
+        piece.ends == .nothing
+            || groups[slot.rawValue].shape?.restoration?.phase
+                == .loading(attempt: piece.attempt, pieceCount: piece.number)
+    }
+
     /// What the state machine would unpack if this piece were applied now; nil if nothing. The
     /// leader tries it first, because replicas halt at what they can't unpack.
     package func content(completedBy piece: RestorePiece, _ slot: GroupSlot) -> [UInt8]? {

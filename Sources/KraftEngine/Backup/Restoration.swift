@@ -87,7 +87,10 @@ extension RestoreSlice {
             let content = Array(try reader.read(count: reader.remaining))
             return RestoreSlice(time: time, version: version, sessions: sessions, content: content)
         }
-        guard let slice else { return nil }
+        // Clocks and versions need room to rise.
+        guard let slice, slice.time.milliseconds < 1 << 48, slice.version < 1 << 60,
+            slice.sessions?.clock ?? 0 < 1 << 48
+        else { return nil }
         self = slice
     }
 }

@@ -17,7 +17,7 @@ extension SessionTable {
     /// Without the opened sessions; nil if nothing is left. A group refuses commands of opened sessions that it doesn't
     /// know, but would carry out those of brief ones. So these must go wherever their keys go.
     var onlyBrief: SessionTable? {
-        guard let brief, brief.count > 0 else { return nil }
+        guard let brief else { return nil }
         var table = SessionTable()
         (table.clock, table.brief) = (clock, brief)
         return table

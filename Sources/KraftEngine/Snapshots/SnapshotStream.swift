@@ -2,8 +2,8 @@ import RaftCore
 
 /// Checks a snapshot file while its bytes arrive, split in any way. Buffers at most one frame.
 struct SnapshotStream {
-    /// The largest engine state. A full table of sessions with all their replies takes less.
-    static let engineStateLimit = 512 << 20
+    /// The largest engine state. Full tables of open and brief sessions with all their replies take less.
+    static let engineStateLimit = 3 << 30
 
     private var decoder: SnapshotDecoder
     /// The first bytes of the next part.

@@ -138,7 +138,10 @@ package final class BackupService: Sendable {
         _ marks: [BackupMark], _ cut: UInt64, _ node: RunningNode,
         _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> [(GroupName, FrozenGroup)] {
-        try await marks.map(atOnce: 1_024) { [self] mark throws(KraftError) in
+        guard Set(marks.map(\.name)).count == marks.count else {
+            throw KraftError(.badRequest, "marks: a group stands twice")
+        }
+        return try await marks.map(atOnce: 1_024) { [self] mark throws(KraftError) in
             let name = try member(mark.name.string)
             let runtime = try node.runtime(of: name)
             // Another leader may have gone on without this one's knowledge.

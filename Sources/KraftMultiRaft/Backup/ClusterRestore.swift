@@ -12,7 +12,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     private let contents: BackupContents<Machine>
     private let only: [String]?
     private let timeout: Duration
-    private let plan: RestorePlan
+    private var plan: RestorePlan
 
     /// - `only`: the groups that get their keys; nil means all.
     /// - `timeout`: for each request.
@@ -39,6 +39,11 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
 
     /// Returns when all groups serve the backup.
     package func run() async throws(KraftError) {
+        var restore = self
+        try await restore.carryOut()
+    }
+
+    private mutating func carryOut() async throws(KraftError) {
         var wait = GrowingPause()
         var deadline: ContinuousClock.Instant?
         var mostWhole = 0
@@ -46,7 +51,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         while true {
             do throws(KraftError) {
                 let groups = try await look()
-                let whole = groups.count { plan.isWhole($0.mark) }
+                let whole = groups.count { [plan] in plan.isWhole($0.mark) }
                 if whole > mostWhole { (mostWhole, deadline) = (whole, nil) }
                 switch plan.step(groups.map(\.mark), isOpening: isOpening) {
                 case .refuse(let used, let cancel): throw await refuse(used, cancel: cancel, groups)
@@ -63,6 +68,8 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
                 }
             } catch {
                 guard error.isPassing else { throw error }
+                // A piece may still be on its way. It must not count for the next load.
+                plan = RestorePlan(backup: plan.backup, attempt: plan.attempt &+ 1)
                 let end = deadline ?? ContinuousClock.now + timeout
                 deadline = end
                 let failure = "the restore isn't complete, run it again: \(error.message)"

@@ -24,9 +24,11 @@ extension NodeDriver {
     func trial(
         of piece: RestorePiece, _ name: GroupName
     ) throws(KraftError) -> (MachineBox, [UInt8])? {
-        guard isServing, let slot = engine.slot(of: name),
-            let content = engine.content(completedBy: piece, slot)
-        else { return nil }
+        guard isServing, let slot = engine.slot(of: name) else { return nil }
+        guard engine.awaits(piece, slot) else {
+            throw KraftError(.staleRoute, "\(name) doesn't wait for this piece", group: name)
+        }
+        guard let content = engine.content(completedBy: piece, slot) else { return nil }
         return (try emptyMachine(name), content)
     }
 

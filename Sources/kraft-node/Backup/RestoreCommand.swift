@@ -84,6 +84,9 @@ struct RestoreCommand: AsyncParsableCommand {
             "the backup of cluster '\(manifest.clusterID)' is sound: \(manifest.groups.count) "
                 + "groups, \(manifest.groups.reduce(0) { $0 + $1.bytes }) bytes")
         if !keys.contents.isOneCut { complain("warning: \(BackupCommand.notOneCut)") }
+        if keys.haveMoved, let gap = keys.contents.gap {
+            complain("warning: the backup doesn't have all keys: \(gap)")
+        }
         if case let count = keys.contents.openTransactionCount, count > 0 {
             print("\(count) transactions were open: those that were committed take effect")
         }
