@@ -22,7 +22,7 @@ struct FolderTests {
             }
             #expect(try await nodes[1].initializeCluster())
             for (place, creation) in creations.enumerated() {
-                #expect(try await creation.value.propose(1) == place + 1)
+                #expect(try await creation.value.propose(1) == Int64(place + 1))
             }
             #expect(try await !nodes[2].initializeCluster())
         }
@@ -34,7 +34,7 @@ struct FolderTests {
     func `a node doesn't start without a part of its folder`(parts: [String]) async throws {
         try await AdapterCluster.with(nodes: 1) { cluster in
             let configuration = try cluster.configuration(1)
-            func sum(adding number: Int) async throws -> Int {
+            func sum(adding number: Int64) async throws -> Int64 {
                 let node = try KraftMultiRaft(configuration)
                 try await node.start()
                 try await cluster.openGroups(on: node)
