@@ -49,6 +49,8 @@ struct DurabilityTests {
         for moment in UInt64(0)..<120 {
             let cluster = makeCluster(seed: 1_000 + moment)
             let leader = cluster.elect()
+            // Until the nodes have logged what they know of each other's logs.
+            cluster.run(for: .seconds(2))
             var acknowledged: [UInt64] = []
             for id in UInt64(1)...5 {
                 cluster.propose(on: leader, group: "g", AuditLog.Command(id: id, padding: 3_000)) {

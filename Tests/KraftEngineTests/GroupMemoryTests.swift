@@ -180,6 +180,7 @@ private struct ColdField {
             .init(
                 "vouchers", [Voucher(replica: Replica(2), boot: 1)], default: [],
                 { $0.vouchers }, { $0.vouchers = $1 }),
+            .init("pausedUntil", time, default: .zero, { $0.pausedUntil }, { $0.pausedUntil = $1 }),
             .init("nextRepair", time, default: .zero, { $0.nextRepair }, { $0.nextRepair = $1 }),
             .init(
                 "snapshotPolicy", policy, default: nil, { $0.snapshotPolicy },

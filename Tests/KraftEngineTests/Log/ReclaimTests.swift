@@ -151,7 +151,7 @@ struct ReclaimTests {
         #expect(again.engine.groups.removedIncarnation(of: name) == 1)
         #expect(again.engine.lives.record.store == node.engine.lives.record.store)
         #expect(again.engine.lives.record.lives == 2)
-        #expect(again.engine.lives.newest.first == .init(number: 1, boot: 1))
+        #expect(again.engine.lives.newest.first == .init(number: 1, boot: 1, firstBatch: 1))
     }
 
     @Test("a damaged group stays damaged after the evidence was freed")

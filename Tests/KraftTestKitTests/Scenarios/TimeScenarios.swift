@@ -1,7 +1,8 @@
-import KraftEngine
-import KraftTestKit
 import RaftCore
 import Testing
+
+@testable import KraftEngine
+@testable import KraftTestKit
 
 @Suite("Scenarios: deadlines, and wall clocks that jump")
 struct TimeScenarios {
@@ -105,9 +106,14 @@ struct TimeScenarios {
                 Issue.record("no deadline")
                 return
             }
-            while stage.simulation.wallClock < deadline + .milliseconds(2) {
+            // The leader knows the time from beats, in whole milliseconds, so it is a few behind.
+            let host = stage.simulation.nodes[stage.simulation.position(of: leader)]
+            while host.box?.engine.clock.time(at: stage.simulation.instant(host)) ?? .never
+                < deadline
+            {
                 stage.simulation.run(for: .microseconds(500))
             }
+            #expect(stage.simulation.wallClock <= deadline + .milliseconds(4), "seed \(seed)")
             for node in stage.nodes {
                 for freshness in [ReadFreshness.linearizable, .lease] {
                     #expect(stage.look(for: id, on: node, freshness) == .expired, "seed \(seed)")
