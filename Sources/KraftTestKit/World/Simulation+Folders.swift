@@ -67,7 +67,8 @@ extension Simulation {
             Engine(configuration, directory: &copy, boot: .max, seed: 1, now: .zero))
     }
 
-    /// Lets a node in again as soon as another one has refused it, as the directory does.
+    /// Lets a node in again as soon as another one has refused it, as the directory does. That may
+    /// be needed again if damage to its log makes it forget the id that it has taken.
     private func letIn(_ node: SimulatedNode<Machine>) {
         after(.milliseconds(300)) { [self] in
             let peers = node.box?.engine.peerStatus(now: instant(node)) ?? []
@@ -80,6 +81,7 @@ extension Simulation {
                 guard let stranger = seen?.first(where: { $0.node == node.id })?.stranger else {
                     continue
                 }
+                rolledBack = node.position
                 let token = begin(.readmission, on: other, group: 0)
                 do throws(KraftError) {
                     try other.box?.engine.readmit(

@@ -60,7 +60,7 @@ extension Simulation {
         configuration.limits = options.limits
         configuration.snapshots = options.snapshots
         // Every other restart goes back, as long as no node has marked its folder.
-        if options.beginsWithOldestFormat, node.life % 2 == 1,
+        if options.beginsWithOldestFormat, node.life % 2 == 1, rolledBack == nil,
             nodes.allSatisfy({ $0.disk.hasOldestFormat })
         {
             configuration.newestFormat = .oldest
