@@ -88,17 +88,20 @@ public struct SwarmSummary: Sendable {
     public var numbers: [UInt64] {
         [UInt64(seeds), UInt64(standardSeeds), simulatedNanoseconds, UInt64(violations)]
             + Coverage.Counter.allCases.map { coverage[$0] } + injected
+            + [UInt64(partsEmptied), UInt64(foldersRolledBack)]
     }
 
     /// Nil if the numbers come from another build.
     public init?(numbers: [UInt64]) {
         let counters = Coverage.Counter.allCases
-        guard numbers.count == 4 + counters.count + injected.count else { return nil }
+        guard numbers.count == 4 + counters.count + injected.count + 2 else { return nil }
         seeds = Int(numbers[0])
         standardSeeds = Int(numbers[1])
         simulatedNanoseconds = numbers[2]
         violations = Int(numbers[3])
         for counter in counters { coverage[counter] = numbers[4 + counter.rawValue] }
-        injected = Array(numbers[(4 + counters.count)...])
+        injected = Array(numbers[(4 + counters.count)...].dropLast(2))
+        partsEmptied = Int(numbers[numbers.count - 2])
+        foldersRolledBack = Int(numbers[numbers.count - 1])
     }
 }

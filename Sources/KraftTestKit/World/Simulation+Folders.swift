@@ -74,7 +74,7 @@ extension Simulation {
             let peers = node.box?.engine.peerStatus(now: instant(node)) ?? []
             guard !peers.contains(where: \.isConnected) else {
                 rolledBack = nil
-                return
+                return letIn(node)
             }
             for other in nodes where !other.isPaused && !other.isFenced {
                 let seen = other.box?.engine.peerStatus(now: instant(other))
