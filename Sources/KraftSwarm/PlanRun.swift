@@ -359,7 +359,10 @@ package final class PlanRun {
             let reason = keepers.reason(for: plan, in: directory)
             return "plan \(plan.id), \(plan.goal), still waits for \(reason)"
         }
-        if let plan = directory.plans.first(where: PlanRun.hasStoodStill) {
+        // A node that would leave too few living ones waits for the dead one, and then stays.
+        let isNeeded = death != nil && holders(directory.table).count <= PlanRun.leastNodes
+        let owed = directory.plans.filter { $0.goal.kind != .leave || !isNeeded }
+        if let plan = owed.first(where: PlanRun.hasStoodStill) {
             return "plan \(plan.id), \(plan.goal), was given up: \(plan.outcome ?? .done)"
         }
         let (time, errand) = keepers.lastErrand
