@@ -13,7 +13,10 @@ extension Engine {
                 return badFrame(place, "a malformed message", now: now)
             }
             onMessage(place, message, now: now)
-            guard peers[place].link.isOpen(on: connection), !isFenced else { return }
+            // Field by field: a call would copy the whole link for each message.
+            guard peers[place].link.state != .down, peers[place].link.connection == connection,
+                !isFenced
+            else { return }
         }
     }
 
