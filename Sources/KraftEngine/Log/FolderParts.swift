@@ -40,8 +40,8 @@ struct FolderParts {
             }
             // Some releases don't mark their folders, and a copy may leave the mark out.
             let needed = log.groups.compactMap { $0.snapshot?.name }
-            let isThere =
-                needed.isEmpty ? marks.folder == nil : !Set(snapshots).isDisjoint(with: needed)
+            let held = Set(snapshots)  // ordered: looked up only
+            let isThere = needed.isEmpty ? marks.folder == nil : !held.isDisjoint(with: needed)
             guard marks.snapshots != nil || isThere else {
                 throw .missingPart("its snapshots are missing")
             }
