@@ -78,8 +78,10 @@ struct SwarmTests {
         // 11652: a log that its groups nearly fill took its disk for full for ever.
         // 1974: a group was removed in the turn in which a read of it could be answered.
         // 39852: replicas of 151 groups were replaced one after the other, each by changes of members.
-        // 100540, 100725: an older copy is started with the old program, or forgets the id that it took.
-        for seed in [UInt64(11_928), 11_652, 13_332, 14_116, 1_974, 39_852, 100_540, 100_725] {
+        // 100540, 100725, 200353: an older copy gets the old program, or forgets the id that it took.
+        for seed in [
+            UInt64(11_928), 11_652, 13_332, 14_116, 1_974, 39_852, 100_540, 100_725, 200_353,
+        ] {
             let report = SwarmRun.run(seed: seed)
             #expect(report.violations.isEmpty, "seed \(seed): \(report.violations)")
         }

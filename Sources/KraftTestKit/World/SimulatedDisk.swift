@@ -80,6 +80,7 @@ final class SimulatedDisk: LogDirectory {
     /// Where the last synced write begins.
     private var lastSync: (segment: UInt64, offset: Int) = (0, 0)
 
+    private(set) var wasRolledBack = false
     private var folderMarks = FolderMarks()
 
     init(random: SeededRandom) { self.random = random }
@@ -96,7 +97,7 @@ final class SimulatedDisk: LogDirectory {
     /// Puts an older copy in the place of everything on the disk.
     func rollBack(to copy: SimulatedDisk) {
         takeFiles(of: copy)
-        isDecayed = true
+        (isDecayed, wasRolledBack) = (true, true)
     }
 
     private func takeFiles(of other: SimulatedDisk) {

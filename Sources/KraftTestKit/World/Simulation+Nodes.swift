@@ -365,7 +365,8 @@ extension Simulation {
             }
         case .restoreFailed(_, let reason):
             note("node \(node.id) can't restore a group's state: \(reason)")
-        case .folderDoubted where rolledBack != node.position:
+        case .folderDoubted where node.disk.wasRolledBack: rolledBack = node.position
+        case .folderDoubted:
             report((.durability, "node \(node.id) doubts its folder without a reason"))
         case .replicaDamaged(_, let reason):
             note("node \(node.id) lost a group's state: \(reason)")
