@@ -20,6 +20,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         /// The keys that must be taken from its parcel.
         var parcel: KeyPart?
         var byteCount: UInt64
+        var time: GroupTime
 
         func mayHave(_ part: KeyPart) -> Bool {
             guard let owned = descriptor?.owned, owned.placement == part.placement else {
@@ -40,6 +41,8 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
     /// Whether two states have a key in common. Needed for files that don't say which keys they have.
     package var overlap: @Sendable (Machine, Machine) -> Bool = { _, _ in false }
     package var sliceSizeBytes = 1 << 20
+    /// The true time, if it is known. A file's clock may be ahead of it.
+    package var now: GroupTime?
 
     /// Identifies the backup.
     package private(set) var id: UInt64 = 0
@@ -80,7 +83,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
             files.append(
                 Summary(
                     file: name, name: file.name, descriptor: file.state.shape?.descriptor ?? first,
-                    byteCount: byteCount))
+                    byteCount: byteCount, time: file.state.time))
             identity.writeString(file.name.fileName)
         }
         id = RunningChecksum.of(identity.bytes)
@@ -158,7 +161,11 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         var sessions: [SessionTable?] = parts.map { _ in nil }
         var united: SessionTable?
         var isExact = parts.map { _ in false }
-        for (summary, takers) in zip(files, self.takers(among: parts)) where !takers.isEmpty {
+        let sources = zip(files, self.takers(among: parts))
+        for (summary, takers) in sources {
+            for place in takers { times[place] = max(times[place], summary.time) }
+        }
+        for (summary, takers) in sources where !takers.isEmpty {
             var file = try resolved(summary)
             if let table = unitesSessions ? file.state.sessions : file.state.sessions?.onlyBrief {
                 if united == nil { united = SessionTable() }
@@ -168,8 +175,9 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
                 let fits = summary.parcel == nil && summary.descriptor?.owned == parts[place]
                 if fits { (isExact[place], sessions[place]) = (true, file.state.sessions) }
                 let found = fits ? file.machine : file.machine.split(off: parts[place])
-                try add(found, to: &machines[place], from: summary.file)
-                times[place] = max(times[place], file.state.time)
+                try add(
+                    postponed(found, from: summary.time, to: times[place]), to: &machines[place],
+                    from: summary.file)
             }
         }
         return parts.indices.map { place in
@@ -178,6 +186,17 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
                 version: lastVersion, sessions: isExact[place] ? sessions[place] : united,
                 sliceSizeBytes: sliceSizeBytes)
         }
+    }
+
+    /// A group goes on with the latest clock of its files. If that is ahead of the true time, the keys of
+    /// the other files keep the time that they have left.
+    private func postponed(_ machine: Machine, from own: GroupTime, to latest: GroupTime) -> Machine
+    {
+        guard let start = now.map({ max($0, own) }), start < latest,
+            var later = machine as? any PostponableStateMachine
+        else { return machine }
+        later.postpone(by: .milliseconds(latest.milliseconds - start.milliseconds))
+        return later as? Machine ?? machine
     }
 
     private func emptyMachine() -> Machine {

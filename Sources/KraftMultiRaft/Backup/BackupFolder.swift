@@ -55,7 +55,7 @@ package struct BackupFolder: Sendable {
         of files: [String], firstPart: (GroupName) -> KeyPart?,
         make: @escaping @Sendable () -> Machine
     ) throws(KraftError) -> BackupContents<Machine> {
-        try BackupContents(files: files, firstPart: firstPart, make: make) { name in
+        var contents = try BackupContents(files: files, firstPart: firstPart, make: make) { name in
             let file = try open(name)
             var offset = 0
             return {
@@ -64,6 +64,8 @@ package struct BackupFolder: Sendable {
                 return part
             }
         }
+        contents.now = GroupTime(milliseconds: EventLoop.wallClockMilliseconds)
+        return contents
     }
 
     /// Begins a new file. It appears under its name only after `finish`.

@@ -31,13 +31,14 @@ struct BackupKeysTests {
 
     /// A group's backup.
     private func file(
-        _ name: String, epoch: Epoch = Epoch(2), _ store: KeyValueStore = KeyValueStore()
+        _ name: String, epoch: Epoch = Epoch(2), _ store: KeyValueStore = KeyValueStore(),
+        time: GroupTime = .zero
     ) throws -> [UInt8] {
         // Each group has a session of its own.
         var sessions = SessionTable()
         _ = sessions.open(BackupKeysTests.session(of: name), ttl: 60_000, at: LogIndex(2))
         let state = EngineState(
-            name: try #require(GroupName(name)), incarnation: 1, epoch: epoch,
+            name: try #require(GroupName(name)), incarnation: 1, epoch: epoch, time: time,
             configuration: .init(
                 index: LogIndex(1), membership: try #require(Membership(voters: [1]))),
             sessions: sessions)
@@ -60,7 +61,7 @@ struct BackupKeysTests {
     /// Calls `body` with a backup that has these files.
     private func withBackup(
         _ files: [(name: String, store: KeyValueStore)], epoch: Epoch = Epoch(2),
-        isEarly: Bool = false, _ body: (BackupKeys) throws -> Void
+        isEarly: Bool = false, times: [String: GroupTime] = [:], _ body: (BackupKeys) throws -> Void
     ) throws {
         let path = FileManager.default.temporaryDirectory
             .appendingPathComponent("kraft-backup-\(UUID().uuidString)").path
@@ -69,7 +70,7 @@ struct BackupKeysTests {
         try folder.make()
         var items: [BackupManifest.Item] = []
         for (name, store) in files {
-            let bytes = try file(name, epoch: epoch, store)
+            let bytes = try file(name, epoch: epoch, store, time: times[name] ?? .zero)
             var draft = try folder.begin(BackupManifest.Item.fileName(of: name))
             try draft.append(bytes)
             try folder.finish(draft)
@@ -103,6 +104,24 @@ struct BackupKeysTests {
                 let place = try #require(router.parts.firstIndex { $0.group == owner })
                 #expect(stores[place].answer(.get(key)) == old.answer(.get(key)))
             }
+        }
+    }
+
+    @Test(arguments: [(3_600, 3_600), (0, 0), (-30, 0)])
+    func `keys keep their time to live beside those of a group whose clock is ahead`(
+        ahead: Int, postponed: Int
+    ) throws {
+        let now = GroupTime(milliseconds: UInt64(Date().timeIntervalSince1970 * 1_000))
+        let idle = now + .seconds(-100)
+        var store = KeyValueStore()
+        _ = store.apply(
+            .put(try BackupKeysTests.key(1), value: [1], expiry: .after(milliseconds: 700_000)),
+            at: ApplyContext(index: LogIndex(5), time: idle))
+        let times = ["kv-0": idle, "kv-0.2": now + .seconds(ahead)]
+        try withBackup([("kv-0", store), ("kv-0.2", KeyValueStore())], times: times) { keys in
+            let left = try #require(try stores(keys, groupCount: 1)[0].nextDeadline) - now
+            #expect(left <= .seconds(600 + postponed))
+            #expect(left >= .seconds(600 + max(0, postponed - 300)))
         }
     }
 
