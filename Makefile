@@ -90,12 +90,14 @@ test: setup-tests lint build ## lint, all tests, quick benchmark, guards, exampl
 	@scripts/test $(BIN) $(TEST_SECONDS) $(BENCH_SECONDS) $(EXAMPLE_SECONDS) $(CONFIG)
 
 check: setup ## lint and the tests of values, without the long searches: for between commits
+	@scripts/setup jq
 	@scripts/setup-lint
 	@scripts/lint --changed
 	@scripts/mutate --check
 	@scripts/check $(TEST_SECONDS) $(STRICT)
 
 lint: ## checks format, imports, purity of the values, scripts, and that all mutants apply
+	@scripts/setup jq
 	@scripts/setup-lint
 	@scripts/lint --self-test
 	@scripts/bench-guard --self-test
@@ -104,8 +106,8 @@ lint: ## checks format, imports, purity of the values, scripts, and that all mut
 	@scripts/check-manifest
 
 format: ## formats the Swift sources in place
-	@swift format -i --parallel --recursive Package.swift Sources Tests/*Tests Benchmarks \
-		$(wildcard Examples/*/Package.swift Examples/*/Sources Examples/*/Tests)
+	@swift format -i --parallel --recursive Package.swift Sources Tests/*Tests Tests/BugHunting \
+		Benchmarks $(wildcard Examples/*/Package.swift Examples/*/Sources Examples/*/Tests)
 
 releases: build ## checks that the programs and data of earlier releases still work
 	@scripts/setup jq python3

@@ -22,6 +22,26 @@ let engine = isDemo ? ours + [.unsafeFlags(["-O"])] : ours
 let argumentParser = Target.Dependency.product(
     name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["Tools"]))
 
+let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
+
+/// A module that is named after its folder. It may import what it depends on, directly or not.
+/// `scripts/lint` checks that, and that no module depends on a higher floor.
+@MainActor func module(
+    _ path: String, _ dependencies: [Target.Dependency], _ settings: [SwiftSetting] = ours
+) -> Target {
+    .target(
+        name: name(of: path), dependencies: dependencies, path: path, exclude: ["README.md"],
+        swiftSettings: settings)
+}
+
+@MainActor func program(_ path: String, _ dependencies: [Target.Dependency]) -> Target {
+    .executableTarget(
+        name: name(of: path), dependencies: dependencies, path: path, exclude: ["README.md"],
+        swiftSettings: ours)
+}
+
+func name(of path: String) -> String { String(path.reversed().prefix { $0 != "/" }.reversed()) }
+
 let package = Package(
     name: "kraft",
     platforms: [.macOS(.v26)],
@@ -64,124 +84,63 @@ let package = Package(
             name: "CKraftVersion", path: "CSources/CKraftVersion",
             cSettings: [.define("KRAFT_COMMIT", to: "\"\(commit)\"")]),
 
-        // Values: no IO, clock, dice or tasks.
-        .target(name: "RaftCore", exclude: ["README.md"], swiftSettings: busy),
-        .target(
-            name: "KraftRouting", dependencies: ["CXXHash"], exclude: ["README.md"],
-            swiftSettings: busy),
-        .target(
-            name: "KraftBase", dependencies: ["RaftCore", "KraftRouting"], exclude: ["README.md"],
-            swiftSettings: busy),
-        .target(
-            name: "KraftMachines",
-            dependencies: ["KraftBase", "KraftRouting", "RaftCore", "CXXHash"],
-            exclude: ["README.md"], swiftSettings: busy),
-        .target(
-            name: "KraftEngine",
-            dependencies: [
-                "KraftMachines", "RaftCore", "KraftRouting", "CXXHash",
-                .product(name: "DequeModule", package: "swift-collections"),
-            ], exclude: ["README.md"], swiftSettings: engine),
-        .target(
-            name: "KraftDeprecated", dependencies: ["KraftMachines"], exclude: ["README.md"],
-            swiftSettings: ours),
-        .target(
-            name: "KraftKeyValue", dependencies: ["KraftMachines", "CXXHash"],
-            exclude: ["README.md"], swiftSettings: busy),
+        // No IO, clock, dice or tasks.
+        module("Sources/Values/RaftCore", [], busy),
+        module("Sources/Values/KraftRouting", ["CXXHash"], busy),
+        module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting"], busy),
+        module("Sources/Values/KraftMachines", ["KraftBase", "CXXHash"], busy),
+        module("Sources/Values/KraftEngine", ["KraftMachines", deque], engine),
+        module("Sources/Values/KraftDeprecated", ["KraftMachines"]),
+        module("Sources/Values/KraftDirectory", ["KraftEngine"]),
+        module("Sources/Values/KraftHTTP", []),
 
-        .target(
-            name: "KraftDirectory", dependencies: ["KraftMachines", "KraftRouting", "RaftCore"],
-            exclude: ["README.md"], swiftSettings: ours),
-        .target(
-            name: "KraftReports", dependencies: ["KraftDirectory", "KraftEngine", "RaftCore"],
-            exclude: ["README.md"], swiftSettings: ours),
-
-        .target(name: "KraftHTTP", exclude: ["README.md"], swiftSettings: ours),
-
-        .target(
-            name: "KraftRedis", dependencies: ["KraftKeyValue", "KraftBase"],
-            exclude: ["README.md"], swiftSettings: busy),
-
-        // Shells: async, threads, sockets, files.
-        .target(
-            name: "KraftKeyspaces", dependencies: ["KraftBase", "KraftRouting", "RaftCore"],
-            exclude: ["README.md"], swiftSettings: ours),
-        .target(
-            name: "KraftLoop", dependencies: ["CKraftUV"], exclude: ["README.md"],
-            swiftSettings: ours),
-        .target(
-            name: "KraftMultiRaft",
-            dependencies: [
-                "KraftEngine", "KraftKeyspaces", "KraftRouting", "KraftLoop", "KraftDeprecated",
+        // Async, threads, sockets, files.
+        module("Sources/Runtime/KraftLoop", ["CKraftUV"]),
+        module("Sources/Runtime/KraftKeyspaces", ["KraftBase"]),
+        module(
+            "Sources/Runtime/KraftMultiRaft",
+            [
+                "KraftDirectory", "KraftKeyspaces", "KraftLoop", "KraftDeprecated",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "Metrics", package: "swift-metrics"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
-            ], exclude: ["README.md"], swiftSettings: ours),
+            ]),
         // What programs import: names of the modules above, and nothing else.
-        .target(
-            name: "Kraft",
-            dependencies: [
-                "KraftMultiRaft", "KraftKeyspaces", "KraftEngine", "KraftMachines", "KraftBase",
-                "KraftRouting", "RaftCore",
-            ],
-            exclude: ["README.md"], swiftSettings: ours),
-        .target(
-            name: "KraftAdmin",
-            dependencies: [
-                "KraftMultiRaft", "KraftKeyValue", "KraftDirectory", "KraftReports", "KraftLoop",
-                "KraftHTTP", "KraftRedis",
-            ], exclude: ["README.md"], swiftSettings: ours),
-        .target(
-            name: "KraftHTTPClient", dependencies: ["KraftLoop", "KraftHTTP"],
-            exclude: ["README.md"], swiftSettings: ours),
+        module("Sources/Runtime/Kraft", ["KraftMultiRaft"]),
+        module("Sources/Runtime/KraftHTTPClient", ["KraftLoop", "KraftHTTP"]),
         // For programs outside the cluster. Links no engine.
-        .target(
-            name: "KraftClient",
-            dependencies: [
-                "KraftKeyspaces", "KraftBase", "KraftRouting", "RaftCore", "KraftLoop",
-                "KraftHTTPClient",
-            ], exclude: ["README.md"], swiftSettings: ours),
-        // The demo's writes, and what must be there after them.
-        .target(
-            name: "KraftLoad", dependencies: ["KraftLoop", "KraftRedis"], exclude: ["README.md"],
-            swiftSettings: busy),
-        .executableTarget(
-            name: "kraft-node",
-            dependencies: [
-                "KraftAdmin", "KraftLoad", "KraftHTTPClient", "KraftMultiRaft", "KraftKeyValue",
-                "KraftLoop", "KraftDirectory", "CKraftVersion",
-                .product(name: "Yams", package: "Yams", condition: .when(traits: ["Tools"])),
-                argumentParser,
-            ], exclude: ["README.md"], swiftSettings: ours),
+        module("Sources/Runtime/KraftClient", ["KraftKeyspaces", "KraftHTTPClient"]),
 
-        // What the programs that look for bugs have in common.
-        .target(name: "KraftConsole", exclude: ["README.md"], swiftSettings: ours),
+        module(
+            "Sources/Server/KraftServer",
+            ["KraftMultiRaft", "KraftKeyValue", "KraftDirectory", "KraftHTTP", "KraftRedis"]),
+
+        module("Sources/Services/KeyValue/KraftKeyValue", ["KraftMachines"], busy),
+        module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"], busy),
+
+        // The demo's writes, and what must be there after them.
+        module("Sources/Programs/KraftLoad", ["KraftLoop", "KraftRedis"], busy),
+        program(
+            "Sources/Programs/kraft-node",
+            [
+                "KraftServer", "KraftLoad", "KraftHTTPClient", "CKraftVersion", argumentParser,
+                .product(name: "Yams", package: "Yams", condition: .when(traits: ["Tools"])),
+            ]),
 
         // The simulator: the same engine on simulated network, disk and clock.
-        .target(
-            name: "KraftTestKit", dependencies: ["KraftEngine"], exclude: ["README.md"],
-            swiftSettings: ours),
+        module("Sources/Testing/KraftTestKit", ["KraftEngine"]),
+
+        // What the programs that look for bugs have in common.
+        module("Tests/BugHunting/KraftConsole", []),
         // Runs of the simulator that need more than the engine. Users' tests don't.
-        .target(
-            name: "KraftSwarm",
-            dependencies: ["KraftTestKit", "KraftDirectory", "KraftReports", "KraftKeyValue"],
-            exclude: ["README.md"], swiftSettings: ours),
-        .executableTarget(
-            name: "kraft-sim", dependencies: ["KraftSwarm", "KraftTestKit", "KraftConsole"],
-            exclude: ["README.md"], swiftSettings: ours),
-
+        module("Tests/BugHunting/KraftSwarm", ["KraftTestKit", "KraftDirectory", "KraftKeyValue"]),
+        program("Tests/BugHunting/kraft-sim", ["KraftSwarm", "KraftConsole"]),
         // All states that a few replicas can reach, with the same core.
-        .executableTarget(
-            name: "kraft-explore", dependencies: ["RaftCore", "KraftConsole"],
-            exclude: ["README.md"], swiftSettings: ours),
-
+        program("Tests/BugHunting/kraft-explore", ["RaftCore", "KraftConsole"]),
         // Real nodes under fire, and their history checked.
-        .executableTarget(
-            name: "kraft-chaos",
-            dependencies: [
-                "KraftTestKit", "KraftConsole", "KraftHTTPClient", "KraftLoop",
-                argumentParser,
-            ], exclude: ["README.md"], swiftSettings: ours),
+        program(
+            "Tests/BugHunting/kraft-chaos",
+            ["KraftTestKit", "KraftConsole", "KraftHTTPClient", argumentParser]),
 
         .executableTarget(
             name: "kraft-bench",
@@ -242,8 +201,8 @@ let package = Package(
         .testTarget(
             name: "KraftNodeTests",
             dependencies: [
-                "kraft-node", "kraft-chaos", "KraftAdmin", "KraftClient", "KraftDirectory",
-                "KraftHTTP", "KraftHTTPClient", "KraftLoad", "KraftMultiRaft", "KraftReports",
+                "kraft-node", "kraft-chaos", "KraftServer", "KraftClient", "KraftDirectory",
+                "KraftHTTP", "KraftHTTPClient", "KraftLoad", "KraftMultiRaft",
                 "KraftTestKit",
             ], swiftSettings: waiting),
     ]

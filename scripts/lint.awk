@@ -1,5 +1,5 @@
 # Rules of scripts/lint that read Swift line by line. Prints path:line: [rule] what.
-# Variables: root (removed from the paths), lineLimit (lines per file).
+# Variables: root (removed from the paths), lineLimit (lines per file), graph (a file).
 #
 # Comments and string literals are blanked first, so that only code is checked.
 
@@ -45,50 +45,41 @@ function code_of(line,    out, at) {
     return out
 }
 
-# Which modules of this package a target may import. An empty answer means none.
-function allowed(target) {
-    if (target == "RaftCore") return " "
-    if (target == "KraftRouting") return " CXXHash "
-    if (target == "KraftBase") return " RaftCore KraftRouting "
-    if (target == "KraftMachines") return " KraftBase RaftCore KraftRouting CXXHash "
-    if (target == "KraftEngine") return " KraftMachines RaftCore KraftRouting CXXHash "
-    if (target == "KraftKeyValue") return " KraftBase KraftMachines KraftRouting RaftCore CXXHash "
-    if (target == "KraftDirectory") return " KraftMachines KraftRouting RaftCore "
-    if (target == "KraftReports") return " KraftDirectory KraftEngine RaftCore "
-    if (target == "KraftTestKit") return " KraftEngine KraftRouting RaftCore "
-    if (target == "KraftSwarm")
-        return " KraftTestKit KraftDirectory KraftReports KraftKeyValue KraftEngine KraftRouting " \
-            "RaftCore "
-    if (target == "KraftConsole") return " "
-    if (target == "KraftLoop") return " CKraftUV CLibuv "
-    if (target == "KraftKeyspaces") return " KraftBase KraftRouting RaftCore "
-    if (target == "KraftMultiRaft")
-        return " KraftEngine KraftKeyspaces KraftRouting RaftCore KraftLoop KraftDeprecated "
-    if (target == "KraftDeprecated") return " KraftMachines "
-    if (target == "Kraft")
-        return " KraftMultiRaft KraftKeyspaces KraftEngine KraftMachines KraftBase KraftRouting " \
-            "RaftCore "
-    if (target == "KraftAdmin")
-        return " KraftMultiRaft KraftKeyValue KraftEngine KraftRouting RaftCore KraftLoop " \
-            "KraftHTTP KraftRedis KraftDirectory KraftReports "
-    if (target == "KraftHTTP") return " "
-    if (target == "KraftRedis") return " KraftKeyValue KraftBase RaftCore "
-    if (target == "KraftHTTPClient") return " KraftHTTP KraftLoop "
-    if (target == "KraftClient")
-        return " KraftKeyspaces KraftBase KraftRouting RaftCore KraftLoop KraftHTTPClient "
-    if (target == "KraftLoad") return " KraftLoop KraftRedis "
-    if (target == "kraft-node")
-        return " KraftAdmin KraftLoad KraftHTTPClient KraftLoop KraftMultiRaft KraftKeyValue " \
-            "KraftEngine KraftRouting KraftDirectory RaftCore "
-    if (target == "kraft-sim")
-        return " KraftSwarm KraftTestKit KraftKeyValue KraftEngine KraftRouting RaftCore " \
-            "KraftConsole "
-    if (target == "kraft-explore") return " RaftCore KraftConsole "
-    if (target == "kraft-chaos") return " KraftTestKit KraftHTTPClient KraftConsole KraftLoop "
-    if (target == "kraft-bench")
-        return " KraftMultiRaft KraftKeyValue KraftDirectory KraftEngine KraftRouting RaftCore " \
-            "KraftLoop "
-    if (target == "kraft-guard") return " KraftEngine KraftRouting RaftCore "
+# Reads the module graph. Each line has a module's name, its folder, and what it depends on.
+BEGIN {
+    split("CSources Values Runtime Testing Server Services Programs", floors, " ")
+    for (i in floors) height[floors[i]] = i + 0
+    while ((getline line < graph) > 0) {
+        n = split(line, words, " ")
+        folderOf[words[1]] = words[2]
+        for (i = 3; i <= n; i++) below[words[1]] = below[words[1]] " " words[i]
+    }
+    for (name in folderOf) {
+        n = split(below[name], words, " ")
+        for (i = 1; i <= n; i++) if (floor_of(words[i]) > floor_of(name))
+            print "Package.swift:1: [import-direction] " name " must not depend on " words[i]
+    }
+}
+
+# Tests and benchmarks are above all floors.
+function floor_of(name,    part) {
+    split(folderOf[name], part, "/")
+    if (part[1] == "Sources") return height[part[2]]
+    return part[1] in height ? height[part[1]] : 100
+}
+
+# Whether a module depends on another one, directly or not.
+function reaches(name, other,    direct, count, place) {
+    count = split(below[name], direct, " ")
+    for (place = 1; place <= count; place++)
+        if (direct[place] == other || reaches(direct[place], other)) return 1
+    return 0
+}
+
+# The module that a file belongs to. Empty for tests and examples, which may import anything.
+function target_of(path,    name) {
+    if (path ~ /^(Tests\/[A-Za-z]*Tests|Examples)\//) return ""
+    for (name in folderOf) if (index(path, folderOf[name] "/") == 1) return name
     return ""
 }
 
@@ -103,15 +94,13 @@ function is_value_library(module) { return module ~ /^(DequeModule)$/ }
 FNR == 1 {
     path = FILENAME
     if (index(path, root "/") == 1) path = substr(path, length(root) + 2)
-    parts = split(path, part, "/")
-    target = (part[1] == "Sources" || part[1] == "Benchmarks") && parts > 2 ? part[2] : ""
-    isOrdered = target ~ /^(RaftCore|KraftRouting|KraftEngine|KraftKeyValue|KraftDirectory)$/ \
-        || target ~ /^(KraftBase|KraftMachines|KraftReports|KraftHTTP|KraftRedis)$/
+    target = target_of(path)
+    isOrdered = path ~ /^Sources\/Values\// || target ~ /^(KraftKeyValue|KraftRedis)$/
     isValue = isOrdered || target ~ /^(KraftTestKit|KraftSwarm)$/
     inText = 0
     marked = 0
-    if (target != "" && allowed(target) == "")
-        fail("import-direction", "target " target " is unknown to scripts/lint.awk")
+    if (target == "" && path ~ /^Sources\//)
+        fail("import-direction", "the file is in no module of Package.swift")
 }
 
 FNR == lineLimit + 1 { fail("file-length", "over " lineLimit " lines: split it") }
@@ -137,7 +126,7 @@ module ~ /^import / {
 
     if (module ~ /^(CLibuv|CKraftUV)$/ && target != "KraftLoop")
         fail("libuv", "only KraftLoop imports " module)
-    else if (target != "" && is_ours(module) && !index(allowed(target), " " module " "))
+    else if (target != "" && is_ours(module) && !reaches(target, module))
         fail("import-direction", target " must not import " module)
     else if (isValue && !is_ours(module) && !is_value_library(module))
         fail("value-import", target " is made of values: it must not import " module)

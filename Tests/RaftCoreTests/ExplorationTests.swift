@@ -3,7 +3,7 @@ import Testing
 @testable import RaftCore
 @testable import kraft_explore
 
-/// All states that a few replicas can reach within bounds. See `Sources/kraft-explore`.
+/// All states that a few replicas can reach within bounds. See `Tests/BugHunting/kraft-explore`.
 @Suite("Exploration")
 struct ExplorationTests {
     @Test("no state within the bounds breaks an invariant", arguments: Bounds.all.map(\.name))

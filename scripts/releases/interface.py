@@ -92,11 +92,15 @@ class Interface:
             if symbol.kind == "typealias" and target in types and symbol.name not in types:
                 self.aliases[symbol.name] = target
 
+    @staticmethod
+    def folder(target: dict[str, str]) -> str:
+        return target.get("path") or f"Sources/{target['name']}"
+
     def needed(self, names: Iterable[str]) -> set[str]:
         """These modules, and all in Sources that they depend on."""
         found: set[str] = set()
         for target in self.manifest["targets"]:
-            if target["name"] in names and (self.tree / "Sources" / target["name"]).is_dir():
+            if target["name"] in names and self.folder(target).startswith("Sources/"):
                 below = [next(iter(each.values()))[0] for each in target["dependencies"]]
                 found |= {target["name"]} | self.needed(below)
         return found
@@ -183,7 +187,8 @@ class Interface:
     def offered_symbols(self) -> list[Symbol]:
         """What the products declare or export by name, and the types reachable from that."""
         whole = {*self.libraries, "KraftRouting"}
-        sources = [path for name in whole for path in self.tree.glob(f"Sources/{name}/*.swift")]
+        patterns = [f"Sources/**/{name}/*.swift" for name in whole]
+        sources = [path for pattern in patterns for path in self.tree.glob(pattern)]
         exported = re.compile(r"^@_exported import \w+ \w+\.(\w+)", re.MULTILINE)
         names = {name for path in sources for name in exported.findall(path.read_text())}
         names |= ALSO_OFFERED

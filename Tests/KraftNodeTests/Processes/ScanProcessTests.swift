@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import KraftAdmin
+@testable import KraftServer
 @testable import kraft_node
 
 extension ProcessTests {

@@ -1,6 +1,6 @@
 import Foundation
-import KraftAdmin
 import KraftHTTPClient
+import KraftServer
 import Synchronization
 
 @testable import kraft_node

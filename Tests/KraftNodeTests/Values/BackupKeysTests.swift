@@ -3,8 +3,8 @@ import KraftKeyValue
 import KraftMultiRaft
 import Testing
 
-@testable import KraftAdmin
 @testable import KraftEngine
+@testable import KraftServer
 @testable import kraft_node
 
 @Suite("The keys of backups that were taken group by group")

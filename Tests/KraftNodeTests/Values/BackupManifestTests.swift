@@ -2,7 +2,7 @@ import KraftMultiRaft
 import KraftTestKit
 import Testing
 
-@testable import KraftAdmin
+@testable import KraftServer
 @testable import kraft_node
 
 @Suite("The manifest of a backup")

@@ -1,11 +1,10 @@
 import Foundation
 import KraftDirectory
-import KraftReports
 import Testing
 
-@testable import KraftAdmin
 @testable import KraftEngine
 @testable import KraftMultiRaft
+@testable import KraftServer
 
 private let names = ["a", "b"].map { GroupName($0)! }
 

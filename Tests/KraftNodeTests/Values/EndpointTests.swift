@@ -2,7 +2,7 @@ import KraftKeyValue
 import KraftMultiRaft
 import Testing
 
-@testable import KraftAdmin
+@testable import KraftServer
 
 private func endpoint(_ request: String) throws -> Endpoint {
     let parts = request.split(separator: " ")

@@ -4,7 +4,7 @@ import KraftMultiRaft
 import KraftTestKit
 import Testing
 
-@testable import KraftAdmin
+@testable import KraftServer
 @testable import kraft_node
 
 /// What a round of fuzzing found, and how to see it again.

@@ -3,8 +3,8 @@ import KraftKeyValue
 import KraftMultiRaft
 import Testing
 
-@testable import KraftAdmin
 @testable import KraftHTTP
+@testable import KraftServer
 
 @Suite("Answers")
 struct HTTPValueTests {

@@ -1,8 +1,8 @@
 import KraftMultiRaft
 import Testing
 
-@testable import KraftAdmin
 @testable import KraftEngine
+@testable import KraftServer
 
 private func fault<Value>(_ body: () throws -> Value) -> String {
     do {

@@ -2,9 +2,9 @@ import KraftMultiRaft
 import Synchronization
 import Testing
 
-@testable import KraftAdmin
 @testable import KraftEngine
 @testable import KraftHTTP
+@testable import KraftServer
 
 private func peer(
     _ node: NodeID, alive: Bool = true, hasLeft: Bool = false, groups: Int = 1,

@@ -2,8 +2,8 @@ import KraftKeyValue
 import KraftMultiRaft
 import Testing
 
-@testable import KraftAdmin
 @testable import KraftHTTP
+@testable import KraftServer
 
 @Suite("No condition is ignored")
 struct PreconditionTests {

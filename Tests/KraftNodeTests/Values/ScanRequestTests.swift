@@ -3,7 +3,7 @@ import KraftKeyValue
 import KraftMultiRaft
 import Testing
 
-@testable import KraftAdmin
+@testable import KraftServer
 
 @Suite("Scans and expiry over HTTP")
 struct ScanRequestTests {

@@ -1,7 +1,7 @@
 import KraftMultiRaft
 import Testing
 
-@testable import KraftAdmin
+@testable import KraftServer
 
 @Suite("Sessions in HTTP")
 struct SessionValueTests {

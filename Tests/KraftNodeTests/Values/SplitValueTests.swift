@@ -3,7 +3,7 @@ import KraftKeyValue
 import KraftMultiRaft
 import Testing
 
-@testable import KraftAdmin
+@testable import KraftServer
 
 @Suite struct SplitValueTests {
     private static func body(_ text: String) throws -> SplitBody { try SplitBody(Array(text.utf8)) }

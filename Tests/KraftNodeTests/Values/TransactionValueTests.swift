@@ -2,7 +2,7 @@ import KraftKeyValue
 import KraftMultiRaft
 import Testing
 
-@testable import KraftAdmin
+@testable import KraftServer
 
 @Suite("Transactions: values of the node")
 struct TransactionValueTests {

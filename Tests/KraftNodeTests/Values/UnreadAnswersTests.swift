@@ -1,6 +1,6 @@
 import Testing
 
-@testable import KraftAdmin
+@testable import KraftServer
 
 @Suite("Answers that Redis clients haven't read")
 struct UnreadAnswersTests {

@@ -1,9 +1,9 @@
 import Foundation
 import Testing
 
-@testable import KraftAdmin
 @testable import KraftEngine
 @testable import KraftMultiRaft
+@testable import KraftServer
 
 private func group(
     _ name: String, role: GroupStatus.Role = .follower, leader: NodeID = 2, commit: UInt64 = 10,

@@ -1,0 +1,244 @@
+import ArgumentParser
+import Foundation
+import KraftServer
+import KraftHTTPClient
+import KraftLoop
+import KraftMultiRaft
+
+struct BackupCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup", abstract: "Writes the whole state of groups to a folder.",
+        discussion: """
+            The backup holds the state that all groups had at one moment while the command ran. One \
+            file a group, all checked as they come, and last a manifest: a folder without one is no \
+            backup. With --group, each group is taken at another moment. --to - writes one group's \
+            file to standard output.
+            """)
+
+    @OptionGroup var options: ClusterOptions
+    @Option(help: "A new or empty folder. Use - for standard output, with one --group.")
+    var to: String
+
+    func validate() throws {
+        guard to != "-" || options.group.count == 1 else {
+            throw ValidationError("to: - needs exactly one --group")
+        }
+    }
+
+    func run() async throws {
+        do {
+            let begun = BackupCommand.unixMilliseconds
+            let cluster = try await ClusterClient(
+                options.node, timeoutMilliseconds: options.timeout)
+            let names = try options.chosen(from: cluster.sharding.names, "in the cluster")
+            if to == "-" {
+                let download = BackupDownload(cluster: cluster, group: names[0])
+                try await download.run { part throws(KraftError) in output(part) }
+                return
+            }
+            let folder = BackupFolder(to)
+            try folder.make()
+            var items: [BackupManifest.Item] = []
+            if options.group.isEmpty, cluster.knowsCuts {
+                items = try await ClusterBackup(
+                    HTTPBackupNodes(cluster), into: folder, timeout: .milliseconds(options.timeout)
+                ).run().map(BackupManifest.Item.init)
+                for item in items { BackupCommand.report(item) }
+            } else if options.group.isEmpty {
+                complain(
+                    "warning: not all nodes are upgraded, so \(BackupCommand.notOneCut)")
+                items = try await backUpAll(of: cluster, into: folder)
+            } else {
+                if names.count > 1 { complain("warning: with --group, \(BackupCommand.notOneCut)") }
+                for name in names { items.append(try await back(up: name, cluster, into: folder)) }
+            }
+            let manifest = BackupManifest(
+                clusterID: cluster.info.clusterId, begunUnixMilliseconds: begun,
+                endedUnixMilliseconds: BackupCommand.unixMilliseconds,
+                router: cluster.sharding.bootstrap?.name ?? cluster.sharding.router,
+                routedGroups: cluster.sharding.names, groups: items)
+            var draft = try folder.begin(BackupManifest.fileName)
+            try draft.append(try manifest.encoded())
+            try folder.finish(draft)
+            print("\(items.count) groups are in \(to)")
+        } catch let error as KraftError {
+            complain(error.message)
+            throw BackupCommand.exit(error)
+        }
+    }
+
+    static let notOneCut =
+        "the backup isn't one cut. It holds each group at another moment, and may have a write "
+        + "without an earlier one, or half a transaction"
+
+    private static func report(_ item: BackupManifest.Item) {
+        print("\(item.name): up to \(item.index), \(item.bytes) bytes")
+    }
+
+    /// How often to look whether the groups' keys have stopped moving.
+    private static let lookLimit = 10
+
+    /// For nodes that can't take a cut. Backs up all groups one by one, and those whose keys have
+    /// changed meanwhile again, until each key is in exactly one file.
+    private func backUpAll(
+        of cluster: ClusterClient, into folder: BackupFolder
+    ) async throws -> [BackupManifest.Item] {
+        var items: [String: BackupManifest.Item] = [:]
+        for look in 0...BackupCommand.lookLimit {
+            // The first time, everything is backed up. Usually nothing has changed the second time.
+            if look > 1 { try await Task.sleep(for: .seconds(1)) }
+            let names = await cluster.groupNames()
+            var owned: [GroupKeys] = []
+            for name in names {
+                guard let keys = try await cluster.keys(of: name) else { continue }
+                if items[name]?.epoch == keys.epoch {
+                    owned.append(keys)
+                } else {
+                    items[name] = try await back(up: name, cluster, into: folder)
+                }
+            }
+            // A file's epoch says which keys its group owned.
+            if owned.count == names.count,
+                GroupKeys.areWhole(owned, router: cluster.sharding.router)
+            {
+                return names.compactMap { items[$0] }
+            }
+        }
+        throw KraftError(
+            .unavailable,
+            "keys are moving between groups, and wouldn't all be in the backup. Begin again, in "
+                + "another folder, when /v1/plans shows no split, merge or move that is running")
+    }
+
+    private func back(
+        up name: String, _ cluster: ClusterClient, into folder: BackupFolder
+    ) async throws -> BackupManifest.Item {
+        let item = try await BackupDownload.repeating(name) {
+            () async throws -> BackupManifest.Item in
+            var draft = try folder.begin(BackupManifest.Item.fileName(of: name))
+            let download = BackupDownload(cluster: cluster, group: name)
+            let facts = try await download.run { part throws(KraftError) in
+                try draft.append(part)
+            }
+            try folder.finish(draft)
+            return BackupManifest.Item(facts)
+        }
+        BackupCommand.report(item)
+        return item
+    }
+
+    static var unixMilliseconds: Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
+
+    static func exit(_ error: KraftError) -> ExitCode {
+        switch error.code {
+        case .badRequest, .conflict, .notFound: NodeExit.usage
+        case .storage: NodeExit.storage
+        default: NodeExit.unreachable
+        }
+    }
+}
+
+/// Downloads one group's backup from its leader.
+struct BackupDownload {
+    struct Trouble: Error {
+        var message: String
+        /// Whether a retry may succeed.
+        var isPassing: Bool
+        var exit: ExitCode
+    }
+
+    let cluster: ClusterClient
+    let group: String
+
+    /// Repeats a download if necessary, perhaps from another leader. Each attempt begins anew.
+    static func repeating<Result>(
+        _ group: String, _ attempt: () async throws -> Result
+    ) async throws -> Result {
+        var attempts = 0
+        while true {
+            attempts += 1
+            do {
+                return try await attempt()
+            } catch let trouble as Trouble {
+                complain("\(group): \(trouble.message)")
+                guard trouble.isPassing, attempts < 5 else { throw trouble.exit }
+                try await Task.sleep(for: .milliseconds(300))
+            }
+        }
+    }
+
+    /// Reads the backup completely, checks it, and describes it. Throws `Trouble`, and what `take`
+    /// throws.
+    @discardableResult
+    func run(_ take: ([UInt8]) throws(KraftError) -> Void) async throws -> BackupFacts {
+        let (_, client) = try await cluster.leader(of: group)
+        let parts = try await request(client)
+        var check = BackupCheck()
+        let iterator = parts.makeAsyncIterator()
+        while true {
+            let part: [UInt8]?
+            do {
+                part = try await iterator.next()
+            } catch {
+                throw Trouble(
+                    message: "it was interrupted: \(error)", isPassing: true,
+                    exit: NodeExit.unreachable)
+            }
+            guard let part else { break }
+            if let damage = part.withUnsafeBytes({ BackupDownload.add($0, to: &check) }) {
+                throw BackupDownload.spoilt(damage, client)
+            }
+            try take(part)
+        }
+        do throws(SnapshotDecoder.Damage) {
+            let facts = try check.finish()
+            if facts.owner.name.string == group { return facts }
+            throw SnapshotDecoder.Damage(offset: 0, reason: "it belongs to another group")
+        } catch {
+            throw BackupDownload.spoilt(error, client)
+        }
+    }
+
+    private static func add(
+        _ bytes: UnsafeRawBufferPointer, to check: inout BackupCheck
+    ) -> SnapshotDecoder.Damage? {
+        do throws(SnapshotDecoder.Damage) {
+            try check.add(bytes)
+            return nil
+        } catch {
+            return error
+        }
+    }
+
+    private static func spoilt(_ damage: SnapshotDecoder.Damage, _ client: NodeClient) -> Trouble {
+        Trouble(
+            message: "the data from \(client.url) is \(damage)", isPassing: true,
+            exit: NodeExit.storage)
+    }
+
+    private func request(_ client: NodeClient) async throws -> PartQueue {
+        let path = "\(GroupCommand.path(group))/backup?timeout_ms=\(client.timeoutMilliseconds)"
+        let response: HTTPClientAnswer
+        let parts: PartQueue
+        do {
+            (response, parts) = try await HTTPClient.shared.stream(
+                HTTPClientRequest(.get, client.url + path),
+                timeout: .milliseconds(client.timeoutMilliseconds + 2_000))
+        } catch {
+            throw Trouble(
+                message: "\(client.url) can't be reached: \(error)", isPassing: true,
+                exit: NodeExit.unreachable)
+        }
+        guard response.status == 200 else {
+            var answer = NodeClient.Answer(
+                status: response.status, headers: response.headers, body: [])
+            do { for try await part in parts { answer.body += part } } catch { answer.body = [] }
+            let error = try? answer.json(NodeClient.ErrorBody.self).error
+            throw Trouble(
+                message: error.map { "\($0.code): \($0.message)" } ?? "status \(answer.status)",
+                isPassing: [429, 503].contains(answer.status),
+                exit: NodeClient.exit(status: answer.status))
+        }
+        return parts
+    }
+}

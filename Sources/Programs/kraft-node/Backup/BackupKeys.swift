@@ -1,0 +1,74 @@
+import KraftServer
+import KraftKeyValue
+import KraftMultiRaft
+
+/// The keys of a backup, and which groups of a new cluster get them.
+struct BackupKeys {
+    let manifest: BackupManifest
+    let contents: BackupContents<KeyValueStore>
+    /// Whether some group owned other keys than when its cluster began. Its epoch rises with each
+    /// change.
+    let haveMoved: Bool
+    /// How the old cluster's groups began; nil if they have changed since.
+    private let routing: BootstrapRouting?
+
+    /// Reads all files. Throws `storage`.
+    ///
+    /// - `isEarly`: the backup has format 2, in which keys were hashed whole.
+    init(_ manifest: BackupManifest, _ folder: BackupFolder, isEarly: Bool) throws(KraftError) {
+        let named = BootstrapRouting(kind: manifest.router, groupCount: manifest.routedGroups.count)
+        let haveMoved =
+            manifest.groups.contains { $0.epoch > Epoch.first.rawValue }
+            || named?.groups.map(\.string).sorted() != manifest.routedGroups
+        let routing = haveMoved ? nil : isEarly ? named?.withWholeKeys : named
+        let parts = Dictionary(
+            uniqueKeysWithValues: ((try? routing?.router())?.parts ?? []).map {
+                ($0.group, $0.part)
+            })
+        var contents = try folder.contents(
+            of: manifest.groups.map(\.file), firstPart: { parts[$0] },
+            make: { NodeRunner.makeStore() })
+        // With another hashing, a retry may go to any group.
+        contents.unitesSessions = !haveMoved
+        contents.overlap = { known, found in
+            var isNew = true
+            _ = found.walkKeys(from: 0) { key in
+                isNew = known.version(of: key) == .zero
+                return isNew
+            }
+            return !isNew
+        }
+        (self.manifest, self.contents) = (manifest, contents)
+        (self.haveMoved, self.routing) = (haveMoved, routing)
+    }
+
+    /// The groups that the backup is for; nil means all groups of any cluster.
+    ///
+    /// Throws `conflict` if the cluster was begun with another routing than the backup needs.
+    func groups(in sharding: RoutingInfo) throws(KraftError) -> [String]? {
+        guard let routing else { return nil }
+        guard routing.kind.rawValue == sharding.router, manifest.routedGroups == sharding.names
+        else {
+            throw KraftError(
+                .conflict,
+                "the backup is of a cluster with router '\(manifest.router)' and "
+                    + "\(manifest.routedGroups.count) groups, this one has "
+                    + "'\(sharding.router)' and \(sharding.names.count): begin the "
+                    + "new cluster with the same --router and --groups")
+        }
+        guard manifest.groups.count < manifest.routedGroups.count else { return nil }
+        let names = manifest.groups.map(\.name)
+        // One of the two clusters may hash whole keys, and the other one their tags.
+        guard routing != sharding.bootstrap, let router = try? sharding.bootstrap?.router() else {
+            return names
+        }
+        let others = router.parts.filter { !names.contains($0.group.string) }.map { $0.part }
+        guard try contents.loads(for: others).allSatisfy({ $0.machine?.keyCount == 0 }) else {
+            throw KraftError(
+                .conflict,
+                "the backup has only some groups, and keys with braces that belong to others here: "
+                    + "begin the new cluster with --router \(routing.name)")
+        }
+        return names
+    }
+}

@@ -1,0 +1,168 @@
+import ArgumentParser
+import Foundation
+import KraftServer
+import KraftHTTPClient
+import KraftMultiRaft
+
+/// Talks to the nodes of a cluster that a command needs. Finds them through the first one that
+/// answers.
+struct ClusterClient {
+    /// The node that is asked about the cluster.
+    let entry: NodeClient
+    let info: ClusterInfo
+    let sharding: RoutingInfo
+    /// The HTTP addresses of the nodes that have announced theirs.
+    let urls: [UInt32: String]
+
+    /// How long a node may take to describe its cluster, in milliseconds.
+    private static let patience = 3_000
+
+    /// - `nodes`: HTTP ports, tried one after the other.
+    ///
+    /// Throws an exit code if none can be reached.
+    init(_ nodes: NodeList, timeoutMilliseconds: Int) async throws {
+        var found: (NodeClient, ClusterInfo)?
+        for url in nodes.urls {
+            let probe = NodeClient(
+                url: url, timeoutMilliseconds: min(timeoutMilliseconds, ClusterClient.patience))
+            guard let info = try? await probe.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
+            else { continue }
+            found = (NodeClient(url: url, timeoutMilliseconds: timeoutMilliseconds), info)
+            break
+        }
+        guard let (client, info) = found else { throw NodeExit.unreachable }
+        entry = client
+        self.info = info
+        sharding = try await client.send(.get, "/v1/cluster/sharding").json(RoutingInfo.self)
+        var urls: [UInt32: String] = [:]
+        for member in info.members { urls[member.id] = member.http.map { "http://\($0)" } }
+        self.urls = urls
+    }
+
+    /// Whether all nodes can take a cut and restore one.
+    var knowsCuts: Bool { info.format ?? 0 >= Int(FormatVersion.restores.rawValue) }
+
+    /// A client for another node; nil if its HTTP port isn't known.
+    func client(of node: UInt32) -> NodeClient? {
+        urls[node].map {
+            NodeClient(url: $0, timeoutMilliseconds: entry.timeoutMilliseconds)
+        }
+    }
+
+    func group(_ name: String) async throws -> GroupInfo {
+        try await entry.send(.get, GroupCommand.path(name)).json(GroupInfo.self)
+    }
+
+    /// The names of all groups that some node holds. One node's routing may lack the latest.
+    func groupNames() async -> [String] {
+        var names: Set<String> = []
+        for url in Set(urls.values).union([entry.url]) {
+            let node = NodeClient(
+                url: url,
+                timeoutMilliseconds: min(entry.timeoutMilliseconds, ClusterClient.patience),
+                isQuiet: true)
+            let groups = try? await node.send(.get, "/v1/groups").json([GroupInfo].self)
+            names.formUnion((groups ?? []).map(\.name))
+        }
+        return names.sorted()
+    }
+
+    /// The keys that a group owns now. Nil if its leader has just changed.
+    func keys(of name: String) async throws -> GroupKeys? {
+        var (_, client) = try await leader(of: name)
+        client.isQuiet = true
+        return try? await client.send(.get, GroupCommand.path(name)).json(GroupKeys.self)
+    }
+
+    /// How long a group may have no known leader.
+    private static let electionPatience = Duration.seconds(30)
+
+    /// The leader of a group. Waits for an election to end, and for nodes that have just started to
+    /// become known again.
+    func leader(of name: String) async throws -> (node: UInt32, client: NodeClient) {
+        let limit = min(
+            ClusterClient.electionPatience, .milliseconds(entry.timeoutMilliseconds))
+        let deadline = ContinuousClock.now + limit
+        var quiet = entry
+        quiet.isQuiet = true
+        while true {
+            let group = try? await quiet.send(.get, GroupCommand.path(name)).json(GroupInfo.self)
+            if let leader = group?.leader, let client = client(of: leader) {
+                return (leader, client)
+            }
+            guard ContinuousClock.now < deadline else {
+                complain("\(name): no leader, or its HTTP port isn't known")
+                throw NodeExit.unreachable
+            }
+            try await Task.sleep(for: .milliseconds(100))
+        }
+    }
+}
+
+/// How a cluster maps keys to groups.
+struct RoutingInfo: Decodable {
+    var router: String
+    var wholeKeys: Bool?
+    var groups: [Shard]
+
+    struct Shard: Decodable {
+        var name: String
+        var keys: Int
+        var epoch: UInt64?
+    }
+
+    /// The routing that a cluster with these groups began with; nil if there is no such router.
+    var bootstrap: BootstrapRouting? {
+        let routing = BootstrapRouting(kind: router, groupCount: names.count)
+        return wholeKeys == true ? routing?.withWholeKeys : routing
+    }
+
+    /// Each name once, though a group may own several ranges.
+    var names: [String] { Set(groups.map(\.name)).sorted() }
+}
+
+/// HTTP ports of nodes: `host:port,host:port`.
+struct NodeList: ExpressibleByArgument, Equatable {
+    var urls: [String]
+
+    init?(argument: String) {
+        let parts = argument.split(separator: ",", omittingEmptySubsequences: false)
+        urls = []
+        for part in parts {
+            let isURL = part.hasPrefix("http://") || DeprecatedHTTPS.covers(part)
+            let url = isURL ? String(part) : "http://\(part)"
+            guard !part.isEmpty, URLComponents(string: url)?.host != nil else { return nil }
+            urls.append(url.hasSuffix("/") ? String(url.dropLast()) : url)
+        }
+    }
+}
+
+/// Options of commands that talk to a whole cluster.
+struct ClusterOptions: ParsableArguments {
+    @Option(
+        help: "HTTP ports of nodes: host:port,… The first one that answers is asked for the others."
+    )
+    var node = NodeList(argument: "127.0.0.1:8001")!
+    @Option(help: "Only this group. May be repeated; all groups if not given.")
+    var group: [String] = []
+    @Option(help: "How long each group may take, in milliseconds.") var timeout = 600_000
+
+    func validate() throws {
+        guard (1...600_000).contains(timeout) else {
+            throw ValidationError("timeout: must be from 1 to 600000")
+        }
+        guard Set(group).count == group.count else {
+            throw ValidationError("group: one is given twice")
+        }
+    }
+
+    /// The selected groups. Throws if one of the names isn't in `known`.
+    func chosen(from known: [String], _ place: String) throws -> [String] {
+        guard !group.isEmpty else { return known }
+        if let stranger = group.first(where: { !known.contains($0) }) {
+            complain("\(stranger): no such group \(place)")
+            throw NodeExit.usage
+        }
+        return group
+    }
+}

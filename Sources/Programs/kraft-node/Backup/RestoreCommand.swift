@@ -1,0 +1,165 @@
+import ArgumentParser
+import Foundation
+import KraftServer
+import KraftKeyValue
+import KraftMultiRaft
+
+struct RestoreCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "restore", abstract: "Restores a backup into the empty groups of a cluster.",
+        discussion: """
+            The cluster must have been begun with the router and the groups of the one that the \
+            backup is of, and its groups must be empty. If groups had been split or merged, or had \
+            moved keys, any new cluster will do. The whole backup is checked before anything \
+            changes. The groups then serve nothing until all of them are whole. If the command is \
+            interrupted, run it again.
+            """)
+
+    @OptionGroup var options: ClusterOptions
+    @Option(help: "A folder written by 'backup'.") var from: String
+    @Option(
+        help: """
+            Who shall hold the groups afterwards: 1,2,3. (default: a group's members; of a group with \
+            one member, all nodes of the cluster)
+            """)
+    var members: String?
+    @Flag(help: "Check everything, show what would be done, and change nothing.") var dryRun = false
+
+    func validate() throws {
+        guard members == nil || memberList != nil else {
+            throw ValidationError("members: node numbers, 1,2,3")
+        }
+    }
+
+    private var memberList: [UInt32]? {
+        guard let members else { return nil }
+        let parts = members.split(separator: ",", omittingEmptySubsequences: false)
+        let nodes = parts.compactMap { UInt32($0) }.filter { $0 > 0 }
+        guard nodes.count == parts.count, Set(nodes).count == nodes.count, nodes.count <= 16 else {
+            return nil
+        }
+        return nodes
+    }
+
+    func run() async throws {
+        do {
+            let keys = try read()
+            let cluster = try await ClusterClient(
+                options.node, timeoutMilliseconds: options.timeout)
+            guard cluster.knowsCuts else {
+                throw KraftError(
+                    .conflict,
+                    "a restore needs format \(FormatVersion.restores): start all nodes of the "
+                        + "cluster with this version")
+            }
+            let known = Set(cluster.info.members.map(\.id))
+            if let stranger = memberList?.first(where: { !known.contains($0) }) {
+                throw KraftError(.conflict, "members: node \(stranger) is not in the cluster")
+            }
+            var only = try keys.groups(in: cluster.sharding)
+            if !options.group.isEmpty {
+                only = try options.chosen(
+                    from: only ?? cluster.sharding.names,
+                    keys.haveMoved ? "in the cluster" : "in the backup")
+            }
+            let restore = ClusterRestore(
+                keys.contents, into: HTTPBackupNodes(cluster), only: only,
+                timeout: .milliseconds(options.timeout))
+            try await carryOut(restore, cluster)
+        } catch let error as KraftError {
+            complain(error.message)
+            throw BackupCommand.exit(error)
+        }
+    }
+
+    /// Checks all of the backup, and says what it is.
+    private func read() throws(KraftError) -> BackupKeys {
+        let folder = BackupFolder(from)
+        let manifest = try BackupManifest(
+            try folder.read(BackupManifest.fileName, limit: BackupManifest.sizeLimitBytes))
+        var isEarly = false
+        for item in manifest.groups { isEarly = try RestoreCommand.check(item, folder).isEarly }
+        let keys = try BackupKeys(manifest, folder, isEarly: isEarly)
+        print(
+            "the backup of cluster '\(manifest.clusterID)' is sound: \(manifest.groups.count) "
+                + "groups, \(manifest.groups.reduce(0) { $0 + $1.bytes }) bytes")
+        if !keys.contents.isOneCut { complain("warning: \(BackupCommand.notOneCut)") }
+        if keys.haveMoved, let gap = keys.contents.gap {
+            complain("warning: the backup doesn't have all keys: \(gap)")
+        }
+        if case let count = keys.contents.openTransactionCount, count > 0 {
+            print("\(count) transactions were open: those that were committed take effect")
+        }
+        if keys.haveMoved {
+            print("keys had moved: groups that own others here get theirs without sessions")
+        }
+        return keys
+    }
+
+    private func carryOut(
+        _ restore: ClusterRestore<KeyValueStore>, _ cluster: ClusterClient
+    ) async throws {
+        let groups = try await restore.check(mayCancel: !dryRun)
+        let members = try await members(of: groups, cluster)
+        guard !dryRun else {
+            return try await restore.withLoads(for: groups) { loads in
+                for (group, load) in loads {
+                    let name = group.mark.name.string
+                    let nodes = (members[name]?.nodes ?? []).map { "\($0)" }.joined(separator: ",")
+                    print(
+                        "\(name): \(load.machine?.keyCount ?? 0) keys to node \(group.leader), "
+                            + "then to all of \(nodes)")
+                }
+            }
+        }
+        // Empty groups are cheap to move.
+        try await RestoredMembers.carryOut(Array(members.values), in: cluster)
+        try await restore.run()
+        for group in groups { print("\(group.mark.name): restored") }
+    }
+
+    private func members(
+        of groups: [LedGroup], _ cluster: ClusterClient
+    ) async throws -> [String: RestoredMembers] {
+        var members: [String: RestoredMembers] = [:]
+        for (leader, led) in Dictionary(grouping: groups, by: \.leader) {
+            let names = Set(led.map(\.mark.name.string))
+            let client = cluster.client(of: leader.rawValue) ?? cluster.entry
+            for group in try await client.send(.get, "/v1/groups").json([GroupInfo].self)
+            where names.contains(group.name) {
+                members[group.name] = RestoredMembers(group, wanted: memberList, in: cluster.info)
+            }
+        }
+        return members
+    }
+
+    /// Reads and checks one group's whole file.
+    @discardableResult
+    static func check(
+        _ item: BackupManifest.Item, _ folder: BackupFolder
+    ) throws(KraftError) -> BackupFacts {
+        var check = BackupCheck()
+        func spoilt(_ reason: String) -> KraftError {
+            KraftError(.storage, "\(item.file): \(reason)")
+        }
+        try folder.read(item.file) { part throws(KraftError) in
+            let damage = part.withUnsafeBytes { bytes -> SnapshotDecoder.Damage? in
+                do throws(SnapshotDecoder.Damage) {
+                    try check.add(bytes)
+                    return nil
+                } catch {
+                    return error
+                }
+            }
+            if let damage { throw spoilt("\(damage)") }
+        }
+        let facts: BackupFacts
+        do throws(SnapshotDecoder.Damage) { facts = try check.finish() } catch {
+            throw spoilt("\(error)")
+        }
+        guard BackupManifest.Item(facts) == item else {
+            throw spoilt("not the file described by the manifest")
+        }
+        return facts
+    }
+}

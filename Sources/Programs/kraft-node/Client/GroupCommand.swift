@@ -1,0 +1,109 @@
+import ArgumentParser
+import Foundation
+import KraftServer
+
+struct GroupCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "group",
+        abstract:
+            "Shows, splits, merges and snapshots groups, and changes their leaders and members.",
+        subcommands: [
+            List.self, Show.self, Transfer.self, StepDown.self, Elect.self, Snapshot.self,
+            GroupMembersCommand.self, GroupSplitCommand.self, GroupMergeCommand.self,
+            GroupMoveCommand.self, GroupReplicationCommand.self,
+        ])
+
+    static func path(_ name: String) -> String { "/v1/groups/\(PercentCoding.encode(name.utf8))" }
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Lists the groups of a node.")
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            let groups = try await options.client.send(.get, "/v1/groups").json([GroupInfo].self)
+            var table = TextTable(
+                "group", "role", "leader", "term", "commit", "applied", "digest", "epoch", "owns")
+            for group in groups {
+                table.add(
+                    group.name, group.role, group.leader.map { "\($0)" } ?? "-", "\(group.term)",
+                    "\(group.commitIndex)", "\(group.appliedIndex)", group.digest ?? "-",
+                    group.epoch.map { "\($0)" } ?? "-", group.owns ?? "-")
+            }
+            for line in table.lines { print(line) }
+        }
+    }
+
+    struct Show: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Shows one group, as JSON.")
+        @Argument(help: "The group's name.") var name: String
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            output(
+                try await options.client.send(.get, GroupCommand.path(name)).body + [
+                    UInt8(ascii: "\n")
+                ])
+        }
+    }
+
+    struct Transfer: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract:
+                "Transfers a group's leadership to another node, and waits until that node leads.")
+        @Argument(help: "The group's name.") var name: String
+        @Option(help: "The node that should lead.") var to: UInt32
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            let path = GroupCommand.path(name) + "/transfer"
+            _ = try await options.client.send(.post, path, body: Array(#"{"to":\#(to)}"#.utf8))
+            print("\(name) is led by node \(to)")
+        }
+    }
+
+    struct StepDown: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "step-down", abstract: "Makes a group's leader step down.")
+        @Argument(help: "The group's name.") var name: String
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            _ = try await options.client.send(.post, GroupCommand.path(name) + "/step-down")
+            print("\(name)'s leader steps down")
+        }
+    }
+
+    struct Elect: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Forces an election of a group's leader.",
+            discussion: "If the node leads the group, it steps down and lets others campaign first."
+        )
+        @Argument(help: "The group's name.") var name: String
+        @Option(help: "The node that campaigns. By default the node that receives the request.")
+        var node: UInt32?
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            let body = node.map { Array(#"{"node":\#($0)}"#.utf8) }
+            _ = try await options.client.send(
+                .post, GroupCommand.path(name) + "/elect", body: body)
+            print("\(name) elects")
+        }
+    }
+
+    struct Snapshot: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract:
+                "Takes a snapshot of a group on a node, so that its log there can be truncated.",
+            discussion: "Nodes also take snapshots automatically.")
+        @Argument(help: "The group's name.") var name: String
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            let taken = try await options.client.send(
+                .post, GroupCommand.path(name) + "/snapshot"
+            ).json(SnapshotInfo.self)
+            print("\(name) is in a snapshot up to \(taken.index), \(taken.bytes) bytes")
+        }
+    }
+}

@@ -1,0 +1,66 @@
+import ArgumentParser
+import Foundation
+import KraftServer
+
+struct GroupMergeCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "merge", abstract: "Makes a group take over all keys of another one.",
+        discussion: """
+            The plan's id is printed. The other group stays, without keys. With --placement manual, order \
+            the merge again if the node that was asked ends meanwhile: what has moved stays moved.
+            """)
+
+    @Argument(help: "The group that gets the keys.") var name: String
+    @Option(name: .customLong("with"), help: "The group that gives its keys.") var other: String
+    @Flag(help: "Return when all keys have moved; --timeout is the time that it may take.")
+    var wait = false
+    @OptionGroup var options: ClientOptions
+
+    private struct Body: Encodable { var with: String }
+
+    func run() async throws {
+        try await options.order(
+            GroupCommand.path(name) + "/merge", Body(with: other), isAwaited: wait)
+    }
+}
+
+struct GroupMoveCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "move", abstract: "Moves a range of a group's keys to another group.",
+        discussion: "The plan's id is printed. For routers that keep keys in order.")
+
+    @Argument(help: "The group that gives the keys.") var name: String
+    @Option(help: "The group that gets them.") var to: String
+    @Option(help: "The first key; the group's first one if not said.") var start: String?
+    @Option(help: "The key behind the last one; all to the end if not said.") var end: String?
+    @Flag(help: "Return when all keys have moved; --timeout is the time that it may take.")
+    var wait = false
+    @OptionGroup var options: ClientOptions
+
+    private struct Body: Encodable {
+        var start: String?
+        var end: String?
+        var to: String
+    }
+
+    func run() async throws {
+        try await options.order(
+            GroupCommand.path(name) + "/move", Body(start: start, end: end, to: to),
+            isAwaited: wait)
+    }
+}
+
+extension ClientOptions {
+    /// Orders a plan and prints its id.
+    fileprivate func order(_ path: String, _ body: some Encodable, isAwaited: Bool) async throws {
+        let deadline = ContinuousClock.now + .milliseconds(timeout)
+        let plan = try await client.send(.post, path, body: Array(try JSONEncoder().encode(body)))
+            .json(PlanReference.self).plan
+        if isAwaited {
+            try await MemberChange.wait(
+                for: plan, client, until: deadline,
+                advice: "Ask again, or ask another node.")
+        }
+        print(plan)
+    }
+}

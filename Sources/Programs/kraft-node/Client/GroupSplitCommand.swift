@@ -1,0 +1,40 @@
+import ArgumentParser
+import Foundation
+import KraftServer
+
+struct GroupSplitCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "split", abstract: "Divides a group's keys between it and a new group.",
+        discussion: """
+            The plan's id is printed. The new group serves its keys a moment later.
+
+            With the routers range and prefix, the new group gets the key --at and all that follow. With \
+            hash and consistent-hash it gets the keys whose hashes follow that of --at, which nobody can \
+            foresee: leave --at out, and each group gets half of the data.
+            """)
+
+    @Argument(help: "The group's name.") var name: String
+    @Option(help: "The new group's first key; the median if not said.") var at: String?
+    @Option(name: .customLong("name"), help: "The new group's name; chosen if not said.")
+    var newName: String?
+    @Flag(
+        help: "Return when the new group serves its keys; --timeout is the time that it may take.")
+    var wait = false
+    @OptionGroup var options: ClientOptions
+
+    private struct Body: Encodable {
+        var at: String?
+        var name: String?
+    }
+
+    func run() async throws {
+        let client = options.client
+        let deadline = ContinuousClock.now + .milliseconds(options.timeout)
+        let body = try JSONEncoder().encode(Body(at: at, name: newName))
+        let plan = try await client.send(
+            .post, GroupCommand.path(name) + "/split", body: Array(body)
+        ).json(PlanReference.self).plan
+        if wait { try await MemberChange.wait(for: plan, client, until: deadline) }
+        print(plan)
+    }
+}

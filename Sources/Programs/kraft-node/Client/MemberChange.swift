@@ -1,0 +1,79 @@
+import ArgumentParser
+import KraftServer
+
+/// A node to add, optionally with its kind: `4`, `4:learner`.
+struct AddedMember: ExpressibleByArgument, Equatable {
+    var node: UInt32
+    var kind: String
+
+    static let kinds = ["voter", "learner", "witness"]
+
+    init(node: UInt32, kind: String) { (self.node, self.kind) = (node, kind) }
+
+    init?(argument: String) {
+        let parts = argument.split(separator: ":", omittingEmptySubsequences: false)
+        guard (1...2).contains(parts.count), let node = UInt32(parts[0]), node > 0 else {
+            return nil
+        }
+        let kind = parts.count == 2 ? String(parts[1]) : "voter"
+        guard AddedMember.kinds.contains(kind) else { return nil }
+        self.init(node: node, kind: kind)
+    }
+}
+
+/// A change of one group's members, as a client requests and follows it.
+struct MemberChange {
+    var add: [AddedMember] = []
+    var remove: [UInt32] = []
+
+    var json: String {
+        let additions = add.map { #"{"node":\#($0.node),"kind":"\#($0.kind)"}"# }
+        let removals = remove.map { "\($0)" }
+        return #"{"add":[\#(additions.joined(separator: ","))],"#
+            + #""remove":[\#(removals.joined(separator: ","))]}"#
+    }
+
+    /// Begins the change and returns the plan's id.
+    func begin(in group: String, _ client: NodeClient) async throws -> String {
+        try await client.send(
+            .post, GroupCommand.path(group) + "/members", body: Array(json.utf8)
+        ).json(PlanReference.self).plan
+    }
+
+    /// Returns when a plan is done. Ends the command if the plan fails or isn't done in time.
+    ///
+    /// - `advice`: what to do if the node doesn't say any more how far the plan is.
+    static func wait(
+        for plan: String, _ client: NodeClient, until deadline: ContinuousClock.Instant,
+        advice: String = "It continues without that node: ask another one."
+    ) async throws {
+        var progress = PlanProgress()
+        defer { progress.end() }
+        while true {
+            let path = "/v1/plans/\(PercentCoding.encode(plan.utf8))"
+            let info: PlanInfo
+            do {
+                info = try await client.send(.get, path).json(PlanInfo.self)
+            } catch {
+                if !client.isQuiet { complain("it isn't known how far \(plan) is. \(advice)") }
+                throw error
+            }
+            switch info.state {
+            case "done": return
+            case "running": break
+            default:
+                progress.end()
+                complain("\(plan) \(info.state): \(info.error ?? "no reason given")")
+                throw NodeExit.internalError
+            }
+            guard ContinuousClock.now < deadline else {
+                progress.end()
+                let reason = info.waitsFor.map { ": waits for \($0)" } ?? ""
+                complain("\(plan) is still running (\(info.step)\(reason))")
+                throw NodeExit.unreachable
+            }
+            progress.show(info)
+            try await Task.sleep(for: .milliseconds(100))
+        }
+    }
+}

@@ -1,0 +1,94 @@
+import ArgumentParser
+import Foundation
+import KraftServer
+import KraftHTTPClient
+
+/// Talks HTTP to one node, for the subcommands.
+struct NodeClient {
+    let url: String
+    let timeoutMilliseconds: Int
+    /// Don't report errors, because the caller retries.
+    var isQuiet = false
+
+    struct Answer {
+        var status: Int
+        var headers: HTTPFields
+        var body: [UInt8]
+
+        func json<T: Decodable>(_: T.Type) throws -> T {
+            let decoder = JSONDecoder()
+            decoder.keyDecodingStrategy = .convertFromSnakeCase
+            return try decoder.decode(T.self, from: Data(body))
+        }
+    }
+
+    /// An error answer in the contract's format.
+    struct ErrorBody: Decodable {
+        var error: Content
+        struct Content: Decodable {
+            var code: String
+            var message: String
+        }
+    }
+
+    /// Sends one request. Anything but success ends the command with the matching exit code.
+    func send(
+        _ method: HTTPMethod, _ path: String, query: [(String, String)] = [], body: [UInt8]? = nil
+    ) async throws -> Answer {
+        let parameters = (query + [("timeout_ms", "\(timeoutMilliseconds)")]).map {
+            "\($0)=\(PercentCoding.encode($1.utf8))"
+        }
+        let request = HTTPClientRequest(
+            method, "\(url)\(path)?\(parameters.joined(separator: "&"))",
+            body: body.map { .bytes($0) } ?? .none)
+        let answer: Answer
+        do {
+            // The node answers by its deadline. Allow a little more for the network.
+            let timeout = Duration.milliseconds(timeoutMilliseconds + 2_000)
+            if DeprecatedHTTPS.covers(url) {
+                answer = try DeprecatedHTTPS.send(request, timeout: timeout)
+            } else {
+                let response = try await HTTPClient.shared.send(request, timeout: timeout)
+                answer = Answer(
+                    status: response.status, headers: response.headers, body: response.body)
+            }
+        } catch {
+            if !isQuiet { complain("\(url) can't be reached: \(error)") }
+            throw NodeExit.unreachable
+        }
+        guard (200..<300).contains(answer.status) else {
+            let error = try? answer.json(ErrorBody.self).error
+            if isQuiet { throw NodeClient.exit(status: answer.status) }
+            complain(error.map { "\($0.code): \($0.message)" } ?? "status \(answer.status)")
+            throw NodeClient.exit(status: answer.status)
+        }
+        return answer
+    }
+
+    static func exit(status: Int) -> ExitCode {
+        switch status {
+        case 400: NodeExit.usage
+        case 429, 503, 504: NodeExit.unreachable
+        default: NodeExit.internalError
+        }
+    }
+}
+
+struct ClientOptions: ParsableArguments {
+    @Option(help: "A node's HTTP address.") var url = "http://127.0.0.1:8001"
+    @Option(help: "How long the request may take, in milliseconds.") var timeout = 5_000
+
+    var client: NodeClient {
+        NodeClient(
+            url: url.hasSuffix("/") ? String(url.dropLast()) : url, timeoutMilliseconds: timeout)
+    }
+
+    func validate() throws {
+        guard url.hasPrefix("http://") || DeprecatedHTTPS.covers(url) else {
+            throw ValidationError("url: must begin with http:// (there is no TLS here)")
+        }
+        guard (1...600_000).contains(timeout) else {
+            throw ValidationError("timeout: must be from 1 to 600000")
+        }
+    }
+}

@@ -1,0 +1,259 @@
+import Foundation
+import KraftServer
+import KraftDirectory
+import KraftKeyValue
+import KraftMultiRaft
+import Logging
+
+/// Runs one node process from start to end.
+struct NodeRunner {
+    let settings: NodeSettings
+    let logger: Logger
+
+    /// Events that the process reacts to.
+    private enum Event: Sendable {
+        case listening(AdminServer.Addresses)
+        case learned(BootstrapRouting, isManualByDefault: Bool)
+        case asked(signal: Int32)
+        case httpEnded(reason: String)
+        case fenced(reason: String)
+        case notOpened(KraftError)
+    }
+
+    init(_ settings: NodeSettings) {
+        self.settings = settings
+        LoggingSystem.bootstrap(StreamLogHandler.standardError)
+        var logger = Logger(label: "kraft-node")
+        logger.logLevel = settings.logLevel
+        logger[metadataKey: "node"] = "\(settings.node)"
+        self.logger = logger
+    }
+
+    private var file: NodeRecordFile { NodeRecordFile(directory: settings.dataDirectory) }
+
+    /// Returns after an orderly shutdown.
+    func run() async throws(NodeFailure) {
+        let (events, post) = AsyncStream.makeStream(
+            of: Event.self, bufferingPolicy: .bufferingOldest(64))
+        let signals = ShutdownSignals { post.yield(.asked(signal: $0)) }
+        defer { withExtendedLifetime(signals) {} }
+        let entry = try enter()
+        do throws(KraftError) {
+            let manager = try KraftMultiRaft(configuration(entry))
+            try await manager.start()
+            do throws(KraftError) {
+                if entry.isNew || entry.isChanged { try file.write(entry.record) }
+                // Only the HTTP port can end that wait.
+                let isOpen = await !manager.awaitsInitialization
+                if isOpen { try await openGroups(manager, entry) }
+                signals.serve()
+                let failure = try await serve(manager, entry, isOpen: isOpen, events, post)
+                if let failure { throw failure }
+            } catch {
+                await manager.shutdown()
+                guard manager.isFenced, error.code != .storage else { throw error }
+                // Everything else fails because of that.
+                throw KraftError(.storage, "the disk failed: \(error.message)")
+            }
+        } catch {
+            throw NodeFailure(error)
+        }
+    }
+
+    private func enter() throws(NodeFailure) -> NodeEntry {
+        let stored: NodeRecord?
+        do throws(KraftError) {
+            try file.migrate { $0.node == settings.node && $0.clusterID == settings.clusterID }
+            stored = try file.read()
+            try file.checkParts(stored, joins: !settings.join.isEmpty)
+        } catch {
+            throw NodeFailure(error)
+        }
+        let entry = try NodeEntry(settings, stored: stored)
+        if case .founder = entry.record.origin, let routing = entry.record.routing,
+            routing != settings.routing, routing != settings.routing.withWholeKeys
+        {
+            logger.warning(
+                "the data folder's router and groups take precedence over the settings",
+                metadata: [
+                    "router": "\(routing.name)", "groups": "\(routing.groupCount)",
+                ])
+        }
+        return entry
+    }
+
+    private func configuration(_ entry: NodeEntry) -> KraftConfiguration {
+        var configuration = KraftConfiguration(
+            node: settings.node, dataDirectory: settings.dataDirectory,
+            listen: settings.listen.description, peers: entry.peers)
+        configuration.join = entry.join
+        configuration.founding = entry.founding
+        configuration.awaitsInitialization = settings.foundsOnInit
+        configuration.clusterID = settings.clusterID
+        configuration.advertise = settings.advertise?.description
+        configuration.logger = logger
+        // If the system chooses the port, it is announced once it is known.
+        configuration.info = info(http: settings.reachableHTTP(), entry.record)
+        configuration.machines = MachineProvider { $0 == .directory ? Directory() : nil }
+            .or(MachineProvider { _ in NodeRunner.makeStore() })
+        if let lease = settings.leaseMilliseconds {
+            configuration.timing.leaseDuration = .milliseconds(lease)
+        }
+        configuration.timing.catchUpTimeout = .milliseconds(settings.catchUpMilliseconds)
+        settings.storage.apply(to: &configuration)
+        return configuration
+    }
+
+    private func info(http: String?, _ record: NodeRecord) -> String {
+        NodeInfo(
+            http: http,
+            routing: record.routing.map { .init(router: $0.name, groupCount: $0.groupCount) },
+            // A node that joins learns the default placement together with the routing.
+            hasDirectory: record.routing != nil
+                && record.placement(given: settings.placement) == .automatic,
+            datacenter: settings.datacenter, version: KraftNode.shortVersion,
+            isManualByDefault: record.isManualByDefault
+        ).text
+    }
+
+    // MARK: Serving
+
+    /// Serves until something ends it, then shuts down. Returns the error if there was one.
+    private func serve(
+        _ manager: KraftMultiRaft, _ entry: NodeEntry, isOpen: Bool, _ events: AsyncStream<Event>,
+        _ post: AsyncStream<Event>.Continuation
+    ) async throws(KraftError) -> KraftError? {
+        let record = entry.record
+        let server = AdminServer(
+            node: settings.node, manager: manager,
+            router: try record.routing.map(NodeRunner.router),
+            listen: (settings.http.host, settings.http.port),
+            redis: settings.redis.map { ($0.host, $0.port) }, datacenter: settings.datacenter,
+            logger: logger)
+        return await withTaskGroup(of: Void.self) { tasks in
+            tasks.addTask {
+                do throws(KraftError) {
+                    try await server.run { post.yield(.listening($0)) }
+                    post.yield(.httpEnded(reason: "stopped"))
+                } catch {
+                    post.yield(.httpEnded(reason: error.message))
+                }
+            }
+            tasks.addTask {
+                for await event in manager.events {
+                    switch event {
+                    case .fenced(let reason): post.yield(.fenced(reason: reason))
+                    case .snapshot(let now) where now.isFenced:
+                        post.yield(.fenced(reason: "the disk failed while the node started"))
+                    default: continue
+                    }
+                }
+            }
+            if !isOpen {
+                logger.notice("this node waits for its cluster; found one with 'kraft-node init'")
+                tasks.addTask {
+                    do throws(KraftError) { try await openGroups(manager, entry) } catch {
+                        post.yield(.notOpened(error))
+                    }
+                }
+            }
+            if record.routing == nil {
+                tasks.addTask {
+                    if let learned = await learnRouting(manager) { post.yield(learned) }
+                }
+            }
+            let failure = await waitForEnd(manager, server, record, events)
+            await server.stop()
+            await manager.shutdown()
+            tasks.cancelAll()
+            return failure
+        }
+    }
+
+    private static func router(_ routing: BootstrapRouting) throws(KraftError) -> Router {
+        do throws(RoutingError) {
+            return try routing.router()
+        } catch {
+            throw KraftError(.configuration, "groups: \(error)")
+        }
+    }
+
+    private func waitForEnd(
+        _ manager: KraftMultiRaft, _ server: AdminServer, _ record: NodeRecord,
+        _ events: AsyncStream<Event>
+    ) async -> KraftError? {
+        var record = record
+        var http = settings.reachableHTTP()
+        for await event in events {
+            switch event {
+            case .listening(let addresses):
+                http = settings.reachableHTTP(bound: addresses.http)
+                if let http { server.setAddress(http) }
+                await tell(manager, http, record)
+                announce(addresses, peer: manager.boundAddress ?? settings.listen.description)
+            case .learned(let routing, let isManualByDefault):
+                (record.routing, record.isManualByDefault) = (
+                    routing, isManualByDefault && settings.placement != .automatic
+                )
+                do throws(KraftError) {
+                    try file.write(record)
+                    server.settle(try NodeRunner.router(routing))
+                } catch {
+                    return error
+                }
+                await tell(manager, http, record)
+                logger.notice(
+                    "learned the cluster's routing",
+                    metadata: [
+                        "router": "\(routing.name)", "groups": "\(routing.groupCount)",
+                    ])
+            case .asked(let signal):
+                logger.info("shutting down", metadata: ["signal": "\(signal)"])
+                return nil
+            case .notOpened(let error): return error
+            case .httpEnded(let reason):
+                return KraftError(.configuration, "http: can't serve \(settings.http): \(reason)")
+            case .fenced(let reason):
+                logger.critical(
+                    "the disk failed; the node stops", metadata: ["reason": "\(reason)"])
+                return KraftError(.storage, reason)
+            }
+        }
+        return nil
+    }
+
+    /// Tells the other nodes what they need to know about this one.
+    private func tell(
+        _ manager: KraftMultiRaft, _ http: String?, _ record: NodeRecord
+    ) async {
+        do throws(KraftError) {
+            try await manager.setInfo(info(http: http, record))
+        } catch {
+            // Then other nodes can't forward requests to this one. Everything else works.
+            logger.warning(
+                "other nodes don't learn this node's HTTP port", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// Learns the cluster's routing from the first node that reports it.
+    private func learnRouting(_ manager: KraftMultiRaft) async -> Event? {
+        while !Task.isCancelled {
+            for peer in await manager.peers() where !peer.hasLeft {
+                let told = NodeInfo(peer.info)
+                if let routing = told.routing.flatMap({
+                    BootstrapRouting(kind: $0.router, groupCount: $0.groupCount)
+                }) {
+                    return .learned(routing, isManualByDefault: told.isManualByDefault)
+                }
+            }
+            try? await Task.sleep(for: .milliseconds(50))
+        }
+        return nil
+    }
+
+    /// Prints the contract's line on standard output.
+    private func announce(_ addresses: AdminServer.Addresses, peer: String) {
+        let redis = addresses.redis.map { " redis=\($0)" } ?? ""
+        output("ready id=\(settings.node) http=\(addresses.http) peer=\(peer)\(redis)\n".utf8)
+    }
+}

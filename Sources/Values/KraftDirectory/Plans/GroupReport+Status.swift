@@ -1,0 +1,41 @@
+import KraftEngine
+import RaftCore
+
+extension GroupReport {
+    /// What a replica knows about its group. Size, load, and to whom the group gives keys are left out.
+    public init(_ group: GroupStatus) {
+        self.init(
+            group.name, id: group.id, incarnation: group.incarnation, term: group.term,
+            leader: group.leader,
+            members: group.replicas.map { replica in
+                var member = Member(
+                    replica.node, replica.kind, GroupReport.progress(of: replica, in: group))
+                member.isLeaving = group.leaving.contains(replica.node)
+                return member
+            },
+            epoch: group.epoch, owned: group.owned)
+        configuration = group.committedConfiguration
+        isChanging = group.change != nil
+        isJoint = group.isJoint
+        isSplitting = group.splitOff != nil
+    }
+
+    /// A replica with fewer missing entries could lead within a moment.
+    private static let currentLimitEntries = 1_000
+
+    private static func progress(
+        of replica: GroupStatus.Replica, in group: GroupStatus
+    ) -> Progress {
+        switch replica.state {
+        case "snapshot": return .snapshot(percent: replica.snapshot?.percent ?? 0)
+        case "probe", "replicate":
+            guard replica.matchIndex > .zero else { return .unknown }
+            guard replica.matchIndex < group.lastIndex,
+                group.lastIndex - replica.matchIndex > currentLimitEntries
+            else { return .current }
+            return .behind(
+                percent: Int(replica.matchIndex.rawValue * 100 / group.lastIndex.rawValue))
+        default: return .unknown
+        }
+    }
+}
