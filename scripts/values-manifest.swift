@@ -1,5 +1,5 @@
-// scripts/check appends this file to a copy of Package.swift. It keeps only the tests of values and
-// the targets that they need.
+// scripts/check and scripts/mutate append this file to a copy of Package.swift. It keeps only the
+// tests of values and the targets that they need. scripts/test reads the list of these tests too.
 do {
     let tests = [
         "RaftCoreTests", "KraftRoutingTests", "KraftEngineTests", "KraftKeyValueTests",
@@ -11,7 +11,7 @@ do {
     while let name = pending.popLast() {
         guard kept.insert(name).inserted else { continue }
         guard let target = package.targets.first(where: { $0.name == name }) else {
-            fatalError("scripts/check-targets.swift: Package.swift has no target \(name)")
+            fatalError("Package.swift has no target \(name)")
         }
         for dependency in target.dependencies {
             switch dependency {
