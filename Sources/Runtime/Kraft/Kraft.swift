@@ -50,6 +50,7 @@
 @_exported import protocol KraftMachines.SplittableStateMachine
 @_exported import struct KraftMachines.StableHash
 @_exported import protocol KraftMachines.StateMachine
+@_exported import struct KraftMachines.StateSize
 @_exported import protocol KraftMachines.StateSnapshot
 // Membership
 @_exported import struct KraftMultiRaft.ChangeID

@@ -25,9 +25,25 @@ public protocol SplittableStateMachine: StateMachine {
     /// to another group slice by slice, and only the slice on its way can't be used. Empty, the default,
     /// if the part is smaller than that, or the state machine can't tell.
     func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]]
+
+    /// How much the state holds, so that groups can be split and merged by their size. Nil, the
+    /// default, if the state machine can't tell. Must be cheap: it is called on the event loop.
+    var stateSize: StateSize? { get }
+}
+
+/// How much a state machine holds.
+public struct StateSize: Hashable, Sendable {
+    public var keyCount: Int
+    /// The total size of all keys and values. It may be an estimate.
+    public var byteCount: Int
+
+    public init(keyCount: Int, byteCount: Int) {
+        (self.keyCount, self.byteCount) = (keyCount, byteCount)
+    }
 }
 
 extension SplittableStateMachine {
+    public var stateSize: StateSize? { nil }
     public func middle(of part: KeyPart) -> [UInt8]? { nil }
     public func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] { [] }
 }
@@ -46,6 +62,9 @@ package enum PartExchange {
 
 extension StateMachine {
     package static var isSplittable: Bool { self is any SplittableStateMachine.Type }
+
+    /// Calls `stateSize`. Nil unless `isSplittable`.
+    package var sizeOfState: StateSize? { (self as? any SplittableStateMachine)?.stateSize }
 
     /// Calls `middle(of:)`. Nil unless `isSplittable`.
     package func middleOfPart(_ part: KeyPart) -> [UInt8]? {

@@ -21,6 +21,8 @@ extension KeyValueStore: SplittableStateMachine {
         if !part.transactions.isEmpty { transactions.absorb(part.transactions) }
     }
 
+    public var stateSize: StateSize? { StateSize(keyCount: keyCount, byteCount: contentSizeBytes) }
+
     /// The median of a sample of keys, each of which counts as much as its record is large.
     public func middle(of part: KeyPart) -> [UInt8]? {
         let sample = sample(of: part)

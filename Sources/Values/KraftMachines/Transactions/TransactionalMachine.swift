@@ -154,6 +154,7 @@ extension TransactionalMachine: SplittableStateMachine {
         if !part.transactions.isEmpty { transactions.absorb(part.transactions) }
     }
 
+    package var stateSize: StateSize? { machine.stateSize }
     package func middle(of part: KeyPart) -> [UInt8]? { machine.middle(of: part) }
     package func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
         machine.borders(in: part, every: byteCount)
