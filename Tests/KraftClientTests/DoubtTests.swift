@@ -5,7 +5,7 @@ import Testing
 
 /// The group `sums.1` carries a transaction out, and the answer is lost. Before the retry arrives, the key goes to
 /// a new group with a copy of the sessions.
-private final class SplitAfterCommit: KeyspaceTransport {
+private final class SplitAfterCommit: ScriptedCluster {
     private struct State {
         var sum = 0
         /// The replies, by session and number.
@@ -13,7 +13,6 @@ private final class SplitAfterCommit: KeyspaceTransport {
         var hasRefused = false
     }
 
-    let requestTimeout: Duration = .seconds(20)
     var end: KraftError? { nil }
     var sum: Int { state.withLock { $0.sum } }
 
@@ -36,9 +35,9 @@ private final class SplitAfterCommit: KeyspaceTransport {
         try table.learn([child])
     }
 
-    func nodes() async -> [NodeID] { [1] }
+    var nodes: [NodeID] { [1] }
 
-    func ask(_ node: NodeID, _ request: KeyspaceRequest) async throws(KraftError) -> NodeAnswer {
+    func ask(_ node: NodeID, _ request: KeyspaceRequest) -> NodeAnswer {
         NodeAnswer(state.withLock { answer(request, &$0) })
     }
 
@@ -72,7 +71,7 @@ private final class SplitAfterCommit: KeyspaceTransport {
 struct DoubtTests {
     private func transact(_ nodes: SplitAfterCommit) async throws -> [Int] {
         let table = try KeyspaceTable("sums", SimulatedNodes.division)
-        return try await Keyspace<Sums>(table, DistantGroups<Sums>(table, nodes))
+        return try await Keyspace<Sums>(table, Caller(try TestNetwork(nodes)))
             .transaction([.init(key: "a")])
     }
 

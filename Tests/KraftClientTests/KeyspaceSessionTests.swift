@@ -61,13 +61,13 @@ struct KeyspaceSessionTests {
 
     @Test("a group's clock says nothing about that of another one")
     func clocks() throws {
-        let (ahead, other) = (try #require(GroupName("a")), try #require(GroupName("b")))
-        let notes = TransactionNotes()
+        let lane = Lane(try KeyspaceTable("sums", SimulatedNodes.division))
+        let (ahead, other) = (lane.owner(of: [1]).contact, lane.owner(of: [255]).contact)
         let time = GroupTime(milliseconds: 1_000_000)
-        notes.learn(time, of: ahead)
-        notes.learn(.zero, of: ahead)
-        #expect(notes.time(of: ahead) >= time)
-        #expect(notes.time(of: other) == .zero)
+        ahead.learn(time, at: .zero)
+        ahead.learn(.zero, at: .zero)
+        #expect(lane.contact(ahead.name).time(at: .zero + .seconds(1)) == time + .seconds(1))
+        #expect(other.time(at: .zero) == .zero)
     }
 
     @Test("a group gets only commands of transactions on its own keys")

@@ -99,6 +99,7 @@ import Testing
         nodes.state.withLock { state in
             state.down = []
             state.lostAnswers = .max
+            (state.isClosed, state.closesAfterCommand) = (false, true)
         }
         let unknown = await #expect(throws: KraftError.self) {
             try await sums.propose(.init(key: "a"))

@@ -12,9 +12,11 @@ import Testing
         let link = NodeLink(try await door.open(), clusterID: "kraft", loop)
         let start = ContinuousClock.now
         for _ in 0..<20 {
-            let error = await #expect(throws: KraftError.self) {
-                _ = try await link.ask(KeyspaceRequest(nil, .nodes, timeout: .seconds(20)))
+            let request = KeyspaceRequest(nil, .nodes, timeout: .seconds(20))
+            let answer: NodeAnswer = await withCheckedContinuation { continuation in
+                loop.loop.execute { link.ask(request) { continuation.resume(returning: $0) } }
             }
+            let error = #expect(throws: KraftError.self) { try answer.content.get(nil) }
             // Others may be asked instead, since this one has certainly done nothing.
             #expect(error?.code == .notFound)
         }

@@ -24,7 +24,7 @@ enum Sums: KeyspaceSchema {
 }
 
 /// Three nodes with the groups of the keyspace `sums`, as a client sees them. All have all groups, and ask the leader.
-final class SimulatedNodes: KeyspaceTransport {
+final class SimulatedNodes: ScriptedCluster {
     struct Group {
         var part: KeyPart
         var epoch = Epoch.first
@@ -44,13 +44,13 @@ final class SimulatedNodes: KeyspaceTransport {
         /// How many commands will be carried out without an answer.
         var lostAnswers = 0
         var isClosed = false
+        var closesAfterCommand = false
         /// Who was asked to carry out commands and queries.
         var asked: [NodeID] = []
     }
 
     static let division = KeyDivision.range(borders: ["m"])
 
-    let requestTimeout: Duration = .seconds(20)
     let state = Mutex(State())
 
     init() throws {
@@ -61,8 +61,7 @@ final class SimulatedNodes: KeyspaceTransport {
     }
 
     func open() throws -> Keyspace<Sums> {
-        let table = try KeyspaceTable("sums", SimulatedNodes.division)
-        return Keyspace(table, DistantGroups<Sums>(table, self))
+        Keyspace(try KeyspaceTable("sums", SimulatedNodes.division), Caller(try TestNetwork(self)))
     }
 
     /// Moves keys with their sums and what is known of sessions, as groups do.
@@ -81,17 +80,17 @@ final class SimulatedNodes: KeyspaceTransport {
         }
     }
 
-    // MARK: KeyspaceTransport
+    // MARK: ScriptedCluster
 
     var end: KraftError? {
         state.withLock { $0.isClosed } ? KraftError(.unavailable, "closed") : nil
     }
 
-    func nodes() async -> [NodeID] { [1, 2, 3] }
+    var nodes: [NodeID] { [1, 2, 3] }
 
     func ask(
         _ node: NodeID, _ request: KeyspaceRequest
-    ) async throws(KraftError) -> NodeAnswer {
+    ) throws(KraftError) -> NodeAnswer {
         let result = state.withLock { state -> Result<NodeAnswer, KraftError> in
             guard !state.down.contains(node) else {
                 return .failure(KraftError(.notFound, "node \(node) is down"))
@@ -123,6 +122,7 @@ final class SimulatedNodes: KeyspaceTransport {
                 if group.replies[number] == nil { group.sums[command.key] = sum }
                 group.replies[number] = sum
                 state.groups[name] = group
+                if state.closesAfterCommand { state.isClosed = true }
                 guard state.lostAnswers == 0 else {
                     state.lostAnswers -= 1
                     return .failure(KraftError(.outcomeUnknown, "the answer was lost"))

@@ -12,6 +12,7 @@ final class ClientLoop: EventLoopDelegate, @unchecked Sendable {
     }()
 
     let loop: EventLoop
+    private(set) lazy var delays = Delays(loop)
     private var touched: [NodeLink] = []
 
     private init() throws(LoopError) {

@@ -18,6 +18,7 @@ import KraftLoop
 /// ```
 public final class KraftClient: Sendable {
     private let nodes: ClientNodes
+    private let caller: Caller
 
     /// Connects to nothing yet.
     ///
@@ -38,6 +39,7 @@ public final class KraftClient: Sendable {
         nodes = ClientNodes(
             seeds: seeds, clusterID: clusterID, requestTimeout: requestTimeout,
             loop: try ClientLoop.shared.get())
+        caller = Caller(nodes)
     }
 
     /// Finds a keyspace that the cluster has. Its requests then go to the leaders of its groups, and follow keys that
@@ -54,29 +56,31 @@ public final class KraftClient: Sendable {
         let deadline = ContinuousClock.now + (timeout ?? nodes.requestTimeout)
         var pause = GrowingPause()
         while true {
-            let known = await nodes.nodes()
-            var failure = nodes.obstacle
+            let ended = KraftError(.unavailable, "the client is closed")
+            let (known, obstacle) = await caller.onLoop(or: ([NodeID](), ended)) { [nodes] in
+                $0((nodes.nodes, nodes.obstacleToCalls ?? nodes.lastFailure))
+            }
+            guard obstacle != ended else { throw ended }
+            var failure = obstacle
             for node in known {
                 do throws(KraftError) {
                     let request = KeyspaceRequest(
                         group, .division, timeout: min(deadline.timeLeft, .seconds(1)))
-                    let bytes = try await nodes.ask(node, request).content.get(group)
+                    let bytes = try await caller.ask(node, request).content.get(group)
                     let division = ByteReader.value(KeyDivision.self, of: bytes, as: .reply)
                     guard let division else {
                         throw KraftError(.unavailable, "node \(node) has a newer version")
                     }
-                    let table = try KeyspaceTable(name, division)
-                    return Keyspace(table, DistantGroups<Schema>(table, nodes))
+                    return Keyspace(try KeyspaceTable(name, division, owner: caller), caller)
                 } catch {
                     failure = error.knownToHaveNoEffect
                 }
             }
-            if let end = nodes.end { throw end }
             try await pause.wait(after: failure, deadline: deadline)
         }
     }
 
     /// Closes all connections. Requests of its keyspaces fail with `unavailable` from then on. Happens by itself when
     /// neither the client nor its keyspaces are used any more.
-    public func close() { nodes.close() }
+    public func close() { _ = nodes.execute { [nodes] in nodes.close() } }
 }

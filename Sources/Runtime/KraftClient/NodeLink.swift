@@ -13,7 +13,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     }
 
     private struct Asked {
-        var call: AnswerCall
+        var call: (NodeAnswer) -> Void
         var deadline: UInt64
     }
 
@@ -67,15 +67,11 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
 
     private var loop: EventLoop { clientLoop.loop }
 
-    /// Throws `notFound` if the node hasn't seen the request. Can be called from any thread.
-    func ask(_ request: KeyspaceRequest) async throws(KraftError) -> NodeAnswer {
+    /// The answer is `notFound` if the node hasn't seen the request.
+    func ask(_ request: KeyspaceRequest, then: @escaping (NodeAnswer) -> Void) {
         var writer = ByteWriter(capacity: 128)
         request.encode(into: &writer)
-        let content = writer.bytes
-        let call = AnswerCall()
-        return try await call.outcome {
-            loop.execute { [self] in send(content, request.timeoutMilliseconds, call) }
-        }.get()
+        send(writer.bytes, request.timeoutMilliseconds, then)
     }
 
     /// Closes the connection for good. Can be called from any thread.
@@ -88,13 +84,15 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
 
     // MARK: Sending
 
-    private func send(_ content: [UInt8], _ timeoutMilliseconds: UInt64, _ call: AnswerCall) {
+    private func send(
+        _ content: [UInt8], _ timeoutMilliseconds: UInt64, _ call: @escaping (NodeAnswer) -> Void
+    ) {
         let queuedBytes = waitingBytes + output.count + (socket?.queuedBytes ?? 0)
         guard asked.count < NodeLink.askedLimit, queuedBytes < NodeLink.queueLimitBytes else {
-            return call.end(.failure(KraftError(.overloaded, "\(address) is asked too much")))
+            return call(NodeAnswer(KraftError(.overloaded, "\(address) is asked too much")))
         }
         if state == .closed { connect() }
-        if let failure { return call.end(.failure(failure)) }
+        if let failure { return call(NodeAnswer(failure)) }
         if asked.isEmpty { silentSince = loop.now }
         let timeout = min(timeoutMilliseconds, 1 << 40) * 1_000_000
         asked[nextNumber] = Asked(call: call, deadline: loop.now + timeout + NodeLink.patience)
@@ -112,7 +110,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     private func post(_ number: UInt64, _ content: [UInt8]) {
         guard content.count <= requestSizeLimitBytes else {
             let reason = "\(address) takes requests of at most \(requestSizeLimitBytes) bytes"
-            asked.removeValue(forKey: number)?.call.end(.failure(KraftError(.tooLarge, reason)))
+            asked.removeValue(forKey: number)?.call(NodeAnswer(KraftError(.tooLarge, reason)))
             return
         }
         write(number, content)
@@ -190,7 +188,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         timer = nil
         let lost = asked.values
         asked = [:]
-        for request in lost { request.call.end(.failure(error)) }
+        for request in lost { request.call(NodeAnswer(error)) }
     }
 
     // MARK: Answers
@@ -216,10 +214,10 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         }
         guard let call = asked.removeValue(forKey: number)?.call else { return }
         if let answer {
-            call.end(.success(answer))
+            call(answer)
         } else {
             let reason = "the answer of \(address) can't be read"
-            call.end(.failure(KraftError(.outcomeUnknown, reason)))
+            call(NodeAnswer(KraftError(.outcomeUnknown, reason)))
         }
     }
 
@@ -236,9 +234,9 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         let now = loop.now
         // A request that waits for the connection is never sent once its caller was told that it has failed.
         let code = state == .open ? KraftError.Code.outcomeUnknown : .notFound
-        for (number, request) in asked.filter({ $0.value.deadline <= now }) {
-            asked[number] = nil
-            request.call.end(.failure(KraftError(code, "\(address) gave no answer in time")))
+        for number in asked.filter({ $0.value.deadline <= now }).keys {
+            guard let request = asked.removeValue(forKey: number) else { continue }
+            request.call(NodeAnswer(KraftError(code, "\(address) gave no answer in time")))
         }
         if state == .greeting {
             if now >= connectDeadline { lose("no connection in time") }

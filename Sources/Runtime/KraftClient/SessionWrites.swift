@@ -1,17 +1,15 @@
 import KraftKeyspaces
+import KraftLoop
 import Synchronization
 
 /// Carries out a client's writes in a session, so that each takes effect once.
 ///
 /// No write is sent without one. It is a brief session if the cluster has those, and then no group is needed to begin it.
 final class SessionWrites: Sendable {
-    private struct Session {
-        var token: String
-        var commands: CommandSession
-    }
-
     private struct State {
-        var session: Session?
+        var sessions = SessionPool()
+        /// What nodes call the sessions.
+        var tokens: [SessionID: String] = [:]
         var isOpening = false
         /// Why the last session could not be opened.
         var failure: KraftError?
@@ -31,25 +29,21 @@ final class SessionWrites: Sendable {
     ) async throws(KraftError) -> Answer {
         var pause = GrowingPause()
         while true {
-            let session = try await current(deadline: deadline)
+            let (ticket, token) = try await ticket(deadline: deadline)
             var failure: KraftError
             do throws(KraftError) {
-                return try await session.commands.use(deadline: deadline) {
-                    _ throws(KraftError) -> GroupTime? in
-                    // A node has begun it, and the token says how.
-                    nil
-                } propose: { tag throws(KraftError) in
-                    var request = request
-                    request.tag = (session: session.token, sequence: tag.sequence)
-                    return try await nodes.ask(request, as: type, deadline: deadline)
-                }
+                var request = request
+                request.tag = (session: token, sequence: ticket.tag.sequence)
+                let answer = try await nodes.ask(request, as: type, deadline: deadline)
+                state.withLock { $0.sessions.giveBack(ticket, nil, at: now) }
+                return answer
             } catch {
+                state.withLock { $0.sessions.giveBack(ticket, error.code, at: now) }
                 failure = error
             }
             switch failure.code {
             // Nothing took effect. The next attempt has another number, perhaps in another session.
             case .locked, .sessionExpired: failure = KraftError(.unavailable, failure.message)
-            // Too many writes may be waiting for the session.
             case .overloaded: break
             default: throw failure
             }
@@ -57,19 +51,24 @@ final class SessionWrites: Sendable {
         }
     }
 
-    /// The session for a new write. Throws `unavailable` if there is none by the deadline.
-    private func current(deadline: ContinuousClock.Instant) async throws(KraftError) -> Session {
+    private var now: Instant { Instant(nanoseconds: EventLoop.clock) }
+
+    /// A number for a new write, and its session's token. Throws `unavailable` if there is none by the deadline.
+    private func ticket(
+        deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> (SessionPool.Ticket, String) {
         var pause = GrowingPause()
         while true {
-            let (session, cause, mustOpen) = state.withLock {
-                state -> (Session?, KraftError?, Bool) in
-                if let session = state.session, session.commands.isUsable {
-                    return (session, nil, false)
+            var (cause, mustOpen) = (KraftError?.none, false)
+            let taken = state.withLock { state -> (SessionPool.Ticket, String)? in
+                if let ticket = state.sessions.take(at: now) {
+                    return (ticket, state.tokens[ticket.session] ?? "")
                 }
-                defer { state.isOpening = true }
-                return (nil, state.failure, !state.isOpening)
+                (cause, mustOpen) = (state.failure, !state.isOpening && state.sessions.hasRoom)
+                if mustOpen { state.isOpening = true }
+                return nil
             }
-            if let session { return session }
+            if let taken { return taken }
             // A task of its own: others wait for the session, too, even if this write is cancelled.
             if mustOpen { Task { await open() } }
             let failure = KraftError(
@@ -80,30 +79,41 @@ final class SessionWrites: Sendable {
     }
 
     private func open() async {
-        let mayBeBrief = state.withLock { $0.session?.commands.wasCutShort != true }
+        let (mayBeBrief, start) = (state.withLock { $0.sessions.mayBeBrief }, now)
         do throws(KraftError) {
-            let session = try await askForSession(mayBeBrief: mayBeBrief)
-            state.withLock { $0 = State(session: session) }
+            let (token, isBrief) = try await askForSession(mayBeBrief: mayBeBrief)
+            state.withLock { state in
+                let id = SessionID.random()
+                state.sessions.add(id, isBrief ? .brief(nil) : .opened, at: start)
+                state.tokens = state.tokens.filter { [ids = state.sessions.ids] in
+                    ids.contains($0.key)
+                }
+                (state.tokens[id], state.isOpening, state.failure) = (token, false, nil)
+            }
         } catch {
-            state.withLock { $0 = State(isOpening: true, failure: error) }
+            state.withLock { state in
+                state.failure = error
+                state.sessions.allowBriefOnes()
+            }
             try? await Task.sleep(for: SessionWrites.pauseAfterFailure)
             state.withLock { $0.isOpening = false }
         }
     }
 
-    private func askForSession(mayBeBrief: Bool) async throws(KraftError) -> Session {
+    private func askForSession(mayBeBrief: Bool) async throws(KraftError) -> (
+        token: String, isBrief: Bool
+    ) {
         struct Answer: Decodable, Sendable {
             var session: String
             var brief: Bool?
         }
-        let ttl = CommandSession.timeToLive.wholeMilliseconds
+        let ttl = SessionPool.timeToLive.wholeMilliseconds
         let query = "&ttl_ms=\(ttl)" + (mayBeBrief ? "&brief=true" : "")
         do throws(KraftError) {
             let answer = try await nodes.ask(
                 NodeRequest(method: .post, path: "/v1/sessions", query: query), as: Answer.self,
                 deadline: .now + SessionWrites.openingPatience)
-            let commands = CommandSession(group: nil, isBrief: answer.brief == true)
-            return Session(token: answer.session, commands: commands)
+            return (answer.session, answer.brief == true)
         } catch {
             // Nodes of format 3 don't know the parameter.
             guard mayBeBrief, error.code == .badRequest else { throw error }

@@ -1,5 +1,3 @@
-import Synchronization
-
 /// A named set of keys that several groups serve together, typed by their state machine. Made by
 /// `KraftMultiRaft.keyspace`.
 ///
@@ -22,18 +20,12 @@ import Synchronization
 /// let totals = try await accounts.readAll(total)  // one for each group
 /// ```
 public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
-    package typealias Access = any GroupAccess<
-        Schema.Command, Schema.Reply, Schema.Query, Schema.Answer
-    >
+    /// The same keyspace for code that runs on the loop.
+    public let onLoop: LoopKeyspace
 
-    let table: KeyspaceTable
-    let access: Access
-    let notes = TransactionNotes()
-    private let sessions = Mutex([GroupName: CommandSession]())
+    package init(_ table: KeyspaceTable, _ caller: Caller) { onLoop = LoopKeyspace(table, caller) }
 
-    package init(_ table: KeyspaceTable, _ access: Access) {
-        (self.table, self.access) = (table, access)
-    }
+    var table: KeyspaceTable { onLoop.table }
 
     public var name: String { table.name }
 
@@ -52,12 +44,15 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     public func propose(
         _ command: Schema.Command, timeout: Duration? = nil
     ) async throws(KraftError) -> Schema.Reply {
-        try await atOwner(of: Schema.key(of: command), timeout) {
-            route, deadline throws(KraftError) in
-            try await inSession(of: route.group, deadline) { tag throws(KraftError) in
-                try await access.propose(command, tag, to: route, deadline: deadline)
-            }
+        var writer = ByteWriter(capacity: 224)
+        command.encode(into: &writer)
+        let (bytes, key, timeout) = (writer.bytes, Schema.key(of: command), span(timeout))
+        let call = AwaitedGroupCall()
+        call.isPatient = true
+        let reply = try await call.reply(by: onLoop.caller) { [onLoop] in
+            onLoop.propose(bytes, on: key, timeout: timeout, call)
         }
+        return try Schema.Reply(reply: reply, of: call.source)
     }
 
     /// Proposes many commands at once. Returns one result for each, in order. What goes to the same node is sent
@@ -82,9 +77,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         guard let key = Schema.key(of: query) else {
             throw KraftError(.badRequest, "the query is about all keys: use readAll")
         }
-        return try await atOwner(of: key, timeout) { route, deadline throws(KraftError) in
-            try await access.read(query, consistency, of: route, deadline: deadline)
-        }
+        return try await answer(to: query, consistency, from: .key(key), span(timeout))
     }
 
     /// Asks all groups that own keys, in parallel. Returns their answers in the order of `groups`.
@@ -144,103 +137,74 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
             .reduce(into: initial, merge)
     }
 
+    // MARK: Implementation
+
     private func answer(
         of owner: Router.Owner, _ query: Schema.Query, _ consistency: ReadConsistency,
         _ deadline: ContinuousClock.Instant
     ) async -> Result<Schema.Answer, KraftError> {
         do throws(KraftError) {
-            try await track(owner.group, deadline)
             let route = Route(group: owner.group, epoch: owner.epoch)
             return .success(
-                try await access.read(query, consistency, of: route, deadline: deadline))
+                try await answer(
+                    to: query, consistency, from: .route(route), Nanoseconds(deadline.timeLeft)))
         } catch {
             return .failure(error)
         }
     }
 
-    // MARK: Finding the group
+    private func answer(
+        to query: Schema.Query, _ consistency: ReadConsistency, from target: Caller.Target,
+        _ timeout: Nanoseconds
+    ) async throws(KraftError) -> Schema.Answer {
+        let call = KeyspaceRead<Schema>(query, consistency)
+        // `readAll` asks again by itself, because the group may be gone for good.
+        if case .route = target { call.isPatient = false }
+        let bytes = try await call.reply(by: onLoop.caller) { [onLoop] in
+            onLoop.caller.start(
+                call, to: target, in: onLoop.table, timeout: timeout, isRepeated: true)
+        }
+        guard
+            let answer = call.answer ?? ByteReader.value(Schema.Answer.self, of: bytes, as: .reply)
+        else {
+            throw KraftError(
+                .badRequest, "the answer of another node can't be read", group: call.source)
+        }
+        return answer
+    }
+
+    private func span(_ timeout: Duration?) -> Nanoseconds {
+        Nanoseconds(timeout ?? onLoop.caller.network.requestTimeout)
+    }
 
     func deadline(_ timeout: Duration?) -> ContinuousClock.Instant {
-        ContinuousClock.now + (timeout ?? access.transport.requestTimeout)
+        ContinuousClock.now + (timeout ?? onLoop.caller.network.requestTimeout)
     }
 
-    /// Makes a request to the group that owns `key`, until it succeeds or the deadline has passed.
-    private func atOwner<Answer>(
-        of key: [UInt8], _ timeout: Duration?,
-        _ request: (Route, ContinuousClock.Instant) async throws(KraftError) -> Answer
-    ) async throws(KraftError) -> Answer {
-        let deadline = self.deadline(timeout)
-        var pause = GrowingPause()
-        while true {
-            let (route, version) = table.route(key)
-            do throws(KraftError) {
-                guard route.epoch > Epoch(0) else { throw KeyspaceTable.onTheirWay(route.group) }
-                try await track(route.group, deadline)
-                return try await request(route, deadline)
-            } catch {
-                try await recover(from: error, version, &pause, deadline)
-            }
-        }
-    }
-
-    /// Makes certain that the group refuses keys that aren't its own.
-    func track(
-        _ group: GroupName, _ deadline: ContinuousClock.Instant
-    ) async throws(KraftError) {
-        guard !table.isTracking(group) else { return }
-        try table.learn(try await access.track(group, deadline: deadline))
-    }
-
-    /// Calls `propose` with the tag of a new command for a group. See `CommandSession.use`.
-    func inSession<Reply>(
-        of group: GroupName, _ deadline: ContinuousClock.Instant,
-        propose: (SessionTag) async throws(KraftError) -> Reply
-    ) async throws(KraftError) -> Reply {
-        let session = sessions.withLock { sessions in
-            if let known = sessions[group], known.isUsable { return known }
-            let session = CommandSession(group: group, after: sessions[group])
-            sessions[group] = session
-            return session
-        }
-        return try await session.use(
-            deadline: deadline,
-            begin: { id throws(KraftError) -> GroupTime? in
-                if session.mayBeBrief,
-                    let birth = try await access.sessionBirth(for: group, deadline: deadline)
-                {
-                    return birth
-                }
-                try await access.openSession(id, in: group, deadline: deadline)
-                return nil
-            }, propose: propose)
-    }
-
-    /// Waits until another attempt makes sense. Throws if there should be none.
+    /// Waits until it makes sense to ask all groups again. Throws if it doesn't.
     ///
-    /// - `version`: of the table that the failed attempt used.
+    /// - `version`: of the table that the failed round has used.
     func recover(
         from error: KraftError, _ version: Epoch, _ pause: inout GrowingPause,
         _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
-        var failure = error
-        switch error.code {
-        case .unavailable, .overloaded: break
-        case .staleRoute, .notFound, .sessionExpired:
-            failure = KraftError(
-                .unavailable, error.message, group: error.group, leader: error.leader)
-        default: throw error
+        guard [.unavailable, .overloaded, .staleRoute].contains(error.code) else { throw error }
+        let obstacle: KraftError? = await onLoop.caller.onLoop(or: .loopHasEnded) { [onLoop] in
+            $0(onLoop.caller.network.obstacleToCalls)
         }
-        if let end = access.transport.end { throw end }
-        if error.code == .staleRoute {
-            if table.version == version { try await refresh() }
-            if table.version > version, deadline.timeLeft > .zero { return }
-        }
-        try await pause.wait(after: failure, deadline: deadline)
+        if let obstacle { throw obstacle }
+        if table.version == version, error.code == .staleRoute { await refresh() }
+        if table.version > version, deadline.timeLeft > .zero { return }
+        let code = error.code == .staleRoute ? .unavailable : error.code
+        try await pause.wait(
+            after: KraftError(code, error.message, group: error.group, leader: error.leader),
+            deadline: deadline)
     }
 
-    func refresh() async throws(KraftError) {
-        guard table.beginRefresh() else { return }
-        defer { table.endRefresh() }
-        try await access.refresh()
+    /// Updates the table with what the groups say about their keys now.
+    func refresh() async {
+        await onLoop.caller.onLoop(or: ()) { [onLoop] then in
+            onLoop.caller.refresh(onLoop.caller.lane(of: onLoop.table)) { then(()) }
+        }
     }
 }

@@ -4,45 +4,61 @@ import Synchronization
 /// never safety, because groups refuse what isn't theirs.
 package final class KeyspaceTable: Sendable {
     package let name: String
-    /// How the keyspace began.
-    package let division: KeyDivision
-    private let placement: KeyPart.Placement
+    /// How the keyspace began. Nil if its groups were opened by the program, and may have any name. Those refuse
+    /// other routes from the beginning.
+    package let division: KeyDivision?
+    /// The routing with which it began.
+    package let first: Router
+    /// The first groups, by name.
+    package let firstGroups: [GroupName]
+    /// What its groups reply if a transaction has locked a key.
+    package let lockedReply: [UInt8]
+    /// Stands for the node or client that has it.
+    let owner: (any AnyObject & Sendable)?
     /// What the first groups own at their first epoch.
     private let firstParts: [GroupName: KeyPart]
     private let state: Mutex<State>
+    // Each request reads these, without the lock.
+    private let latest: Atomic<UInt64>
+    private let closed = Atomic(false)
+    private let spans = Atomic(false)
 
     private struct State {
         var router: Router
         /// The groups that are known to keep track of their keys.
         var tracking: Set<GroupName> = []
-        var holders: [GroupName: Holder] = [:]
-        var isRefreshing = false
-    }
-
-    /// The node that was last asked about a group that isn't here.
-    struct Holder {
-        var node: NodeID
-        /// False if it has the group, but can't serve it.
-        var isServing: Bool
     }
 
     /// Throws `badRequest` for an illegal name or impossible borders.
-    package init(_ name: String, _ division: KeyDivision) throws(KraftError) {
+    package convenience init(
+        _ name: String, _ division: KeyDivision, owner: (any AnyObject & Sendable)? = nil
+    ) throws(KraftError) {
         guard !name.contains(".") else {
             throw KraftError(.badRequest, "a keyspace's name has no dot")
         }
-        let first = try division.router(of: name)
-        guard let placement = first.placement else {
-            preconditionFailure("the groups of a keyspace own intervals")
-        }
-        (self.name, self.division, self.placement) = (name, division, placement)
+        var mark = ByteWriter()
+        TransactionMark.write(to: &mark)
+        self.init(
+            name, first: try division.router(of: name), division: division,
+            lockedReply: mark.bytes, owner: owner)
+    }
+
+    package init(
+        _ name: String, first: Router, division: KeyDivision? = nil, lockedReply: [UInt8],
+        owner: (any AnyObject & Sendable)?
+    ) {
+        (self.name, self.first, self.division) = (name, first, division)
+        (self.lockedReply, self.owner) = (lockedReply, owner)
+        firstGroups = first.owners.map(\.group)
         firstParts = Dictionary(uniqueKeysWithValues: first.parts.map { ($0.group, $0.part) })
         state = Mutex(State(router: first))
+        latest = Atomic(first.version.rawValue)
     }
 
     /// Whether the group is one of the keyspace: `accounts.2` is, and so is `accounts.2.5`, which was split
-    /// off it.
+    /// off it. Without a `division`, whether the routing lists it.
     package func contains(_ group: GroupName) -> Bool {
+        guard division != nil else { return state.withLock { $0.router.epoch(of: group) != nil } }
         guard group.string.hasPrefix("\(name).") else { return false }
         return group.string.utf8.dropFirst(name.utf8.count).allSatisfy {
             $0 == UInt8(ascii: ".") || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0)
@@ -54,8 +70,14 @@ package final class KeyspaceTable: Sendable {
 
     package func beganLike(_ other: KeyspaceTable) -> Bool { firstParts == other.firstParts }
 
-    /// The first groups, by name.
-    package var firstGroups: [GroupName] { firstParts.keys.sorted() }
+    /// The keyspace was deleted: its calls fail from now on.
+    package func close() { closed.store(true, ordering: .relaxed) }
+    package var isClosed: Bool { closed.load(ordering: .relaxed) }
+    var deletion: KraftError { KraftError(.notFound, "the keyspace \(name) was deleted") }
+
+    /// Whether the cluster is known to have transactions over several keyspaces.
+    var maySpan: Bool { spans.load(ordering: .relaxed) }
+    func allowSpanning() { spans.store(true, ordering: .relaxed) }
 
     // MARK: Looking up
 
@@ -65,13 +87,13 @@ package final class KeyspaceTable: Sendable {
         state.withLock { ($0.router.route(key), $0.router.version) }
     }
 
-    var router: Router { state.withLock { $0.router } }
+    package var router: Router { state.withLock { $0.router } }
 
     /// Rises with everything that is learned.
-    var version: Epoch { state.withLock { $0.router.version } }
+    package var version: Epoch { Epoch(latest.load(ordering: .acquiring)) }
 
     /// The groups that own keys, in the order of their first ones.
-    var claims: [Claim] {
+    package var claims: [Claim] {
         let router = state.withLock { $0.router }
         return router.parts.compactMap { group, part -> Claim? in
             guard !part.isEmpty, let epoch = router.epoch(of: group) else { return nil }
@@ -84,6 +106,9 @@ package final class KeyspaceTable: Sendable {
     func owners(
         of part: KeyPart?
     ) throws(KraftError) -> (owners: [Router.Owner], obstacle: KraftError?) {
+        guard let placement = first.placement else {
+            preconditionFailure("the groups of a division own intervals")
+        }
         let part = part ?? KeyPart(allOf: placement)
         guard part.placement == placement else {
             throw KraftError(.badRequest, "part: is of another kind than the keyspace's")
@@ -127,55 +152,33 @@ package final class KeyspaceTable: Sendable {
     static let foreignKeys = "the keys aren't those of the group"
 
     /// Whether the group refuses keys that aren't its own. One that doesn't keep track of its keys yet can't.
-    func isTracking(_ group: GroupName) -> Bool {
-        state.withLock { $0.tracking.contains(group) }
+    package func isTracking(_ group: GroupName) -> Bool {
+        division == nil || state.withLock { $0.tracking.contains(group) }
     }
 
     // MARK: Learning
 
     /// Takes over what groups say about their keys. Returns false if nothing is new. Throws `conflict` if the
     /// keyspace began with other borders than this node was given.
+    ///
+    /// Without a `division` it can't tell its groups by their names, so they must all be its own.
     @discardableResult
     package func learn(_ claims: [Claim]) throws(KraftError) -> Bool {
-        let claims = claims.filter { contains($0.group) }
+        let claims = division == nil ? claims : claims.filter { contains($0.group) }
         let stranger = claims.first { $0.epoch == .first && $0.part != firstPart(of: $0.group) }
-        if let stranger { throw KeyspaceTable.otherBorders(name, stranger.group) }
+        if division != nil, let stranger { throw KeyspaceTable.otherBorders(name, stranger.group) }
         return state.withLock { state in
-            state.tracking.formUnion(claims.map(\.group))
+            if division != nil { state.tracking.formUnion(claims.map(\.group)) }
             guard let next = try? state.router.learning(claims) else { return false }
             state.router = next
+            latest.store(next.version.rawValue, ordering: .releasing)
             return true
         }
     }
-
-    /// Whether the caller should ask the groups for their keys. False while another one does. Each true must
-    /// be followed by `endRefresh`.
-    func beginRefresh() -> Bool {
-        state.withLock { state in
-            defer { state.isRefreshing = true }
-            return !state.isRefreshing
-        }
-    }
-
-    func endRefresh() { state.withLock { $0.isRefreshing = false } }
 
     package static func otherBorders(_ name: String, _ group: GroupName?) -> KraftError {
         KraftError(
             .conflict, "the keyspace \(name) began with other borders than those given here",
             group: group)
-    }
-
-    func holder(of group: GroupName) -> Holder? { state.withLock { $0.holders[group] } }
-
-    func setHolder(of group: GroupName, _ node: NodeID) {
-        state.withLock { $0.holders[group] = Holder(node: node, isServing: true) }
-    }
-
-    func holderFailed(_ group: GroupName, _ node: NodeID) {
-        state.withLock { state in
-            // Another request may have found a better one meanwhile.
-            if let known = state.holders[group], known.isServing, known.node != node { return }
-            state.holders[group] = Holder(node: node, isServing: false)
-        }
     }
 }

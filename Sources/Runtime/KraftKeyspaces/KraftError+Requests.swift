@@ -5,10 +5,55 @@ extension KraftError {
             .cancelled, "the task was cancelled before the request took effect", group: group)
     }
 
+    static var loopHasEnded: KraftError { KraftError(.unavailable, "the node is not running") }
+
+    /// The command has been applied, so no other code would be correct.
+    static func unreadableReply(_ group: GroupName?) -> KraftError {
+        KraftError(.outcomeUnknown, "applied, but its reply can't be read", group: group)
+    }
+
     /// For requests that change nothing, or nothing that matters.
     package var knownToHaveNoEffect: KraftError {
         guard code == .outcomeUnknown else { return self }
         return KraftError(.unavailable, message, group: group, leader: leader)
+    }
+}
+
+/// Other nodes tell these from errors with the same code by their messages, so those are part of the wire format.
+extension KraftError {
+    package static func lockedForTooLong(_ group: GroupName?) -> KraftError {
+        KraftError(.unavailable, "a transaction has locked the key for too long", group: group)
+    }
+
+    /// Whether a call has waited until its deadline for keys that a transaction has locked.
+    public var isOfLock: Bool { message == KraftError.lockedForTooLong(nil).message }
+
+    package static func forgotten(_ group: GroupName?) -> KraftError {
+        KraftError(
+            .outcomeUnknown, "the sequence is too old to tell whether the command took effect",
+            group: group)
+    }
+
+    /// Whether sending the command again is useless.
+    var isForgotten: Bool { message == KraftError.forgotten(nil).message }
+
+    /// Nodes of format 3 refuse a route by their table, which says nothing about earlier attempts.
+    var byItsMeaning: KraftError {
+        guard code == .staleRoute, message == KeyspaceTable.foreignKeys else { return self }
+        return KraftError(.unavailable, message, group: group)
+    }
+}
+
+extension BinaryCodable {
+    /// Reads a state machine's reply.
+    init(reply: [UInt8], of group: GroupName?) throws(KraftError) {
+        let value = reply.withUnsafeBytes { bytes -> Self? in
+            var reader = ByteReader(bytes)
+            reader.content = .reply
+            return try? Self(from: &reader)
+        }
+        guard let value else { throw .unreadableReply(group) }
+        self = value
     }
 }
 

@@ -15,10 +15,7 @@ extension KraftError {
         case .unknown:
             self.init(
                 .outcomeUnknown, "the command may or may not take effect" + reason, group: group)
-        case .forgotten:
-            self.init(
-                .outcomeUnknown,
-                "the sequence is too old to tell whether the command took effect", group: group)
+        case .forgotten: self = .forgotten(group)
         }
     }
 }

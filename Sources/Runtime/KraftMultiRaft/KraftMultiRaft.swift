@@ -30,7 +30,7 @@ public final class KraftMultiRaft: Service, Sendable {
 
     let configuration: KraftConfiguration
     let hub = EventHub()
-    let keyspaces = Keyspaces()
+    package let keyspaces = Keyspaces()
     let lifecycle = Mutex(Lifecycle.idle)
     private let startWaiters = StartWaiters()
     /// The fence of the node that runs, or ran; nil before the first start.
@@ -40,6 +40,7 @@ public final class KraftMultiRaft: Service, Sendable {
     public init(_ configuration: KraftConfiguration) throws(KraftError) {
         try configuration.validate()
         self.configuration = configuration
+        keyspaces.belong(to: self)
     }
 
     /// Starts the node, serves until graceful shutdown or cancellation, and shuts it down. Throws
@@ -73,7 +74,8 @@ public final class KraftMultiRaft: Service, Sendable {
         guard try await enterStart() else { return }
         let result: Result<RunningNode, KraftError>
         do throws(KraftError) {
-            result = .success(try await RunningNode.start(configuration, hub: hub))
+            result = .success(
+                try await RunningNode.start(configuration, hub: hub, keyspaces: keyspaces))
         } catch {
             result = .failure(error)
         }

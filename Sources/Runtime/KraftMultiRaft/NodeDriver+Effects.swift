@@ -104,10 +104,14 @@ extension NodeDriver {
             call.hindrance = engine.slot(of: group).flatMap { engine.hindranceToChange(of: $0) }
             return
         }
+        call.hindrance = hindrance(of: group)
+    }
+
+    func hindrance(of group: GroupName) -> String? {
         if hindrance?.group != group {
             hindrance = (group, engine.slot(of: group).flatMap { engine.hindrance(of: $0) })
         }
-        call.hindrance = hindrance?.reason
+        return hindrance?.reason
     }
 
     /// The call that a token belongs to. A fenced node has already ended all calls.

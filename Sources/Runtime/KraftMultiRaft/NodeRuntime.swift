@@ -13,23 +13,30 @@ final class NodeRuntime: Sendable {
     let boundAddress: String
     let bootID: UInt64
     let executor: LoopExecutor
+    let caller: Caller
+    let sweeper: TransactionSweeper
     private let lock: FolderLock
 
     private init(
         _ configuration: KraftConfiguration, _ driver: NodeDriver, boundAddress: String,
-        bootID: UInt64, lock: FolderLock
+        bootID: UInt64, lock: FolderLock, keyspaces: Keyspaces
     ) {
         (self.configuration, self.driver) = (configuration, driver)
         (self.boundAddress, self.bootID, self.lock) = (boundAddress, bootID, lock)
         (adapter, loop) = (driver.adapter, driver.loop)
         (queue, registry) = (driver.queue, driver.registry)
         executor = LoopExecutor(driver.loop)
+        let calls = NodeCalls(driver, configuration, keyspaces)
+        keyspaces.add(calls, at: driver.place)
+        caller = Caller(calls)
+        sweeper = TransactionSweeper(driver, node: configuration.node, caller, keyspaces)
     }
 
     /// Starts a loop and the adapter on it.
     static func start(
         _ configuration: KraftConfiguration, adapter: String?,
-        place: (GroupPlaces, Int)?, hub: EventHub, whenFenced: @escaping @Sendable () -> Void
+        place: (GroupPlaces, Int)?, hub: EventHub, keyspaces: Keyspaces,
+        whenFenced: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> NodeRuntime {
         let loop: EventLoop
         do throws(LoopError) {
@@ -44,7 +51,7 @@ final class NodeRuntime: Sendable {
                     returning: Result { () throws(KraftError) in
                         try NodeRuntime.boot(
                             configuration, adapter: adapter, place: place, loop: loop, hub: hub,
-                            whenFenced: whenFenced)
+                            keyspaces: keyspaces, whenFenced: whenFenced)
                     })
             }
         }
@@ -59,7 +66,8 @@ final class NodeRuntime: Sendable {
     /// yet.
     private static func boot(
         _ configuration: KraftConfiguration, adapter: String?, place: (GroupPlaces, Int)?,
-        loop: EventLoop, hub: EventHub, whenFenced: @escaping @Sendable () -> Void
+        loop: EventLoop, hub: EventHub, keyspaces: Keyspaces,
+        whenFenced: @escaping @Sendable () -> Void
     ) throws(KraftError) -> NodeRuntime {
         var logger = configuration.logger
         logger[metadataKey: "node"] = "\(configuration.node)"
@@ -105,7 +113,8 @@ final class NodeRuntime: Sendable {
             "node started",
             metadata: ["listen": "\(address)", "cluster": "\(configuration.clusterID)"])
         return NodeRuntime(
-            configuration, driver, boundAddress: address, bootID: bootID, lock: lock)
+            configuration, driver, boundAddress: address, bootID: bootID, lock: lock,
+            keyspaces: keyspaces)
     }
 
     private static func lockFolder(

@@ -1,5 +1,9 @@
 import RaftCore
 
+extension Duration {
+    package init(_ span: Nanoseconds) { self = .nanoseconds(span.rawValue) }
+}
+
 extension Nanoseconds {
     /// Zero if `span` isn't positive.
     package init(_ span: Duration) {

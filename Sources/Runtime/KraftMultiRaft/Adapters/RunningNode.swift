@@ -36,7 +36,7 @@ final class RunningNode: Sendable {
 
     /// Starts all adapters, or none.
     static func start(
-        _ configuration: KraftConfiguration, hub: EventHub
+        _ configuration: KraftConfiguration, hub: EventHub, keyspaces: Keyspaces
     ) async throws(KraftError) -> RunningNode {
         try configuration.refuseForgottenAdapters()
         try configuration.refuseEmptiedAdapters()
@@ -53,7 +53,8 @@ final class RunningNode: Sendable {
                 runtimes.append(
                     try await NodeRuntime.start(
                         part.configuration, adapter: part.adapter,
-                        place: places.map { ($0, place) }, hub: hub, whenFenced: fence.raise))
+                        place: places.map { ($0, place) }, hub: hub, keyspaces: keyspaces,
+                        whenFenced: fence.raise))
             }
             try configuration.markAdapters()
         } catch {

@@ -108,13 +108,13 @@ private struct KeyspaceNodes: BackupNodes {
         (self.kraft, self.table) = (kraft, table)
     }
 
-    func all() async -> [NodeID] { await [kraft.node] + PeerTransport(kraft: kraft).nodes() }
+    func all() async -> [NodeID] { await [kraft.node] + kraft.livingPeers() }
 
     func send(
         _ request: [UInt8], to node: NodeID, timeout: Duration
     ) async throws(KraftError) -> KeyspaceAnswer {
         let request = KeyspaceRequest(table.firstGroups[0], .backup(request), timeout: timeout)
         guard node != kraft.node else { return await kraft.keyspaces.serve(request) }
-        return try await PeerTransport(kraft: kraft).ask(node, request).content
+        return await kraft.ask(node, request)
     }
 }

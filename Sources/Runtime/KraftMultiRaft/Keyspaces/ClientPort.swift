@@ -4,6 +4,8 @@ import KraftLoop
 ///
 /// `docs/wire-format.md` describes what they send.
 final class ClientPort: LoopServer, @unchecked Sendable {
+    typealias Serve = (KeyspaceRequest, _ then: @escaping (NodeAnswer) -> Void) -> Void
+
     /// How long a client may be silent while it waits for nothing. Then its connection is closed.
     static let idleLimitNanoseconds: UInt64 = 75_000_000_000
     /// How often clients that wait for answers get a sign of life.
@@ -14,7 +16,7 @@ final class ClientPort: LoopServer, @unchecked Sendable {
     /// The longest request of a client: one command.
     let requestSizeLimitBytes: Int
     /// Carries out a request.
-    let serve: Keyspaces.ServeClient
+    let serve: Serve
     /// The address that clients are given. Constant once the port is open, so any thread may read it.
     private(set) var address = ""
     private var listener: TCPListener?
@@ -25,7 +27,7 @@ final class ClientPort: LoopServer, @unchecked Sendable {
     /// Throws if it can't listen on the address.
     init(
         _ driver: NodeDriver, _ configuration: KraftConfiguration, listen address: NetworkAddress,
-        serve: @escaping Keyspaces.ServeClient
+        serve: @escaping Serve
     ) throws(LoopError) {
         (self.driver, self.serve, clusterID) = (driver, serve, configuration.clusterID)
         requestSizeLimitBytes = configuration.limits.commandSizeBytes + (4 << 10)
@@ -96,9 +98,7 @@ final class ClientPort: LoopServer, @unchecked Sendable {
 }
 
 /// One client of the port. Loop-confined.
-///
-/// `@unchecked Sendable`: tasks that carry out its requests only pass it back to the loop.
-final class ServedClient: TCPConnectionDelegate, @unchecked Sendable {
+final class ServedClient: TCPConnectionDelegate {
     /// While more requests than this are under way, or more bytes of them, or more bytes of answers wait to be sent, no
     /// further request is read.
     private static let requestLimit = 1_024
@@ -111,19 +111,14 @@ final class ServedClient: TCPConnectionDelegate, @unchecked Sendable {
     /// A client that hasn't said which cluster it wants may send no more than this.
     private static let helloLimitBytes = 1 << 10
 
-    private struct UnderWay {
-        var task: Task<Void, Never>
-        var byteCount: Int
-    }
-
     private let port: ClientPort
     private let socket: TCPConnection
     private var frames = ClientFrames(sizeLimitBytes: ServedClient.helloLimitBytes)
     private var output = ByteWriter()
     private var isGreeted = false
-    private var underWay: [UInt64: UnderWay] = [:]
+    private var underWayCount = 0
     private var underWayBytes = 0
-    private var nextRequest: UInt64 = 0
+    private var isAdvancing = false
     private var isReading = true
     private var isClosed = false
     private var lastUse: UInt64
@@ -136,8 +131,8 @@ final class ServedClient: TCPConnectionDelegate, @unchecked Sendable {
     /// connection.
     func beat() {
         let isIdle = port.driver.loop.now - lastUse > ClientPort.idleLimitNanoseconds
-        if underWay.isEmpty, isIdle { return close() }
-        if !underWay.isEmpty || frames.isWaitingForMore { write(0, []) }
+        if underWayCount == 0, isIdle { return close() }
+        if underWayCount > 0 || frames.isWaitingForMore { write(0, []) }
     }
 
     func close() {
@@ -145,8 +140,6 @@ final class ServedClient: TCPConnectionDelegate, @unchecked Sendable {
         isClosed = true
         socket.close()
         port.remove(self)
-        // Nobody waits for the answers any more.
-        for request in underWay.values { request.task.cancel() }
     }
 
     // MARK: The socket
@@ -181,6 +174,10 @@ final class ServedClient: TCPConnectionDelegate, @unchecked Sendable {
     // MARK: Requests
 
     private func advance() {
+        // A request may be answered at once.
+        guard !isAdvancing else { return }
+        isAdvancing = true
+        defer { isAdvancing = false }
         while !isClosed, mayTakeMore {
             do throws(ByteReader.Malformed) {
                 guard let message = try frames.next() else { break }
@@ -201,7 +198,7 @@ final class ServedClient: TCPConnectionDelegate, @unchecked Sendable {
     private var backlogBytes: Int { socket.queuedBytes + output.count }
 
     private var mayTakeMore: Bool {
-        underWay.count < ServedClient.requestLimit
+        underWayCount < ServedClient.requestLimit
             && underWayBytes < ServedClient.requestLimitBytes
             && backlogBytes < ServedClient.outputLimitBytes
     }
@@ -229,28 +226,19 @@ final class ServedClient: TCPConnectionDelegate, @unchecked Sendable {
         guard port.driver.acceptsRequests,
             var request = ByteReader.value(KeyspaceRequest.self, of: content, as: .command)
         else {
-            // It may come from a newer version.
-            let refusal = KraftError(.notFound, "this node can't serve the request")
-            return send(number, NodeAnswer(KeyspaceAnswer(refusal)))
+            return send(number, NodeAnswer(.cannotServe))
         }
         request.timeoutMilliseconds = min(
             request.timeoutMilliseconds, ServedClient.patienceMilliseconds)
-        let id = nextRequest
-        nextRequest += 1
-        let task = Task { [self, request] in
-            let answer = await port.serve(request)
-            port.driver.loop.execute { [self] in
-                underWayBytes -= underWay.removeValue(forKey: id)?.byteCount ?? 0
-                lastUse = port.driver.loop.now
-                let group = GroupName(request.group)
-                let leader = answer.leader ?? group.flatMap { port.driver.leader(of: $0) }
-                send(number, NodeAnswer(answer.content, leader: leader))
-                advance()
-            }
-        }
-        // The task's end is handled in a later turn.
-        underWay[id] = UnderWay(task: task, byteCount: content.count)
+        underWayCount += 1
         underWayBytes += content.count
+        port.serve(request) { [self, byteCount = content.count] answer in
+            underWayCount -= 1
+            underWayBytes -= byteCount
+            lastUse = port.driver.loop.now
+            send(number, answer)
+            advance()
+        }
     }
 
     private func send(_ number: UInt64, _ answer: NodeAnswer) {

@@ -1,9 +1,11 @@
 import KraftLoop
 
-/// Asks other nodes about groups of keyspaces that aren't on this one, and answers them. Loop-confined.
+/// Asks other nodes about groups, and answers them. Each adapter has one; only that of the shared adapter talks to other
+/// nodes. Loop-confined.
 ///
-/// A message consists of the byte 4 for a request or 5 for its answer, the request's number (8 bytes,
-/// little-endian), and a `KeyspaceRequest` or `KeyspaceAnswer`.
+/// A message consists of the byte 4 for a request or 5 for its answer, the request's number (8 bytes, little-endian),
+/// and a `KeyspaceRequest` or `KeyspaceAnswer`. Since format 4, an answer goes on with the group's leader (4 bytes) and
+/// an index (8 bytes).
 final class KeyspacePort: LoopServer, @unchecked Sendable {
     private enum Mark: UInt8 {
         case request = 4
@@ -12,125 +14,172 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
 
     private struct Asked {
         var node: NodeID
+        var group: String
         var deadline: Instant
-        var call: KeyspaceCall
+        var then: (NodeAnswer) -> Void
     }
 
     /// The limit of requests that wait for other nodes. Further ones are `overloaded`.
     private static let askedLimit = 16_384
     /// How long after a request's own deadline the answer may still arrive.
-    private static let patience = Nanoseconds(.milliseconds(200))
+    private static let patience = Nanoseconds.milliseconds(200)
 
+    let node: NodeID
     private let driver: NodeDriver
-    /// Carries out another node's request.
-    private let serve: @Sendable (KeyspaceRequest) async -> KeyspaceAnswer
+    private let keyspaces: Keyspaces
     private var asked: [UInt64: Asked] = [:]
     /// Starts at a random number, so that late answers to an earlier process match nothing here.
     private var nextNumber = UInt64.random(in: 0...UInt64.max >> 1)
     private var timer: LoopTimer?
 
-    init(
-        _ driver: NodeDriver, serve: @escaping @Sendable (KeyspaceRequest) async -> KeyspaceAnswer
-    ) {
-        (self.driver, self.serve) = (driver, serve)
+    init(_ driver: NodeDriver, node: NodeID, _ keyspaces: Keyspaces) {
+        (self.driver, self.node, self.keyspaces) = (driver, node, keyspaces)
         // It makes no requests of its own on the loop, so it needs no tokens.
         _ = driver.add(self)
     }
 
-    /// Ends the call with `notFound` if the node can't be reached. Then it has certainly not seen the
-    /// request.
-    func ask(_ node: NodeID, _ request: KeyspaceRequest, call: KeyspaceCall) {
-        guard driver.acceptsRequests else { return call.fail(.notRunning(call.group)) }
+    // MARK: Asking
+
+    /// The answer is `notFound` if the node can't be reached. Then it has certainly not seen the request.
+    func ask(_ node: NodeID, _ request: KeyspaceRequest, then: @escaping (NodeAnswer) -> Void) {
+        guard driver.acceptsRequests else { return then(NodeAnswer(.notRunning())) }
         guard asked.count < KeyspacePort.askedLimit else {
-            return call.fail(
-                KraftError(.overloaded, "other nodes are asked too much", group: call.group))
+            return then(NodeAnswer(KraftError(.overloaded, "other nodes are asked too much")))
         }
         let number = nextNumber
         nextNumber += 1
-        guard send(.request, number, request, to: node) else {
-            return call.fail(
-                KraftError(.notFound, "node \(node) can't be reached", group: call.group))
+        let deadline =
+            driver.now + .milliseconds(request.timeoutMilliseconds) + KeyspacePort.patience
+        asked[number] = Asked(node: node, group: request.group, deadline: deadline, then: then)
+        startTimer()
+        if node == self.node {
+            keyspaces.answer(request, on: driver) { [self] in settle(number, $0) }
+        } else if driver.place > 0 {
+            keyspaces.hop(from: driver, to: 0) { shared, then in
+                shared.port.ask(node, request, then: then)
+            } then: { [self] in
+                settle(number, $0)
+            }
+        } else if !send(request, number, to: node) {
+            settle(number, NodeAnswer(KraftError(.notFound, "node \(node) can't be reached")))
         }
-        let time = Nanoseconds(.milliseconds(Int64(clamping: request.timeoutMilliseconds)))
-        let deadline = driver.now + time + KeyspacePort.patience
-        asked[number] = Asked(node: node, deadline: deadline, call: call)
+    }
+
+    private func send(_ request: KeyspaceRequest, _ number: UInt64, to node: NodeID) -> Bool {
+        if driver.speaksEarlierCalls, !request.isOfCluster,
+            keyspaces.host(forGroup: request.group)?.isAdopted == true
+        {
+            // A node that is still starting would give no answer. It names its HTTP port when it is done.
+            guard driver.peers.contains(where: { $0.node == node && $0.info.contains("http=") }),
+                let message = EarlierCalls.message(request, number)
+            else { return false }
+            return driver.sendToServer(of: node, message)
+        }
+        var writer = head(.request, number)
+        request.encode(into: &writer)
+        return driver.sendToServer(of: node, writer.bytes)
+    }
+
+    private func head(_ mark: Mark, _ number: UInt64) -> ByteWriter {
+        var writer = ByteWriter(capacity: 128)
+        writer.write(mark.rawValue)
+        writer.write(number)
+        return writer
+    }
+
+    private func settle(_ number: UInt64, _ answer: NodeAnswer) {
+        asked.removeValue(forKey: number)?.then(answer)
+    }
+
+    private func lose(_ reason: String, where isLost: (Asked) -> Bool) {
+        for number in asked.filter({ isLost($0.value) }).keys {
+            settle(number, NodeAnswer(KraftError(.outcomeUnknown, reason)))
+        }
+    }
+
+    private func startTimer() {
         guard timer == nil else { return }
         timer = LoopTimer(driver.loop, everyMilliseconds: 50) { [unowned self] in
             let now = driver.now
             lose("no answer in time") { $0.deadline <= now }
+            // Without open requests there are no deadlines to check.
+            if asked.isEmpty { timer.take()?.stop() }
         }
     }
 
-    private func send(
-        _ mark: Mark, _ number: UInt64, _ content: some BinaryCodable, to node: NodeID
-    ) -> Bool {
-        var writer = ByteWriter(capacity: 128)
-        writer.write(mark.rawValue)
-        writer.write(number)
-        content.encode(into: &writer)
-        return driver.sendToServer(of: node, writer.bytes)
-    }
+    // MARK: Messages
 
     func received(_ message: [UInt8], from node: NodeID) {
         message.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
-            guard let byte = try? reader.read(UInt8.self), let mark = Mark(rawValue: byte),
+            guard let mark = try? reader.read(UInt8.self),
                 let number = try? reader.read(UInt64.self)
             else { return }
             switch mark {
-            case .request: take(number, try? KeyspaceRequest(from: &reader), from: node)
-            case .answer:
+            case Mark.request.rawValue:
+                serve(try? KeyspaceRequest(from: &reader), number, for: node)
+            case EarlierCalls.requestMark where driver.servers.count == 0:
+                guard let request = try? EarlierCalls.request(from: &reader) else { return }
+                serveEarlier(request, number, for: node)
+            case Mark.answer.rawValue where asked[number]?.node == node:
                 reader.content = .reply
-                guard asked[number]?.node == node, let answer = try? KeyspaceAnswer(from: &reader),
-                    let call = asked.removeValue(forKey: number)?.call
-                else { return }
-                call.resume(.success(answer))
-                stopTimer()
+                guard let content = try? KeyspaceAnswer(from: &reader) else { return }
+                let leader = NodeID((try? reader.read(UInt32.self)) ?? 0)
+                var answer = NodeAnswer(content, leader: leader.isNone ? nil : leader)
+                answer.index = LogIndex((try? reader.read(UInt64.self)) ?? 0)
+                settle(number, answer)
+            case EarlierCalls.answerMark where asked[number]?.node == node:
+                let table = asked[number].flatMap { keyspaces.host(forGroup: $0.group)?.table }
+                guard let answer = try? EarlierCalls.answer(from: &reader, table) else { return }
+                settle(number, NodeAnswer(answer))
+            default: break
             }
         }
     }
 
     /// - `request`: nil if a newer version has sent it.
-    private func take(_ number: UInt64, _ request: KeyspaceRequest?, from node: NodeID) {
+    private func serve(_ request: KeyspaceRequest?, _ number: UInt64, for node: NodeID) {
+        func reply(_ answer: NodeAnswer) -> Bool {
+            var writer = head(.answer, number)
+            answer.content.encode(into: &writer)
+            writer.write((answer.leader ?? .none).rawValue)
+            writer.write(answer.index.rawValue)
+            return driver.sendToServer(of: node, writer.bytes)
+        }
         guard let request, driver.acceptsRequests else {
-            let refusal = KeyspaceAnswer(KraftError(.notFound, "this node can't serve the request"))
-            _ = send(.answer, number, refusal, to: node)
+            _ = reply(NodeAnswer(.cannotServe))
             return
         }
-        Task { [self] in
-            let answer = await serve(request)
-            driver.loop.execute { [self] in
-                if send(.answer, number, answer, to: node) { return }
-                // A shorter one may fit. If there is no connection, the other node has noticed that.
-                let refusal = KeyspaceAnswer(
-                    KraftError(.outcomeUnknown, "the answer is too long to be sent"))
-                _ = send(.answer, number, refusal, to: node)
+        keyspaces.answer(request, on: driver) { answer in
+            if reply(answer) { return }
+            // A shorter one may fit. If there is no connection, the other node has noticed that.
+            _ = reply(NodeAnswer(KraftError(.outcomeUnknown, "the answer is too long to be sent")))
+        }
+    }
+
+    private func serveEarlier(_ request: KeyspaceRequest, _ number: UInt64, for node: NodeID) {
+        guard let host = keyspaces.host(forGroup: request.group), host.isAdopted else { return }
+        keyspaces.answer(request, on: driver) { [driver, keyspaces] answer in
+            let message = EarlierCalls.message(answer.content, to: request, number, host.table) {
+                keyspaces.calls(at: 0)?.service.claims(in: host) ?? []
             }
+            // If this fails, the other node will notice the lost connection or reach its deadline.
+            _ = driver.sendToServer(of: node, message)
         }
-    }
-
-    private func lose(_ reason: String, where isLost: (Asked) -> Bool) {
-        for (number, lost) in asked.filter({ isLost($0.value) }) {
-            asked[number] = nil
-            lost.call.fail(KraftError(.outcomeUnknown, reason, group: lost.call.group))
-        }
-        stopTimer()
-    }
-
-    /// Without open requests there are no deadlines to check.
-    private func stopTimer() {
-        guard asked.isEmpty else { return }
-        timer?.stop()
-        timer = nil
     }
 
     // MARK: LoopServer
 
-    func disconnected(from node: NodeID) { lose("the connection was lost") { $0.node == node } }
+    func disconnected(from node: NodeID) {
+        // The requests of a dedicated adapter are on the shared one's connections.
+        if driver.place == 0 { lose("the connection was lost") { $0.node == node } }
+    }
+
     func abandoned() { lose("the node is shutting down") { _ in true } }
 
     func end(then: @escaping () -> Void) {
         abandoned()
+        keyspaces.remove(callsAt: driver.place)
         then()
     }
 
@@ -145,9 +194,6 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
     }
 }
 
-/// A request to another node; ends with its answer.
-final class KeyspaceCall: WaitingCall<Result<KeyspaceAnswer, KraftError>>, @unchecked Sendable {
-    override func value(for error: KraftError) -> Result<KeyspaceAnswer, KraftError> {
-        .failure(error)
-    }
+extension KeyspaceRequest {
+    var isOfCluster: Bool { if case .cluster = work { true } else { false } }
 }

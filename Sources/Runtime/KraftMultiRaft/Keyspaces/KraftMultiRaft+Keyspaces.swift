@@ -17,41 +17,25 @@ extension KraftMultiRaft {
         _ name: String, _ division: KeyDivision, voters: [NodeID]? = nil,
         options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> Keyspace<Machine> {
-        let fresh = try KeyspaceTable(name, division)
+        let fresh = try KeyspaceTable(name, division, owner: hub)
         let node = try await started()
         let runtime = try node.runtime(adapter: options.adapter)
-        let serveClient: Keyspaces.ServeClient = { [weak self] request in
-            await self?.serveClient(request) ?? NodeAnswer(KeyspaceAnswer(.notRunning()))
-        }
         let opened = await node.shared.run { [keyspaces, configuration] driver in
-            Result { () throws(KraftError) in
-                try keyspaces.openPorts(driver, configuration, serveClient: serveClient)
-            }
+            Result { () throws(KraftError) in try keyspaces.openClientPort(driver, configuration) }
         }
         try opened?.get()
-        let backups = BackupService(
-            contains: { fresh.contains($0) }, firstPart: { fresh.firstPart(of: $0) })
-        let (table, isNew) = try keyspaces.enter(fresh) { [weak self] request in
-            guard let self else { return KeyspaceAnswer(.notRunning()) }
-            if case .backup(let step) = request.work {
-                let timeout = Duration.milliseconds(Int64(clamping: request.timeoutMilliseconds))
-                return await backups.answer(step, on: self, timeout: timeout)
-            }
-            return await self.serve(request, Machine.self)
-        }
+        let (table, isNew) = try keyspaces.enter(
+            KeyedKeyspace<Machine>(fresh, place: runtime.driver.place))
         // A later call won't be the first one. So nothing may fail before what only this one starts, unless the node
         // is stopping.
-        let keyspace = Keyspace<Machine>(table, NodeGroups<Machine>(self, table))
+        let keyspace = Keyspace<Machine>(table, runtime.caller)
         let found = await runtime.run { driver in
+            runtime.sweeper.start()
             // For groups that are split off, or add this node, while it runs.
             if isNew { driver.provide(MachineProvider { table.contains($0) ? make() : nil }) }
             return driver.engine.slots.map { driver.engine.name(of: $0) }.filter(table.contains)
         }
         guard let found else { throw .notRunning() }
-        if isNew {
-            let sweeper = TransactionSweeper(keyspace, table, runtime, node: self.node)
-            Task { await sweeper.run() }
-        }
         let voters = voters ?? runtime.configuration.nodes
         let known = Set(found)
         var groups = found
@@ -109,128 +93,6 @@ extension KraftMultiRaft {
         }
     }
 
-    // MARK: Other nodes and clients
-
-    /// Where programs outside the cluster reach this node's keyspaces, as `host:port`; nil if they can't, or while
-    /// no keyspace was opened.
-    public var clientAddress: String? { keyspaces.clientAddress }
-
-    private func serveClient(_ request: KeyspaceRequest) async -> NodeAnswer {
-        if case .nodes = request.work {
-            return NodeAnswer(.done(await keyspaces.clientNodes { await self.clientNodes() }))
-        }
-        if case .backup = request.work {
-            return NodeAnswer(KeyspaceAnswer(KraftError(.badRequest, "only nodes take backups")))
-        }
-        let answer = await keyspaces.serve(request)
-        // The port itself knows who leads the groups on its own adapter.
-        guard let group = GroupName(request.group), let node = running,
-            let runtime = try? node.runtime(of: group), runtime !== node.shared
-        else { return NodeAnswer(answer) }
-        let leader = await runtime.run { $0.leader(of: group) }
-        return NodeAnswer(answer, leader: leader.flatMap { $0 })
-    }
-
-    /// The nodes that clients can reach, encoded.
-    private func clientNodes() async -> [UInt8] {
-        let peers = PeerTransport(kraft: self)
-        let request = KeyspaceRequest(nil, .clientAddress, timeout: .milliseconds(300))
-        var nodes = await peers.nodes().mapAtOnce { node -> ClientAddress? in
-            let answer = try? await peers.ask(node, request)
-            guard case .done(let utf8)? = answer?.content, !utf8.isEmpty else { return nil }
-            return ClientAddress(node, String(decoding: utf8, as: UTF8.self))
-        }
-        nodes.append(clientAddress.map { ClientAddress(node, $0) })
-        return ByteWriter.bytes(of: nodes.compactMap { $0 }) ?? []
-    }
-
-    private func serve<Machine: KeyedStateMachine & Sendable>(
-        _ request: KeyspaceRequest, _: Machine.Type
-    ) async -> KeyspaceAnswer {
-        do throws(KraftError) { return .done(try await answer(request, Machine.self)) } catch {
-            return KeyspaceAnswer(error)
-        }
-    }
-
-    /// Carries out another node's request. Throws `notFound` if the group isn't here.
-    private func answer<Machine: KeyedStateMachine & Sendable>(
-        _ request: KeyspaceRequest, _: Machine.Type
-    ) async throws(KraftError) -> [UInt8] {
-        let name = try GroupName(checking: request.group)
-        if case .claims = request.work { return try await claimBytes(beside: name) }
-        let group = try self.group(name, of: TransactionalMachine<Machine>.self)
-        let deadline =
-            ContinuousClock.now + .milliseconds(Int64(clamping: request.timeoutMilliseconds))
-        switch request.work {
-        case .claims, .track:
-            _ = try await trackedStatus(of: name, deadline: deadline)
-            return try await claimBytes(beside: name)
-        case .open(session: 0):
-            var writer = ByteWriter()
-            if let birth = await sessionBirth(for: name) { writer.write(birth.milliseconds) }
-            return writer.bytes
-        case .open(let session):
-            try await group.openCommandSession(SessionID(session), deadline: deadline)
-            return []
-        case .transact(let command, let session, let sequence, let epoch):
-            let command = ByteReader.value(TransactionCommand.self, of: command, as: .command)
-            guard let command else {
-                throw KraftError(.badRequest, "the command can't be decoded", group: name)
-            }
-            let tag = SessionTag(session: SessionID(session), sequence: sequence)
-            let reply = try await group.transact(
-                command, in: session == 0 ? nil : tag, Epoch(epoch), deadline: deadline)
-            return ByteWriter.bytes(of: reply) ?? []
-        case .propose(let command, let session, let sequence, let epoch):
-            let decoded = ByteReader.value(Machine.Command.self, of: command, as: .command)
-            guard let decoded else {
-                throw KraftError(.badRequest, "the command can't be decoded", group: name)
-            }
-            try await check(Machine.key(of: decoded), isIn: name, at: Epoch(epoch))
-            let (_, reply) = try await group.proposeIndexed(
-                TransactionalMachine<Machine>.Command.own(decoded),
-                as: SessionTag(session: SessionID(session), sequence: sequence),
-                route: Epoch(epoch), timeout: deadline.timeLeft)
-            return ByteWriter.bytes(of: reply) ?? []
-        case .read(let query, let freshness, let epoch):
-            guard let query = ByteReader.value(Machine.Query.self, of: query, as: .command) else {
-                throw KraftError(.badRequest, "the query can't be decoded", group: name)
-            }
-            let answer = try await group.answer(
-                to: query, ReadConsistency(freshness), Epoch(epoch), deadline: deadline)
-            guard let bytes = ByteWriter.bytes(of: answer) else {
-                throw KraftError(.badRequest, "the answer can't be encoded", group: name)
-            }
-            return bytes
-        case .division, .clientAddress, .nodes, .backup:
-            throw KraftError(.badRequest, "no group answers this", group: name)
-        }
-    }
-
-    /// Programs outside the cluster decide by themselves what a command's key is, perhaps as an older version did.
-    /// Throws `badRequest` if the group doesn't own the key, although the program knows what the group owns.
-    private func check(
-        _ key: [UInt8], isIn name: GroupName, at epoch: Epoch
-    ) async throws(KraftError) {
-        guard let table = keyspaces.table(of: name),
-            table.route(key).route != Route(group: name, epoch: epoch)
-        else { return }
-        // The group refuses the command, since its keys have changed.
-        if table.epoch(of: name) > epoch { return }
-        // The table may be old.
-        guard let claim = try await status(of: name.string).claim else { return }
-        _ = try? table.learn([claim])
-        guard claim.epoch == epoch, !claim.part.contains(key) else { return }
-        throw KraftError(
-            .badRequest, "the client and this node differ about the command's key: see key(of:)",
-            group: name)
-    }
-
-    /// What the groups here that are in the same keyspace say about their keys.
-    private func claimBytes(beside group: GroupName) async throws(KraftError) -> [UInt8] {
-        guard let table = keyspaces.table(of: group) else { throw .noSuchGroup(group) }
-        return await claims().filter { table.contains($0.group) }.bytes
-    }
 }
 
 extension GroupStatus {

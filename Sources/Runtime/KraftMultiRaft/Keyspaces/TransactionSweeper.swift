@@ -1,13 +1,15 @@
-import Synchronization
+import KraftLoop
 
-/// Finishes what attempts at transactions have left behind in the groups that this node leads, because their
-/// coordinators are gone or slow.
-final class TransactionSweeper<Machine: KeyedStateMachine>: Sendable {
-    private static var interval: Duration { .milliseconds(250) }
+/// Finishes what attempts at transactions have left behind in the groups that one adapter leads, because their
+/// coordinators are gone or slow. Loop-confined.
+///
+/// `@unchecked Sendable`: other threads only pass it to the loop.
+final class TransactionSweeper: @unchecked Sendable {
+    private static let intervalMilliseconds: UInt64 = 250
     /// How old a lock, or an unfinished decision, gets before others than its coordinator take care of it.
-    private static var age: Duration { .milliseconds(500) }
+    private static let age = Duration.milliseconds(500)
     /// The limit of what one sweep takes care of in a group.
-    private static var limit: Int { 64 }
+    private static let limit = 64
 
     /// An attempt that is being cleaned up in a group.
     private struct Cleaning: Hashable {
@@ -15,47 +17,52 @@ final class TransactionSweeper<Machine: KeyedStateMachine>: Sendable {
         var id: TransactionID
     }
 
-    private let keyspace: Keyspace<Machine>
-    private let table: KeyspaceTable
-    private let runtime: NodeRuntime
+    private let driver: NodeDriver
     private let node: NodeID
-    private let underWay = Mutex(Set<Cleaning>())
+    private let caller: Caller
+    private let keyspaces: Keyspaces
+    private var underWay = Set<Cleaning>()
+    private var timer: LoopTimer?
 
-    init(
-        _ keyspace: Keyspace<Machine>, _ table: KeyspaceTable, _ runtime: NodeRuntime, node: NodeID
-    ) {
-        (self.keyspace, self.table, self.runtime, self.node) = (keyspace, table, runtime, node)
+    init(_ driver: NodeDriver, node: NodeID, _ caller: Caller, _ keyspaces: Keyspaces) {
+        (self.driver, self.node, self.caller, self.keyspaces) = (driver, node, caller, keyspaces)
     }
 
-    /// Returns when the node has ended.
-    func run() async {
-        while let found = await runtime.run({ [self] driver in leftovers(driver) }) {
-            for (group, leftover) in found {
-                let cleaning = Cleaning(group: group, id: leftover.head.id)
-                guard underWay.withLock({ $0.insert(cleaning).inserted }) else { continue }
-                Task {
-                    await keyspace.clean(leftover)
-                    _ = underWay.withLock { $0.remove(cleaning) }
-                }
-            }
-            try? await Task.sleep(for: TransactionSweeper.interval)
+    /// Sweeps from now on, until the loop ends.
+    func start() {
+        guard timer == nil else { return }
+        timer = LoopTimer(driver.loop, everyMilliseconds: TransactionSweeper.intervalMilliseconds) {
+            [weak self] in self?.sweep()
         }
     }
 
-    private func leftovers(_ driver: NodeDriver) -> [(GroupName, TransactionLeftover)] {
-        typealias Held = TransactionalMachine<Machine>
-        var found: [(GroupName, TransactionLeftover)] = []
-        for slot in driver.slots(ledBy: node, holding: Held.self) {
-            let name = driver.name(of: slot)
-            guard table.contains(name) else { continue }
-            let time = driver.time(of: slot)
-            let some = driver.withMachine(of: slot, Held.self) { machine in
-                machine.leftovers(
-                    at: time, olderThan: TransactionSweeper.age, from: .random(in: 0...Int.max),
+    private func sweep() {
+        guard driver.acceptsRequests else { return }
+        let hosts = keyspaces.hosts
+        for slot in driver.groups.indices where driver.groups[slot]?.leader == node {
+            guard let group = driver.groups[slot], group.box.readiness == .ready,
+                let host = hosts.first(where: {
+                    $0.holds(group.box) && ($0.isAdopted || $0.table.contains(group.name))
+                })
+            else { continue }
+            var leftovers: [TransactionLeftover] = []
+            host.withTransactions(in: group.box) { state in
+                leftovers = state.leftovers(
+                    at: driver.time(of: GroupSlot(rawValue: slot)),
+                    olderThan: TransactionSweeper.age, from: .random(in: 0...Int.max),
                     limit: TransactionSweeper.limit)
             }
-            for leftover in some ?? [] { found.append((name, leftover)) }
+            for leftover in leftovers { clean(leftover, group.name, host.table) }
         }
-        return found
+    }
+
+    private func clean(_ leftover: TransactionLeftover, _ group: GroupName, _ table: KeyspaceTable)
+    {
+        let names = leftover.otherKeyspaces
+        let others = names.compactMap { keyspaces.table(named: $0) }
+        let cleaning = Cleaning(group: group, id: leftover.head.id)
+        // Without the other keyspaces nobody can tell how it has ended.
+        guard others.count == names.count, underWay.insert(cleaning).inserted else { return }
+        caller.clean(leftover, in: [table] + others) { [self] in underWay.remove(cleaning) }
     }
 }

@@ -48,7 +48,7 @@ package struct TransactionCleaner: Hashable, Sendable {
 
     package var isOver: Bool { stage == .over }
 
-    package mutating func begin(_ router: Router) -> [Order] {
+    package mutating func begin(_ router: some KeyOwners) -> [Order] {
         guard isOfLocks else { return finish(isCommitted: true, router) }
         stage = .asking
         open = 1
@@ -57,7 +57,7 @@ package struct TransactionCleaner: Hashable, Sendable {
 
     /// If a command fails, the cleaner gives up. What is left will be found again.
     package mutating func take(
-        _ answer: TransactionCoordinator.Answer, _ router: Router
+        _ answer: TransactionCoordinator.Answer, _ router: some KeyOwners
     ) -> [Order] {
         open -= 1
         switch (stage, answer) {
@@ -79,7 +79,7 @@ package struct TransactionCleaner: Hashable, Sendable {
         return []
     }
 
-    private mutating func finish(isCommitted: Bool, _ router: Router) -> [Order] {
+    private mutating func finish(isCommitted: Bool, _ router: some KeyOwners) -> [Order] {
         stage = .finishing(isCommitted: isCommitted)
         var orders: [Order] = []
         for route in router.routes(of: keys) {
@@ -106,7 +106,14 @@ package struct TransactionCleaner: Hashable, Sendable {
     }
 }
 
-extension Router {
+/// Says which group owns a key of a transaction.
+package protocol KeyOwners {
+    func route(_ key: [UInt8]) -> Route
+}
+
+extension Router: KeyOwners {}
+
+extension KeyOwners {
     /// The groups that own these keys, each once.
     func routes(of keys: [KeyBytes]) -> [Route] {
         var routes: [Route] = []

@@ -123,7 +123,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// - `id`: a new one for each attempt.
     /// - `time`: roughly what home's clock shows.
     package mutating func begin(
-        _ id: TransactionID, at time: GroupTime, _ router: Router
+        _ id: TransactionID, at time: GroupTime, _ router: some KeyOwners
     ) -> [Order] {
         precondition(stage == .idle, "the last attempt isn't over")
         guard let home else { return answer(.committed(replies: [])) }
@@ -156,7 +156,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
             ?? KraftError(.unavailable, "other transactions have locked the keys for too long")
     }
 
-    private func divide(by router: Router) -> [Part] {
+    private func divide(by router: some KeyOwners) -> [Part] {
         var parts: [Part] = []
         func place(of key: KeyBytes) -> Int {
             let route = router.route(key.bytes)
@@ -189,7 +189,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// - `router`: the newest one.
     /// - `hasTime`: whether the caller still waits.
     package mutating func take(
-        _ answer: Answer, for number: Int, _ router: Router, hasTime: Bool
+        _ answer: Answer, for number: Int, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
         open -= 1
         switch stage {
@@ -313,7 +313,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     }
 
     private mutating func takeConclusion(
-        _ answer: Answer, to wish: TransactionReply, _ router: Router, hasTime: Bool
+        _ answer: Answer, to wish: TransactionReply, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
         var orders: [Order] = []
         switch answer {
@@ -352,7 +352,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     /// Home answers whether the attempt is committed. If it isn't, it never will be.
     private mutating func takeNews(
-        _ answer: Answer, instead error: KraftError, _ router: Router, hasTime: Bool
+        _ answer: Answer, instead error: KraftError, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
         switch answer {
         case .reply(.done(let replies)): return commit(replies)

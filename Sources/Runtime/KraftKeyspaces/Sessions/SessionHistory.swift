@@ -20,8 +20,8 @@ struct SessionHistory: Sendable {
         guard young == nil else { return .nothing }
         let age = lastUse.duration(to: now)
         // A group that doesn't remember the session any more would take it for a new one.
-        guard age < CommandSession.timeToLive * 3 / 4 else { return .otherSession }
-        return age > CommandSession.timeToLive / 4 ? .renewal : .nothing
+        guard age < SessionPool.timeToLive * 3 / 4 else { return .otherSession }
+        return age > SessionPool.timeToLive / 4 ? .renewal : .nothing
     }
 
     mutating func wasOpened(at time: ContinuousClock.Instant) {
@@ -29,7 +29,7 @@ struct SessionHistory: Sendable {
     }
 
     func needsBirth(at now: ContinuousClock.Instant) -> Bool {
-        young.map { $0.since + CommandSession.briefUse <= now } ?? false
+        young.map { $0.since + SessionPool.briefUse <= now } ?? false
     }
 
     mutating func wasBorn(_ birth: GroupTime, at time: ContinuousClock.Instant) {

@@ -79,7 +79,7 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
     /// If this fails, new numbers get the last birth. That is safe: groups refuse it if it is too old.
     private func renewBirth(deadline: ContinuousClock.Instant) async {
         let start = ContinuousClock.now
-        guard let birth = await keyspace.sessionBirth(deadline: deadline) else { return }
+        guard let birth = await keyspace.onLoop.sessionBirth(deadline: deadline) else { return }
         history.withLock { $0.wasBorn(birth, at: start) }
     }
 }
@@ -97,11 +97,6 @@ extension Keyspace {
         return KeyspaceSession(self, id, history)
     }
 
-    fileprivate func sessionBirth(deadline: ContinuousClock.Instant) async -> GroupTime? {
-        guard let group = table.claims.first?.group else { return nil }
-        return try? await access.sessionBirth(for: group, deadline: deadline)
-    }
-
     /// Returns a birth if a group has no room for the session, and it is a brief one instead.
     fileprivate func openSession(
         _ id: SessionID, mayBeBrief: Bool, deadline: ContinuousClock.Instant
@@ -112,15 +107,15 @@ extension Keyspace {
             let (owners, obstacle) = try table.owners(of: nil)
             let errors = await owners.mapAtOnce { owner -> KraftError? in
                 do throws(KraftError) {
-                    try await self.track(owner.group, deadline)
-                    try await self.access.openSession(id, in: owner.group, deadline: deadline)
+                    _ = try await self.onLoop.ask(
+                        owner.group, .open(session: id.rawValue), deadline: deadline)
                     return nil
                 } catch { return error }
             }
             let failures = errors.compactMap { $0 }
             if let ended = failures.first(where: { $0.code == .sessionExpired }) { throw ended }
             if mayBeBrief, failures.contains(where: { $0.code == .overloaded }),
-                let birth = await sessionBirth(deadline: deadline)
+                let birth = await onLoop.sessionBirth(deadline: deadline)
             {
                 return birth
             }
@@ -129,8 +124,29 @@ extension Keyspace {
                 continue
             }
             // A group that was split before the session came to it has not passed it on.
-            try await refresh()
+            await refresh()
             if table.version == version { return nil }
         }
     }
+}
+
+extension LoopKeyspace {
+    /// The birth of a brief session that begins now; nil if there can be none.
+    func sessionBirth(deadline: ContinuousClock.Instant) async -> GroupTime? {
+        guard let group = table.claims.first?.group,
+            let reply = try? await ask(group, .open(session: 0), deadline: deadline)
+        else { return nil }
+        return reply.withUnsafeBytes { GroupTime(birth: $0) }
+    }
+
+    fileprivate func ask(
+        _ group: GroupName, _ work: KeyspaceRequest.Work, deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> [UInt8] {
+        try await caller.ask(group, in: table, work, timeout: deadline.timeLeft, isRepeated: true)
+    }
+}
+
+extension SessionID {
+    /// A random id from the system's generator; never 0.
+    public static func random() -> SessionID { SessionID(.random(in: 1...(.max))) }
 }

@@ -1,8 +1,6 @@
-import KraftLoop
-
 /// Calls back after a time, to the nearest two milliseconds. Loop-confined. Costs nothing while nothing
 /// waits.
-final class Delays {
+package final class Delays {
     private static let tickMilliseconds: UInt64 = 2
 
     private struct Wait {
@@ -14,18 +12,24 @@ final class Delays {
     private var waits: [Wait] = []
     private var timer: LoopTimer?
 
-    init(_ loop: EventLoop) { self.loop = loop }
+    package init(_ loop: EventLoop) { self.loop = loop }
 
     /// `then` is never called before this call returns, and not at all if the loop ends.
-    func add(_ milliseconds: UInt64, then: @escaping () -> Void) {
+    package func add(_ milliseconds: UInt64, then: @escaping () -> Void) {
         waits.append(Wait(due: loop.now + milliseconds * 1_000_000, then: then))
         guard timer == nil else { return }
         // It keeps this object alive until nothing waits any more.
-        timer = LoopTimer(loop, everyMilliseconds: Delays.tickMilliseconds) { self.fire() }
+        timer = LoopTimer(loop, everyMilliseconds: Delays.tickMilliseconds) {
+            self.fire(upTo: self.loop.now)
+        }
     }
 
-    private func fire() {
-        let now = loop.now
+    /// Ends all waits now, and those that they begin. For a loop that is about to end.
+    package func fireAll() {
+        while !waits.isEmpty { fire(upTo: .max) }
+    }
+
+    private func fire(upTo now: UInt64) {
         let due = waits.filter { $0.due <= now }
         waits.removeAll { $0.due <= now }
         for wait in due { wait.then() }

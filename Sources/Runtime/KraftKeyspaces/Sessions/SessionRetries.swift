@@ -31,7 +31,8 @@ package struct SessionRetries {
         return nextPause
     }
 
-    private func unknown(_ error: KraftError) -> KraftError {
+    /// The error for a caller whose last attempt has failed like this.
+    func unknown(_ error: KraftError) -> KraftError {
         guard error.code != .outcomeUnknown else { return error }
         return KraftError(
             .outcomeUnknown, "the outcome is unknown; the last error was: \(error.message)",

@@ -84,10 +84,14 @@ package struct NodeAnswer: BinaryCodable {
     /// The group's leader, if the node knows it. Only a hint.
     package var leader: NodeID?
     package var content: KeyspaceAnswer
+    /// See `GroupCall.succeeded`. Clients aren't told.
+    package var index = LogIndex.zero
 
     package init(_ content: KeyspaceAnswer, leader: NodeID? = nil) {
         (self.content, self.leader) = (content, leader)
     }
+
+    package init(_ error: KraftError) { self.init(KeyspaceAnswer(error)) }
 
     package func encode(into writer: inout ByteWriter) {
         writer.write(leader?.rawValue ?? NodeID.none.rawValue)

@@ -8,7 +8,7 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         /// Session 0 asks for the birth of a brief session instead: 8 bytes, or none if there can be no such session.
         /// Nodes of format 3 refuse that as `badRequest`.
         case open(session: UInt64)
-        /// A `TransactionCommand`. Session 0 is none.
+        /// A `TransactionCommand`. Session 0 is none, here and for `propose`.
         case transact(command: [UInt8], session: UInt64, sequence: UInt64, epoch: UInt64)
         case propose(command: [UInt8], session: UInt64, sequence: UInt64, epoch: UInt64)
         case read(query: [UInt8], freshness: Freshness, epoch: UInt64)
@@ -20,11 +20,22 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         case nodes
         /// A step of a backup or restore of the keyspace. Only other nodes may ask for it.
         case backup([UInt8])
+
+        // Since format 4, and only from other nodes:
+
+        /// A report, order or call of the cluster layer.
+        case cluster([UInt8])
+        /// Changes to sessions that their clients manage.
+        case openFor(session: UInt64, ttlMilliseconds: UInt64)
+        case touch(sessions: [UInt64])
+        case close(session: UInt64)
     }
 
     package enum Freshness: Codable, BinaryCodable {
         case linearizable, lease, local
         case bounded(milliseconds: UInt64)
+        /// Like `lease`, but only the leader answers. Since format 4.
+        case leader
     }
 
     /// Empty if the request is about the node.
@@ -50,7 +61,7 @@ package enum KeyspaceAnswer: Codable, BinaryCodable {
             leader: error.leader?.rawValue ?? NodeID.none.rawValue)
     }
 
-    package func get(_ group: GroupName) throws(KraftError) -> [UInt8] {
+    package func get(_ group: GroupName?) throws(KraftError) -> [UInt8] {
         switch self {
         case .done(let bytes): return bytes
         case .failed(let code, let message, let leader):
@@ -65,7 +76,7 @@ extension ReadConsistency {
     package init(_ freshness: KeyspaceRequest.Freshness) {
         switch freshness {
         case .linearizable: self = .linearizable
-        case .lease: self = .lease
+        case .lease, .leader: self = .lease
         case .local: self = .local
         case .bounded(let time): self = .bounded(.milliseconds(Int64(clamping: time)))
         }

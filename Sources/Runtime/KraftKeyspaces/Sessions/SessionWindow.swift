@@ -1,12 +1,9 @@
 import Synchronization
 
-/// Numbers a session's commands, and limits how many are in flight to what the group can remember:
-/// a number is issued once the one 256 before it has been answered.
-///
-/// Callers that find no room wait in a queue, which is limited in length and time.
+/// The numbers of a `GroupSession`. Callers that find no room wait in a queue, which is limited in length and time.
 package final class SessionWindow: Sendable {
     /// The limit of commands in flight. The group remembers as many.
-    package static let limit = 256
+    package static let limit = SessionNumbers.limit
     /// The limit of callers that wait for room. Further ones fail with `overloaded`.
     package static let waiterLimit = 1_024
 
@@ -16,21 +13,10 @@ package final class SessionWindow: Sendable {
     }
 
     private struct State {
-        var next: UInt64 = 1
-        /// The lowest number that hasn't been answered.
-        var lowest: UInt64 = 1
-        /// Which numbers from `lowest` on have been answered, indexed by number modulo `limit`.
-        var isAnswered = [Bool](repeating: false, count: SessionWindow.limit)
+        var numbers = SessionNumbers()
         var waiters: [Waiter] = []
         var nextWaiter: UInt64 = 0
         var error: KraftError?
-
-        var hasRoom: Bool { next - lowest < UInt64(SessionWindow.limit) }
-
-        mutating func take() -> UInt64 {
-            defer { next += 1 }
-            return next
-        }
     }
 
     private let state = Mutex(State())
@@ -45,7 +31,8 @@ package final class SessionWindow: Sendable {
     package func take(deadline: ContinuousClock.Instant) async throws(KraftError) -> UInt64 {
         let atOnce = state.withLock { state -> Result<UInt64, KraftError>? in
             if let error = state.error { return .failure(error) }
-            return state.waiters.isEmpty && state.hasRoom ? .success(state.take()) : nil
+            return state.waiters.isEmpty && state.numbers.hasRoom
+                ? .success(state.numbers.take()) : nil
         }
         if let atOnce { return try atOnce.get() }
         let id = state.withLock { state in
@@ -71,7 +58,9 @@ package final class SessionWindow: Sendable {
     private func wait(_ waiter: Waiter) {
         let result = state.withLock { state -> Result<UInt64, KraftError>? in
             if let error = state.error { return .failure(error) }
-            if state.waiters.isEmpty, state.hasRoom { return .success(state.take()) }
+            if state.waiters.isEmpty, state.numbers.hasRoom {
+                return .success(state.numbers.take())
+            }
             guard state.waiters.count < SessionWindow.waiterLimit else {
                 return .failure(
                     KraftError(
@@ -98,15 +87,10 @@ package final class SessionWindow: Sendable {
     /// The command with this number has ended, successfully or not, and won't be sent again.
     package func answered(_ sequence: UInt64) {
         let served = state.withLock { state -> [(Waiter, UInt64)] in
-            let limit = UInt64(SessionWindow.limit)
-            state.isAnswered[Int(sequence % limit)] = true
-            while state.lowest < state.next, state.isAnswered[Int(state.lowest % limit)] {
-                state.isAnswered[Int(state.lowest % limit)] = false
-                state.lowest += 1
-            }
+            state.numbers.giveBack(sequence)
             var served: [(Waiter, UInt64)] = []
-            while !state.waiters.isEmpty, state.hasRoom {
-                served.append((state.waiters.removeFirst(), state.take()))
+            while !state.waiters.isEmpty, state.numbers.hasRoom {
+                served.append((state.waiters.removeFirst(), state.numbers.take()))
             }
             return served
         }

@@ -1,0 +1,110 @@
+/// A call whose caller is a task.
+///
+/// `@unchecked Sendable`: it belongs to the task until it is passed to the loop, and again once the task is resumed.
+package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
+    // Unchecked: see above.
+    @exclusivity(unchecked) private var continuation: UnsafeContinuation<Void, Never>?
+    @exclusivity(unchecked) private var reply: [UInt8] = []
+    @exclusivity(unchecked) private var error: KraftError?
+    /// The group that the reply is from. The call itself may go on after its task was cancelled.
+    @exclusivity(unchecked) package private(set) final var source: GroupName?
+    // Only the loop uses these.
+    @exclusivity(unchecked) private var hasStarted = false
+    @exclusivity(unchecked) private var wasCancelled = false
+
+    /// Runs `start` on the caller's loop, and returns the reply. Returns soon if the task is cancelled.
+    package final func reply(
+        by caller: Caller, start: @escaping @Sendable () -> Void
+    ) async throws(KraftError) -> [UInt8] {
+        await withTaskCancellationHandler {
+            await withUnsafeContinuation { continuation in
+                self.continuation = continuation
+                let isTaken = caller.network.execute { [self] in
+                    guard !wasCancelled else { return failed(.cancelled()) }
+                    hasStarted = true
+                    start()
+                }
+                if !isTaken { failed(.loopHasEnded) }
+            }
+        } onCancel: {
+            _ = caller.network.execute { [self] in
+                wasCancelled = true
+                if hasStarted, let error = caller.cancel(self) { failed(error) }
+            }
+        }
+        if let error { throw error }
+        return reply
+    }
+
+    /// Whether the task still waits. Afterwards it may read the call at any time.
+    package final var isAwaited: Bool { continuation != nil }
+
+    package final override func succeeded(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {
+        guard let waiting = continuation else { return }
+        (self.reply, source, continuation) = (Array(reply), group, nil)
+        waiting.resume()
+    }
+
+    package final override func failed(_ error: KraftError) {
+        guard let waiting = continuation else { return }
+        (self.error, continuation) = (error, nil)
+        waiting.resume()
+    }
+}
+
+/// A query of a `Keyspace`. A replica on this node answers it without encoding anything.
+package final class KeyspaceRead<Schema: KeyspaceSchema>: AwaitedGroupCall, @unchecked Sendable {
+    package let query: Schema.Query
+    package var answer: Schema.Answer?
+
+    init(_ query: Schema.Query, _ consistency: ReadConsistency) {
+        self.query = query
+        super.init()
+        (attempt.work, attempt.consistency, isPatient) = (.read, consistency, true)
+    }
+
+    package override func encodedQuery() throws(KraftError) -> [UInt8] {
+        guard let bytes = ByteWriter.bytes(of: query), Schema.Answer.self is any BinaryCodable.Type
+        else {
+            throw KraftError(
+                .badRequest,
+                "the group isn't here, and others can be asked only if the keyspace's Query and "
+                    + "Answer are BinaryCodable")
+        }
+        return bytes
+    }
+}
+
+extension Caller {
+    /// Asks any node that has the group for something that is no command or query.
+    ///
+    /// - `isRepeated`: whether the caller asks again after `unavailable`.
+    package func ask(
+        _ group: GroupName, in table: KeyspaceTable?, _ work: KeyspaceRequest.Work,
+        timeout: Duration, isRepeated: Bool = false
+    ) async throws(KraftError) -> [UInt8] {
+        let call = AwaitedGroupCall()
+        return try await call.reply(by: self) { [self] in
+            start(
+                call, work, to: group, in: table, timeout: Nanoseconds(timeout),
+                isRepeated: isRepeated)
+        }
+    }
+
+    /// Asks one node; `none` is this one. The answer is `notFound` if it hasn't seen the request.
+    package func ask(_ node: NodeID, _ request: KeyspaceRequest) async -> NodeAnswer {
+        await onLoop(or: NodeAnswer(.loopHasEnded)) { [network] then in
+            network.ask(node, request, then: then)
+        }
+    }
+
+    /// Runs `body` on the loop, and waits until it has called its argument.
+    package func onLoop<Value: Sendable>(
+        or ended: Value, _ body: @escaping @Sendable (@escaping (Value) -> Void) -> Void
+    ) async -> Value {
+        await withUnsafeContinuation { continuation in
+            let isTaken = network.execute { body { continuation.resume(returning: $0) } }
+            if !isTaken { continuation.resume(returning: ended) }
+        }
+    }
+}

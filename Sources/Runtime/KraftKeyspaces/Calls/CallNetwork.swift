@@ -1,0 +1,74 @@
+/// What a `Caller` needs of the world: a loop with its clock, and ways to groups. A node is one, and so are a client's
+/// connections. It decides nothing.
+///
+/// Everything but `requestTimeout` and `execute` is confined to the loop.
+package protocol CallNetwork: AnyObject, Sendable {
+    /// The timeout of requests that name none.
+    var requestTimeout: Duration { get }
+
+    /// Runs a job on the loop soon. False if the loop has ended.
+    func execute(_ job: @escaping @Sendable () -> Void) -> Bool
+
+    var now: Instant { get }
+
+    /// Calls `then` once, and never before this call returns. Early if the loop is about to end.
+    func after(_ pause: Duration, _ then: @escaping () -> Void)
+
+    func randomNumber() -> UInt64
+
+    /// Why no further attempt can succeed; nil while some may.
+    var obstacleToCalls: KraftError? { get }
+
+    // MARK: Other nodes
+
+    /// The other nodes that may have groups, the likeliest first.
+    var nodes: [NodeID] { get }
+
+    /// The node that probably leads a group.
+    func leader(of group: GroupContact) -> NodeID?
+
+    /// Calls `then` once. The answer is `notFound` if the node hasn't seen the request.
+    ///
+    /// - `node`: `none` is this one.
+    func ask(_ node: NodeID, _ request: KeyspaceRequest, then: @escaping (NodeAnswer) -> Void)
+
+    // MARK: This node
+
+    func replica(of group: GroupContact) -> ReplicaRole
+
+    /// Makes a call's attempt on the replica that `replica(of:)` has just found.
+    func serve(_ call: GroupCall)
+
+    /// What the keyspace's groups here say about their keys.
+    func claims(in table: KeyspaceTable) -> [Claim]
+
+    func sessionStart(in group: GroupContact) -> SessionStart
+
+    /// Roughly what the group's clock shows; zero if that isn't known here.
+    func time(of group: GroupContact) -> GroupTime
+}
+
+/// What a node has of a group.
+package enum ReplicaRole { case absent, witness, follower, leader }
+
+/// How a session for a group's commands can begin.
+package enum SessionStart {
+    case brief(birth: GroupTime)
+    /// It must be opened in the group's log.
+    case opened
+    /// A node knows.
+    case unknown
+    /// Some nodes take no commands in sessions.
+    case impossible
+}
+
+/// A client has no replicas.
+extension CallNetwork {
+    package func randomNumber() -> UInt64 { .random(in: 1...(.max)) }
+    package func leader(of group: GroupContact) -> NodeID? { nil }
+    package func replica(of group: GroupContact) -> ReplicaRole { .absent }
+    package func serve(_ call: GroupCall) { preconditionFailure("there is no replica here") }
+    package func claims(in table: KeyspaceTable) -> [Claim] { [] }
+    package func sessionStart(in group: GroupContact) -> SessionStart { .unknown }
+    package func time(of group: GroupContact) -> GroupTime { .zero }
+}

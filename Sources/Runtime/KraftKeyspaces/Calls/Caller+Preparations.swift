@@ -1,0 +1,151 @@
+/// What a call may need before its attempt: a group that keeps track of its keys, a session, newer routing.
+extension Caller {
+    /// How long other nodes may take to say which keys their groups own.
+    private static let claimsPatience = Duration.milliseconds(500)
+    /// The groups on this node are asked at most this often, because all of them are.
+    private static let lookInterval = Nanoseconds.milliseconds(1)
+
+    /// Makes certain that the group refuses keys that aren't its own, and goes on with the call.
+    func track(_ contact: GroupContact, for call: GroupCall) {
+        guard let table = contact.table, !table.isTracking(contact.name) else {
+            contact.isTracking = true
+            return attempt(call)
+        }
+        prepare(.track, contact, for: call) { reply throws(KraftError) in
+            try table.learn([Claim](bytes: reply))
+            contact.isTracking = true
+        }
+    }
+
+    /// Asks the group something, unless another call does, and goes on with the call.
+    private func prepare(
+        _ work: KeyspaceRequest.Work, _ contact: GroupContact, for call: GroupCall,
+        take: @escaping (UnsafeRawBufferPointer) throws(KraftError) -> Void
+    ) {
+        guard !contact.isPreparing else {
+            let error = KraftError(
+                .unavailable, "the group has not answered in time", group: contact.name)
+            return pause(call, or: contact.obstacle ?? error)
+        }
+        contact.isPreparing = true
+        let preparation = ClosureCall { [self] outcome in
+            contact.isPreparing = false
+            do throws(KraftError) {
+                // Nodes of format 3 refuse to name a birth.
+                if case .open(session: 0) = work, case .failure(let error) = outcome,
+                    error.code == .badRequest
+                {
+                    contact.sessions.refuseBriefOnes()
+                } else {
+                    try take(try outcome.get().reply)
+                }
+            } catch {
+                contact.obstacle = error
+                // If the group has no room for an opened session, the next one may be brief.
+                if error.code == .overloaded { contact.sessions.allowBriefOnes() }
+                return recover(call, from: error)
+            }
+            contact.obstacle = nil
+            attempt(call)
+        }
+        start(
+            preparation, work, to: contact, timeout: call.progress.deadline - network.now,
+            isRepeated: call.progress.isRepeated)
+    }
+
+    // MARK: Sessions
+
+    /// Gives the call a number in a session of the group. False if that takes time: then the call goes on by itself.
+    func enterSession(_ call: GroupCall, _ contact: GroupContact) -> Bool {
+        let now = network.now
+        if let ticket = contact.sessions.take(at: now) {
+            (call.progress.ticket, call.attempt.tag) = (ticket, ticket.tag)
+            return true
+        }
+        guard contact.sessions.hasRoom else {
+            let reason = "too many commands are on their way to the group"
+            pause(call, or: KraftError(.overloaded, reason, group: contact.name))
+            return false
+        }
+        let start = network.sessionStart(in: contact)
+        if case .impossible = start { return true }
+        let id = SessionID(network.randomNumber())
+        switch contact.sessions.mayBeBrief ? start : .opened {
+        case .brief(let birth):
+            contact.sessions.add(id, .brief(birth), at: now)
+            return enterSession(call, contact)
+        case .unknown:
+            prepare(.open(session: 0), contact, for: call) { reply in
+                guard let birth = GroupTime(birth: reply) else {
+                    return contact.sessions.refuseBriefOnes()
+                }
+                contact.sessions.add(id, .brief(birth), at: now)
+            }
+        case .opened, .impossible:
+            prepare(.open(session: id.rawValue), contact, for: call) { _ in
+                contact.sessions.add(id, .opened, at: now)
+            }
+        }
+        return false
+    }
+
+    /// The call's number won't be sent again.
+    ///
+    /// - `failure`: nil if the group has carried it out.
+    @inline(__always)
+    func leaveSession(_ call: GroupCall, _ failure: KraftError.Code?) {
+        guard let ticket = call.progress.ticket else { return }
+        call.attempt.contact?.sessions.giveBack(ticket, failure, at: network.now)
+        (call.progress.ticket, call.attempt.tag) = (nil, nil)
+    }
+
+    // MARK: Routing
+
+    /// Updates the keyspace's table with what its groups say about their keys. Asks other nodes only if the groups here
+    /// say nothing new.
+    func refresh(_ lane: Lane, then: (() -> Void)? = nil) {
+        if then != nil || network.now >= lane.nextLook {
+            lane.nextLook = network.now + Caller.lookInterval
+            if learnHere(lane.table) { return then?() ?? () }
+        }
+        let isFirst = lane.refreshing == nil
+        lane.refreshing = (lane.refreshing ?? []) + (then.map { [$0] } ?? [])
+        guard isFirst else { return }
+        let nodes = network.nodes
+        var missing = nodes.count + 1
+        func heard() {
+            missing -= 1
+            guard missing == 0, let waiting = lane.refreshing else { return }
+            lane.refreshing = nil
+            for then in waiting { then() }
+        }
+        let request = KeyspaceRequest(
+            lane.table.firstGroups[0], .claims, timeout: Caller.claimsPatience)
+        for node in nodes {
+            network.ask(node, request) { answer in
+                if case .done(let bytes) = answer.content {
+                    _ = try? lane.table.learn(bytes.withUnsafeBytes { [Claim](bytes: $0) })
+                }
+                heard()
+            }
+        }
+        heard()
+    }
+
+    /// Returns whether the groups here have said something new.
+    @discardableResult
+    func learnHere(_ table: KeyspaceTable) -> Bool {
+        (try? table.learn(network.claims(in: table))) ?? false
+    }
+}
+
+extension GroupTime {
+    /// Reads the answer to `Work.open(session: 0)`. Nil if there can be no brief session.
+    init?(birth reply: UnsafeRawBufferPointer) {
+        var reader = ByteReader(reply)
+        guard let milliseconds = try? reader.read(UInt64.self),
+            GroupTime(milliseconds: milliseconds) < SessionTag.birthLimit
+        else { return nil }
+        self.init(milliseconds: milliseconds)
+    }
+}

@@ -1,0 +1,134 @@
+/// A command or query on its way to a group, on whichever node that is. Subclass it to learn how it ends, and start it
+/// with a `LoopKeyspace`. It can be started again once it has ended.
+///
+/// `@unchecked Sendable`: confined to the loop while it is under way.
+open class GroupCall: @unchecked Sendable {
+    /// How a command takes effect only once, although it is sent again.
+    public enum Session {
+        /// In a session of this node or client, unless this node leads the group. Then no answer can get lost.
+        case pooled
+        /// In the caller's own session. A reply that says that the key is locked ends the call, because the session
+        /// remembers it.
+        case given(SessionTag)
+        /// It isn't sent again once it may have taken effect.
+        case none
+    }
+
+    package enum Work {
+        case write, transact, read
+        /// Anything but a command or query.
+        case other(KeyspaceRequest.Work)
+    }
+
+    /// Whether a group that is unavailable or overloaded is asked again until the deadline.
+    public final var isPatient = false
+    /// Whether a command or query is repeated while a transaction has locked its keys. Otherwise the reply says so.
+    public final var waitsForLocks = true
+    /// Whether only the group's leader may answer a query.
+    public final var needsLeader = false
+    /// If set, the call fails with `notFound` instead of asking other nodes.
+    public final var staysHere = false
+
+    // Unchecked, like `progress`: accesses can't overlap, and each request makes several.
+    @exclusivity(unchecked) package final var attempt = Attempt()
+    @exclusivity(unchecked) final var progress = CallProgress()
+
+    public init() {}
+
+    /// The group that has answered or was asked last; nil before the first attempt.
+    public final var group: GroupName? { attempt.contact?.name }
+    /// The node that has answered; `none` if it was this one.
+    public final var node: NodeID { attempt.node }
+
+    /// The group has answered. `reply` is valid during the call.
+    ///
+    /// - `index`: where the command is in the group's log, or how far the replica that has answered a query had
+    ///   applied it. Zero if the other node doesn't say.
+    open func succeeded(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {}
+
+    /// Any code but `outcomeUnknown` means that the call had no effect and never will.
+    open func failed(_ error: KraftError) {}
+
+    /// The bytes of a query. Asked for only if they are needed.
+    open func encodedQuery() throws(KraftError) -> [UInt8] { attempt.payload }
+
+    // MARK: For those who carry attempts out
+
+    package final func answered(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {
+        guard let caller = progress.caller else { return succeeded(reply, at: index) }
+        caller.take(reply, at: index, for: self)
+    }
+
+    package final func refused(_ error: KraftError) {
+        guard let caller = progress.caller else { return failed(error) }
+        caller.take(error, for: self)
+    }
+}
+
+/// What one attempt asks of one group.
+package struct Attempt {
+    package var work = GroupCall.Work.write
+    package var payload: [UInt8] = []
+    package var contact: GroupContact?
+    package var epoch = Epoch(0)
+    package var tag: SessionTag?
+    package var consistency = ReadConsistency.linearizable
+    package var deadline = Instant.zero
+    /// A query waits only for locks up to this one.
+    package var lastLock = LogIndex(.max)
+    /// `none` for this node.
+    package var node = NodeID.none
+
+    /// Whether the call may change something, so that it matters how often it is carried out.
+    var hasEffect: Bool {
+        switch work {
+        case .write, .transact, .other(.cluster), .other(.backup): true
+        case .read, .other: false
+        }
+    }
+}
+
+/// What a `Caller` knows about a call between its attempts.
+struct CallProgress {
+    /// Nil unless the call is under way, and for those that a node serves for others.
+    var caller: Caller?
+    var lane: Lane?
+    /// If set, the call follows this key from group to group.
+    var key: [UInt8]?
+    var session = GroupCall.Session.none
+    var ticket: SessionPool.Ticket?
+    var deadline = Instant.zero
+    /// Of the routing table that the attempt has used.
+    var version = Epoch(0)
+    /// Whether somebody asks again after `unavailable`. Then no node may take all the time.
+    var isRepeated = false
+    var isInFlight = false
+    var isCancelled = false
+    /// Nil until an attempt has failed.
+    var setbacks: Setbacks?
+
+    var isInDoubt: Bool { setbacks?.doubt != nil }
+}
+
+final class Setbacks {
+    var pause = GrowingPause()
+    /// Set while the outcome of some attempt is unknown.
+    var doubt: SessionRetries?
+    /// The nodes to ask if the present one doesn't have the group. Nil until they are needed.
+    var others: ArraySlice<NodeID>?
+}
+
+/// A call that ends with a closure.
+package final class ClosureCall: GroupCall, @unchecked Sendable {
+    package typealias Outcome = Result<(reply: UnsafeRawBufferPointer, index: LogIndex), KraftError>
+
+    private let then: (Outcome) -> Void
+
+    package init(then: @escaping (Outcome) -> Void) { self.then = then }
+
+    package override func succeeded(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {
+        then(.success((reply, index)))
+    }
+
+    package override func failed(_ error: KraftError) { then(.failure(error)) }
+}

@@ -1,0 +1,117 @@
+/// A keyspace for code that runs on the loop, such as a server's port. Its calls need no task and no lock.
+///
+/// Use everything here on the loop only (`execute`), except where it says otherwise. A call may end before the method
+/// that starts it returns.
+public final class LoopKeyspace: Sendable {
+    package let caller: Caller
+    package let table: KeyspaceTable
+
+    package init(_ table: KeyspaceTable, _ caller: Caller) {
+        (self.table, self.caller) = (table, caller)
+    }
+
+    /// Runs a job on the loop soon. False if the node has ended. Can be called from any thread.
+    @discardableResult
+    public func execute(_ job: @escaping @Sendable () -> Void) -> Bool {
+        caller.network.execute(job)
+    }
+
+    /// Calls `then` once, to the nearest two milliseconds, and never before this call returns.
+    public func after(_ pause: Duration, _ then: @escaping () -> Void) {
+        caller.network.after(pause, then)
+    }
+
+    // MARK: Routing
+
+    /// Which group owns which keys, as far as this node knows. Can be read from any thread.
+    public var router: Router { table.router }
+
+    /// Updates `router` with what the groups on this node say about their keys. Returns whether that is new.
+    @discardableResult
+    public func learn() -> Bool { caller.learnHere(table) }
+
+    /// Whether this node has the data of a group.
+    public func holds(_ group: GroupName) -> Bool {
+        let replica = caller.network.replica(of: caller.lane(of: table).contact(group))
+        return replica == .leader || replica == .follower
+    }
+
+    // MARK: Calls that follow their key
+
+    /// Replicates an encoded command in the group that owns the key.
+    public func propose(
+        _ command: [UInt8], on key: [UInt8], in session: GroupCall.Session = .pooled,
+        timeout: Nanoseconds, _ call: GroupCall
+    ) {
+        (call.attempt.work, call.attempt.payload) = (.write, command)
+        caller.start(call, to: .key(key), in: table, session: session, timeout: timeout)
+    }
+
+    /// Answers the call's query (`GroupCall.encodedQuery`) from the group that owns the key.
+    public func read(
+        _ key: [UInt8], _ consistency: ReadConsistency, timeout: Nanoseconds, _ call: GroupCall
+    ) {
+        (call.attempt.work, call.attempt.consistency) = (.read, consistency)
+        caller.start(call, to: .key(key), in: table, timeout: timeout)
+    }
+
+    // MARK: Calls to one group
+
+    /// Replicates an encoded command. Fails with `staleRoute` if the group's keys have changed.
+    ///
+    /// - `place`: where the group is among the router's owners, if that is known. It saves a search.
+    public func propose(
+        _ command: [UInt8], to route: Route, place: Int = 0,
+        in session: GroupCall.Session = .pooled, timeout: Nanoseconds, _ call: GroupCall
+    ) {
+        (call.attempt.work, call.attempt.payload) = (.write, command)
+        caller.start(
+            call, to: .route(route, place: place), in: table, session: session, timeout: timeout)
+    }
+
+    /// Answers the call's query. Fails with `staleRoute` if the group's keys have changed.
+    public func read(
+        _ route: Route, place: Int = 0, _ consistency: ReadConsistency, timeout: Nanoseconds,
+        _ call: GroupCall
+    ) {
+        (call.attempt.work, call.attempt.consistency) = (.read, consistency)
+        caller.start(call, to: .route(route, place: place), in: table, timeout: timeout)
+    }
+
+    // MARK: Transactions
+
+    /// Carries out a transaction. If others are in the way or the routing changes, tries again until the timeout.
+    /// `then` is called once, and never before this call returns.
+    ///
+    /// - `session`: in which it takes effect once, however often it is carried out.
+    public func carryOut(
+        _ transaction: Transaction, in session: SessionTag? = nil, timeout: Nanoseconds,
+        then: @escaping (Transaction.Outcome) -> Void
+    ) {
+        let run = TransactionRun(transaction, in: [table], session: session, by: caller)
+        run.start(timeout: timeout, isPatient: false, then: then)
+    }
+
+    /// The same for a task, on any thread. A cancelled task waits for the outcome as well.
+    public func carryOut(
+        _ transaction: Transaction, in session: SessionTag?, timeout: Duration
+    ) async -> Transaction.Outcome {
+        await caller.onLoop(or: .failed(.loopHasEnded)) { [self] then in
+            carryOut(transaction, in: session, timeout: Nanoseconds(timeout), then: then)
+        }
+    }
+
+    /// Refuses further transactions of this loop, and waits up to `patience` for those that are under way. A node that
+    /// is shutting down can't send their next commands, so they would end with an unknown outcome. For any thread.
+    public func drainTransactions(patience: Duration) async {
+        let deadline = ContinuousClock.now + patience
+        while deadline > .now {
+            let count = await caller.onLoop(or: 0) { [caller] then in
+                caller.transactions.isDraining = true
+                then(caller.transactions.count)
+            }
+            guard count > 0 else { return }
+            try? await Task.sleep(for: .milliseconds(5))
+        }
+    }
+}

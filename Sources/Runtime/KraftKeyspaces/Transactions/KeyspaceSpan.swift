@@ -1,0 +1,94 @@
+/// The keyspaces that one transaction has keys in. Loop-confined.
+///
+/// Commands, locks and decisions name keys of the group's own keyspace as they are. Keys of other keyspaces are
+/// qualified: `TransactionMark`, the length of the keyspace's name (1 byte), the name, the key. Groups never look at
+/// those. They only keep them for whoever has to finish the transaction.
+struct KeyspaceSpan: KeyOwners {
+    /// The keys that this is asked about are named as in the first one.
+    private let lanes: [Lane]
+
+    init(_ lanes: [Lane]) { self.lanes = lanes }
+
+    var isWide: Bool { lanes.count > 1 }
+
+    func route(_ key: [UInt8]) -> Route {
+        let (lane, key) = resolve(key)
+        lane.update()
+        return lane.router.route(key)
+    }
+
+    func lane(of group: GroupName) -> Lane {
+        guard isWide else { return lanes[0] }
+        return lanes.first { $0.router.epoch(of: group) != nil } ?? lanes[0]
+    }
+
+    /// The same command as the groups of one keyspace name its keys.
+    func command(_ command: TransactionCommand, for lane: Lane) -> TransactionCommand {
+        guard lane !== lanes[0] else { return command }
+        return command.renamingKeys { name in
+            let (owner, key) = resolve(name.bytes)
+            let renamed = owner === lane ? key : KeyspaceSpan.qualified(key, by: owner.table.name)
+            // Only a client of another make sends keys that are too long for this. They lock nothing here.
+            return KeyBytes(renamed) ?? name
+        }
+    }
+
+    private func resolve(_ name: [UInt8]) -> (Lane, [UInt8]) {
+        guard isWide, let (keyspace, key) = KeyspaceSpan.parts(of: name),
+            let lane = lanes.first(where: { $0.table.name == keyspace })
+        else { return (lanes[0], name) }
+        return (lane, key)
+    }
+
+    static func qualified(_ key: [UInt8], by keyspace: String) -> [UInt8] {
+        var writer = ByteWriter()
+        TransactionMark.write(to: &writer)
+        writer.write(UInt8(keyspace.utf8.count))
+        return writer.bytes + keyspace.utf8 + key
+    }
+
+    /// Nil for a key that isn't qualified.
+    static func parts(of name: [UInt8]) -> (keyspace: String, key: [UInt8])? {
+        let start = TransactionMark.byteCount + 1
+        guard name.count > start, name.withUnsafeBytes({ TransactionMark.begins($0) }),
+            case let end = start + Int(name[start - 1]), end < name.count
+        else { return nil }
+        return (String(decoding: name[start..<end], as: UTF8.self), Array(name[end...]))
+    }
+}
+
+extension TransactionLeftover {
+    /// The other keyspaces in which the attempt has keys, as far as this group knows.
+    package var otherKeyspaces: [String] {
+        var keys = [head.home]
+        if case .decision(_, let open) = self { keys += open }
+        return Set(keys.compactMap { KeyspaceSpan.parts(of: $0.bytes)?.keyspace }).sorted()
+    }
+}
+
+extension TransactionCommand {
+    fileprivate func renamingKeys(_ rename: (KeyBytes) -> KeyBytes) -> TransactionCommand {
+        func renamed(_ head: TransactionHead) -> TransactionHead {
+            TransactionHead(id: head.id, home: rename(head.home), deadline: head.deadline)
+        }
+        func renamed(_ share: Transaction) -> Transaction {
+            var result = Transaction()
+            result.needsReplies = share.needsReplies
+            for each in share.conditions { result.require(rename(each.key), version: each.version) }
+            for step in share.steps { result.add(step.command, on: rename(step.key)) }
+            return result
+        }
+        return switch self {
+        case .atomic(let share): .atomic(renamed(share))
+        case .prepare(let head, let share): .prepare(renamed(head), renamed(share))
+        case .decide(let head, let others, let share):
+            .decide(renamed(head), others: others.map(rename), renamed(share))
+        case .conclude(let head, let keys, let reply):
+            .conclude(renamed(head), locked: keys.map(rename), reply)
+        case .refuse(let head): .refuse(renamed(head))
+        case .finish(let id, let isCommitted, let keys):
+            .finish(id, isCommitted: isCommitted, keys.map(rename))
+        case .settle: self
+        }
+    }
+}

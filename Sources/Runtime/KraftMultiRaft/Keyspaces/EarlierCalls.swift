@@ -1,0 +1,136 @@
+/// How `kraft-node` of format 3 asks for commands and queries of its keys. A cluster uses these messages for adopted
+/// keyspaces until it has format 4.
+///
+/// A request consists of the byte 2, its number (8 bytes), its timeout in milliseconds (4), its `Kind` (1), the route's
+/// epoch (8), the group's name (a blob) and its payload. An answer consists of the byte 3, the number, an `End` (1) and
+/// the reply. Numbers are little-endian.
+enum EarlierCalls {
+    static let requestMark: UInt8 = 2
+    static let answerMark: UInt8 = 3
+
+    /// An encoded query begins with `reads` or `page`. The store has others, which these messages can't carry.
+    private enum Kind: UInt8 {
+        case reads, writes, leaderReads, page
+        /// The payload begins with a session and the command's number in it (8 bytes each).
+        case sessionWrites
+    }
+
+    private enum End: UInt8 {
+        case done
+        /// The reply is an error as the Redis port words it.
+        case failed
+        case elsewhere
+        /// The reply is what the groups there say about their keys.
+        case moved
+        case locked
+    }
+
+    /// Nil if such a node can't be asked for this.
+    static func message(_ request: KeyspaceRequest, _ number: UInt64) -> [UInt8]? {
+        var payload = ByteWriter()
+        let (kind, epoch): (Kind, UInt64)
+        switch request.work {
+        case .propose(let command, 0, _, let route), .transact(let command, 0, _, let route):
+            (kind, epoch) = (.writes, route)
+            payload.write(raw: command)
+        case .transact(let command, let session, let sequence, let route):
+            (kind, epoch) = (.sessionWrites, route)
+            payload.write(session)
+            payload.write(sequence)
+            payload.write(raw: command)
+        case .read(let query, let freshness, let route):
+            guard let own = query.first.flatMap({ Kind(rawValue: $0) }),
+                own == .reads || own == .page
+            else { return nil }
+            if case .leader = freshness { kind = .leaderReads } else { kind = own }
+            epoch = route
+            payload.write(raw: query.dropFirst())
+        default: return nil
+        }
+        var writer = ByteWriter(capacity: 64 + payload.count)
+        writer.write(requestMark)
+        writer.write(number)
+        writer.write(UInt32(clamping: request.timeoutMilliseconds))
+        writer.write(kind.rawValue)
+        writer.write(epoch)
+        writer.writeString(request.group)
+        writer.write(raw: payload.bytes)
+        return writer.bytes
+    }
+
+    static func request(
+        from reader: inout ByteReader
+    ) throws(ByteReader.Malformed) -> KeyspaceRequest {
+        let milliseconds = try reader.read(UInt32.self)
+        guard let kind = Kind(rawValue: try reader.read()) else { throw ByteReader.Malformed() }
+        let epoch = try reader.read(UInt64.self)
+        let group = GroupName(try reader.readString(limit: GroupName.lengthLimit))
+        var (session, sequence) = (UInt64(0), UInt64(0))
+        if kind == .sessionWrites { (session, sequence) = (try reader.read(), try reader.read()) }
+        let payload = Array(try reader.read(count: reader.remaining))
+        let work: KeyspaceRequest.Work =
+            switch kind {
+            case .writes: .propose(command: payload, session: 0, sequence: 0, epoch: epoch)
+            case .sessionWrites:
+                .transact(command: payload, session: session, sequence: sequence, epoch: epoch)
+            case .reads, .page:
+                .read(query: [kind.rawValue] + payload, freshness: .lease, epoch: epoch)
+            case .leaderReads:
+                .read(query: [Kind.reads.rawValue] + payload, freshness: .leader, epoch: epoch)
+            }
+        return KeyspaceRequest(group, work, timeout: .milliseconds(milliseconds))
+    }
+
+    static func message(
+        _ answer: KeyspaceAnswer, to request: KeyspaceRequest, _ number: UInt64,
+        _ table: KeyspaceTable, claims: () -> [Claim]
+    ) -> [UInt8] {
+        var (isRead, isInSession) = (false, false)
+        if case .read = request.work { isRead = true }
+        if case .transact = request.work { isInSession = true }
+        let (end, reply): (End, [UInt8]) =
+            switch answer {
+            case .done(let reply):
+                (reply == table.lockedReply && !isInSession ? .locked : .done, reply)
+            case .failed(KraftError.Code.notFound.rawValue, _, _): (.elsewhere, [])
+            case .failed(KraftError.Code.staleRoute.rawValue, _, _): (.moved, claims().bytes)
+            case .failed(KraftError.Code.outcomeUnknown.rawValue, let message, _):
+                (.failed, Array("\(isRead ? "ERR unavailable" : "UNKNOWNOUTCOME") \(message)".utf8))
+            case .failed(let code, let message, _): (.failed, Array("ERR \(code) \(message)".utf8))
+            }
+        var writer = ByteWriter(capacity: 16 + reply.count)
+        writer.write(answerMark)
+        writer.write(number)
+        writer.write(end.rawValue)
+        writer.write(raw: reply)
+        return writer.bytes
+    }
+
+    /// - `table`: learns where keys have gone.
+    static func answer(
+        from reader: inout ByteReader, _ table: KeyspaceTable?
+    ) throws(ByteReader.Malformed) -> KeyspaceAnswer {
+        guard let end = End(rawValue: try reader.read()) else { throw ByteReader.Malformed() }
+        let reply = try reader.read(count: reader.remaining)
+        switch end {
+        case .done, .locked: return .done(Array(reply))
+        case .elsewhere: return KeyspaceAnswer(.cannotServe)
+        case .moved:
+            _ = try? table?.learn([Claim](bytes: reply))
+            return KeyspaceAnswer(KraftError(.staleRoute, Completion.Refusal.staleRoute.message))
+        case .failed:
+            let text = String(decoding: reply, as: UTF8.self)
+            let words = text.split(separator: " ", maxSplits: 2).map(String.init)
+            guard words.count == 3, words[0] == "ERR" else {
+                let message = words.dropFirst().joined(separator: " ")
+                return KeyspaceAnswer(KraftError(.outcomeUnknown, message))
+            }
+            return KeyspaceAnswer(KraftError(.init(rawValue: words[1]), words[2]))
+        }
+    }
+}
+
+extension NodeDriver {
+    /// Whether some nodes may know only `EarlierCalls`.
+    var speaksEarlierCalls: Bool { engine.format < FormatVersion(4) }
+}

@@ -1,0 +1,132 @@
+/// Requests of other nodes and of clients.
+extension GroupService {
+    /// Carries out a request on this adapter, and calls `then` once unless the loop ends first. The answer is `notFound`
+    /// if the group isn't here.
+    func answer(
+        _ request: KeyspaceRequest, _ host: HostedKeyspace, then: @escaping (NodeAnswer) -> Void
+    ) {
+        guard let name = GroupName(request.group), driver.acceptsRequests else {
+            return then(NodeAnswer(.cannotServe))
+        }
+        if case .claims = request.work { return then(NodeAnswer(.done(claims(in: host).bytes))) }
+        let group = GroupContact(name, in: host.table)
+        group.host = host
+        let call = ClosureCall { [driver] outcome in
+            switch outcome {
+            case .failure(let error): then(NodeAnswer(error))
+            case .success((let reply, let index)):
+                var answer = NodeAnswer(.done(Array(reply)), leader: driver.leader(of: name))
+                answer.index = index
+                then(answer)
+            }
+        }
+        call.attempt.contact = group
+        call.attempt.deadline = driver.now + .milliseconds(request.timeoutMilliseconds)
+        do throws(KraftError) {
+            try begin(request.work, call, group, host)
+        } catch {
+            call.failed(error)
+        }
+    }
+
+    private func begin(
+        _ work: KeyspaceRequest.Work, _ call: GroupCall, _ group: GroupContact,
+        _ host: HostedKeyspace
+    ) throws(KraftError) {
+        if case .open(session: 0) = work {
+            var writer = ByteWriter()
+            if let birth = driver.engine.sessionBirth(now: driver.now) {
+                writer.write(birth.milliseconds)
+            }
+            return writer.bytes.withUnsafeBytes { call.succeeded($0, at: .zero) }
+        }
+        let replica = replica(of: group)
+        guard replica != .absent else { throw .noSuchGroup(group.name) }
+        switch work {
+        case .propose(let command, let session, let sequence, let epoch),
+            .transact(let command, let session, let sequence, let epoch):
+            if case .transact = work { call.attempt.work = .transact }
+            (call.attempt.payload, call.attempt.epoch) = (command, Epoch(epoch))
+            if session != 0 {
+                call.attempt.tag = SessionTag(session: SessionID(session), sequence: sequence)
+            }
+            if !host.isAdopted { try checkKeys(call.attempt, group.name, host) }
+        case .read(let query, let freshness, let epoch):
+            if case .leader = freshness { call.needsLeader = true }
+            guard replica == .leader || replica == .follower && !call.needsLeader else {
+                throw .noSuchGroup(group.name)
+            }
+            (call.attempt.work, call.attempt.consistency) = (.read, ReadConsistency(freshness))
+            (call.attempt.payload, call.attempt.epoch) = (query, Epoch(epoch))
+        default:
+            guard let change = SessionChange(work) else { throw .cannotServe }
+            call.attempt.work = .other(work)
+            return changeSessions(change, call, GroupSlot(rawValue: group.slot))
+        }
+        serve(call)
+    }
+
+    /// Programs outside the cluster decide by themselves what a command's key is, perhaps as an older version did.
+    private func checkKeys(
+        _ attempt: Attempt, _ name: GroupName, _ host: HostedKeyspace
+    ) throws(KraftError) {
+        let undecodable = KraftError(.badRequest, "the command can't be decoded", group: name)
+        let (table, route) = (host.table, Route(group: name, epoch: attempt.epoch))
+        if case .transact = attempt.work {
+            let command = ByteReader.value(
+                TransactionCommand.self, of: attempt.payload, as: .command)
+            guard let command else { throw undecodable }
+            guard table.objection(to: command, for: route) != nil else { return }
+            // The table may be old, or know of only one of the two groups between which keys have moved.
+            _ = try? table.learn(claims(in: host))
+            if let objection = table.objection(to: command, for: route) { throw objection }
+            return
+        }
+        guard let key = host.key(ofCommand: attempt.payload) else { throw undecodable }
+        // At any other epoch the group refuses the command itself.
+        guard table.route(key).route != route, let slot = driver.engine.slot(of: name),
+            let owned = driver.engine.owned(slot), owned.epoch == attempt.epoch,
+            !owned.part.contains(key)
+        else { return }
+        throw KraftError(
+            .badRequest, "the client and this node differ about the command's key: see key(of:)",
+            group: name)
+    }
+}
+
+extension SessionChange {
+    /// Nil for requests that aren't about sessions.
+    fileprivate init?(_ work: KeyspaceRequest.Work) {
+        switch work {
+        case .open(let id):
+            self = .open(SessionID(id), ttlMilliseconds: SessionPool.timeToLive.wholeMilliseconds)
+        case .openFor(let id, let ttl): self = .open(SessionID(id), ttlMilliseconds: ttl)
+        case .touch(let ids): self = .touch(ids.map { SessionID($0) })
+        case .close(let id): self = .close(SessionID(id))
+        default: return nil
+        }
+    }
+}
+
+extension LoopKeyspace {
+    /// Opens, touches or closes sessions in one group, on whichever node that is. Repeating it is harmless. Can be called
+    /// from any thread.
+    public func change(
+        _ change: SessionChange, in group: GroupName, timeout: Duration
+    ) async throws(KraftError) {
+        let work: KeyspaceRequest.Work =
+            switch change {
+            case .open(let id, let ttl): .openFor(session: id.rawValue, ttlMilliseconds: ttl)
+            case .touch(let ids): .touch(sessions: ids.map(\.rawValue))
+            case .close(let id): .close(session: id.rawValue)
+            }
+        _ = try await caller.ask(group, in: table, work, timeout: timeout)
+    }
+}
+
+extension KraftError {
+    /// The request may come from a newer version, too.
+    static var cannotServe: KraftError {
+        KraftError(.notFound, "this node can't serve the request")
+    }
+}

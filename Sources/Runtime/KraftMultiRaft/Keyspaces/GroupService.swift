@@ -1,0 +1,208 @@
+import KraftLoop
+
+/// Makes attempts on the replicas of one adapter: those of its own `Caller`, and those that other nodes and clients
+/// ask for. It never repeats a command. Loop-confined.
+///
+/// `@unchecked Sendable`: other threads only pass it to the loop.
+final class GroupService: LoopServer, @unchecked Sendable {
+    /// Before a query that has met a lock is asked again.
+    private static let lockPauseMilliseconds: UInt64 = 3
+
+    let driver: NodeDriver
+    let delays: Delays
+    private let node: NodeID
+    private let keyspaces: Keyspaces
+    private var tokenStart: RequestToken = 0
+    /// By token. The engine limits how many there are. Unchecked: accesses can't overlap.
+    @exclusivity(unchecked) private var calls: [GroupCall?] = []
+    @exclusivity(unchecked) private var freeTokens: [Int] = []
+
+    init(_ driver: NodeDriver, node: NodeID, _ keyspaces: Keyspaces) {
+        (self.driver, self.node, self.keyspaces) = (driver, node, keyspaces)
+        delays = Delays(driver.loop)
+        tokenStart = driver.add(self)
+    }
+
+    // MARK: Finding replicas
+
+    @inline(__always)
+    func host(of group: GroupContact) -> HostedKeyspace? {
+        if group.host == nil { group.host = group.table.flatMap { keyspaces.host(named: $0.name) } }
+        return group.host.map { unsafeDowncast($0, to: HostedKeyspace.self) }
+    }
+
+    /// Leaves the replica's slot in the contact.
+    func replica(of group: GroupContact) -> ReplicaRole {
+        if group.slot >= driver.groups.count || driver.groups[group.slot]?.name != group.name {
+            guard let slot = driver.engine.slot(of: group.name)?.rawValue,
+                slot < driver.groups.count
+            else { return .absent }
+            group.slot = slot
+        }
+        guard let box = driver.groups[group.slot]?.box, host(of: group)?.holds(box) == true else {
+            return .absent
+        }
+        if driver.groups[group.slot]?.leader == node { return .leader }
+        return driver.engine.holdsData(GroupSlot(rawValue: group.slot)) ? .follower : .witness
+    }
+
+    /// What the groups of a keyspace that are on this adapter say about their keys.
+    func claims(in host: HostedKeyspace) -> [Claim] {
+        driver.claims.filter { claim in
+            guard host.isAdopted else { return host.table.contains(claim.group) }
+            guard let slot = driver.engine.slot(of: claim.group)?.rawValue,
+                slot < driver.groups.count, let box = driver.groups[slot]?.box
+            else { return false }
+            return host.holds(box)
+        }
+    }
+
+    // MARK: Attempts
+
+    /// `replica(of:)` must have just found the group, and the node must be accepting requests.
+    func serve(_ call: GroupCall) {
+        guard let group = call.attempt.contact else { preconditionFailure("a call has a group") }
+        let slot = GroupSlot(rawValue: group.slot)
+        switch call.attempt.work {
+        case .write: propose(call.attempt.payload, call, slot)
+        case .transact:
+            let isMarked = host(of: group)?.isAdopted == false
+            var mark = ByteWriter()
+            if isMarked { TransactionMark.write(to: &mark) }
+            propose(mark.bytes + call.attempt.payload, call, slot)
+        case .read:
+            call.attempt.lastLock = call.attempt.consistency == .local ? .zero : LogIndex(.max)
+            read(call, slot)
+        case .other: preconditionFailure("only commands and queries are served like this")
+        }
+    }
+
+    private func propose(_ command: [UInt8], _ call: GroupCall, _ slot: GroupSlot) {
+        let (token, epoch, deadline) = (token(for: call), call.attempt.epoch, call.attempt.deadline)
+        command.withUnsafeBytes { command in
+            if let tag = call.attempt.tag {
+                driver.propose(
+                    slot, command, session: tag, route: epoch, token: token, deadline: deadline)
+            } else {
+                driver.propose(slot, command, route: epoch, token: token, deadline: deadline)
+            }
+        }
+    }
+
+    private func read(_ call: GroupCall, _ slot: GroupSlot) {
+        guard call.attempt.consistency != .local else {
+            guard driver.serves(call.attempt.epoch, slot) else {
+                return fail(call, .refused(.staleRoute, leader: .none))
+            }
+            return answer(call, slot)
+        }
+        // A lease that has expired before the query arrived must not look valid.
+        driver.refreshClock()
+        driver.read(
+            slot, call.attempt.consistency.freshness, route: call.attempt.epoch,
+            token: token(for: call), deadline: call.attempt.deadline)
+    }
+
+    func changeSessions(_ change: SessionChange, _ call: GroupCall, _ slot: GroupSlot) {
+        driver.noteNews()
+        driver.engine.changeSessions(
+            slot, change, token: token(for: call) | NodeDriver.localBit,
+            deadline: call.attempt.deadline, now: driver.now)
+    }
+
+    private func token(for call: GroupCall) -> RequestToken {
+        guard let free = freeTokens.popLast() else {
+            calls.append(call)
+            return tokenStart | UInt64(calls.count - 1)
+        }
+        calls[free] = call
+        return tokenStart | UInt64(free)
+    }
+
+    /// Nil after `abandoned`.
+    private func take(_ token: RequestToken) -> GroupCall? {
+        guard Int(token) < calls.count, let call = calls[Int(token)].take() else { return nil }
+        freeTokens.append(Int(token))
+        return call
+    }
+
+    private func answer(_ call: GroupCall, _ slot: GroupSlot) {
+        guard let group = call.attempt.contact, let host = host(of: group),
+            let box = driver.groups[slot.rawValue]?.box, host.holds(box)
+        else { return fail(call, .refused(.groupNotFound, leader: .none)) }
+        if let obstacle = box.obstacle(group: group.name) { return call.refused(obstacle) }
+        switch host.answer(call, from: box, at: driver.time(of: slot)) {
+        case .bytes(let bytes):
+            bytes.withUnsafeBytes { call.answered($0, at: driver.appliedIndex(of: slot)) }
+        case .failed(let error): call.refused(error)
+        case .locked(let lock):
+            call.attempt.lastLock = lock
+            delays.add(GroupService.lockPauseMilliseconds) { [self] in readAgain(call, group) }
+        }
+    }
+
+    private func readAgain(_ call: GroupCall, _ group: GroupContact) {
+        guard driver.now < call.attempt.deadline else {
+            return call.refused(.lockedForTooLong(group.name))
+        }
+        let replica = replica(of: group)
+        guard driver.acceptsRequests,
+            replica == .leader || replica == .follower && !call.needsLeader
+        else { return fail(call, .refused(.groupNotFound, leader: .none)) }
+        read(call, GroupSlot(rawValue: group.slot))
+    }
+
+    private func fail(_ call: GroupCall, _ outcome: Completion.Outcome) {
+        if case .forgotten = outcome, case .transact = call.attempt.work {
+            // Unlike other unknown outcomes, this one stays unknown.
+            let reply = ByteWriter.bytes(of: TransactionReply.forgotten) ?? []
+            return reply.withUnsafeBytes { call.answered($0, at: .zero) }
+        }
+        let reason = outcome.mayBeHindered ? call.group.flatMap { driver.hindrance(of: $0) } : nil
+        guard let error = KraftError(outcome, group: call.group, hindrance: reason) else {
+            preconditionFailure("the attempt has failed")
+        }
+        call.refused(error)
+    }
+
+    // MARK: LoopServer
+
+    func completed(
+        _ token: RequestToken, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
+    ) {
+        guard let call = take(token) else { return }
+        guard case .done(let index, _, _) = outcome else { return fail(call, outcome) }
+        guard case .transact = call.attempt.work, let group = call.attempt.contact,
+            host(of: group)?.isAdopted == false
+        else { return call.answered(reply, at: index) }
+        guard TransactionMark.begins(reply), reply.count > TransactionMark.byteCount else {
+            let reason = "the session has used the number for another command"
+            return call.refused(KraftError(.badRequest, reason, group: group.name))
+        }
+        call.answered(
+            UnsafeRawBufferPointer(rebasing: reply[TransactionMark.byteCount...]), at: index)
+    }
+
+    func readReady(_ token: RequestToken, _ slot: GroupSlot) {
+        if let call = take(token) { answer(call, slot) }
+    }
+
+    func abandoned() {
+        let open = calls.compactMap { $0 }
+        (calls, freeTokens) = ([], [])
+        for call in open {
+            let reason = "the node shut down while the request was in progress"
+            call.refused(KraftError(.outcomeUnknown, reason, group: call.group))
+        }
+        delays.fireAll()
+    }
+
+    func end(then: @escaping () -> Void) {
+        abandoned()
+        then()
+    }
+
+    func received(_ message: [UInt8], from node: NodeID) {}
+    func disconnected(from node: NodeID) {}
+    func turnEnds() {}
+}

@@ -1,0 +1,149 @@
+/// A state machine that keeps the locks of transactions itself and reads its own encoded queries, like the key-value
+/// store. See `KraftMultiRaft.adoptKeyspace`.
+public protocol LockingStateMachine: StateMachine, Sendable {
+    /// The whole reply to a command that had no effect, because a transaction has locked one of its keys.
+    static var lockedReply: [UInt8] { get }
+
+    /// Answers a query. May rearrange the machine's memory, but must not change its state.
+    ///
+    /// - `lastLock`: locks that were taken by later entries don't matter.
+    mutating func answer(
+        encoded query: UnsafeRawBufferPointer, at now: GroupTime, lastLock: LogIndex
+    ) -> EncodedAnswer
+}
+
+public enum EncodedAnswer {
+    case bytes([UInt8])
+    /// A transaction that may already be committed hasn't reached a key yet. The query is asked again soon, with this
+    /// as its `lastLock`.
+    case locked(upTo: LogIndex)
+    case failed(KraftError)
+}
+
+/// A query that looks at a `LockingStateMachine` itself if the replica is on this node, so that nothing is encoded.
+open class MachineRead<Machine: LockingStateMachine>: GroupCall, @unchecked Sendable {
+    /// If it returns true, the call succeeds with an empty reply. Otherwise its `encodedQuery` is answered.
+    open func read(_ machine: borrowing Machine, at now: GroupTime) -> Bool { false }
+}
+
+/// How a node serves the groups of one keyspace. Subclasses know the type of its state machine.
+///
+/// `@unchecked Sendable`: nothing in it changes.
+class HostedKeyspace: @unchecked Sendable {
+    typealias Visit = (MachineBox, (any TransactionalState) -> Void) -> Void
+
+    let table: KeyspaceTable
+    /// The adapter that its groups are on.
+    let place: Int
+    let boxType: ObjectIdentifier
+    let backups: BackupService
+
+    init(_ table: KeyspaceTable, place: Int, boxType: MachineBox.Type) {
+        (self.table, self.place, self.boxType) = (table, place, ObjectIdentifier(boxType))
+        backups = BackupService(
+            contains: { table.contains($0) }, firstPart: { table.firstPart(of: $0) })
+    }
+
+    /// Whether the program has opened its groups itself.
+    final var isAdopted: Bool { table.division == nil }
+
+    final func holds(_ box: MachineBox) -> Bool { ObjectIdentifier(type(of: box)) == boxType }
+
+    /// The key of a command from another node or a client; nil if it can't be decoded.
+    func key(ofCommand bytes: [UInt8]) -> [UInt8]? { nil }
+
+    /// The box must be one that it `holds`.
+    func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime) -> EncodedAnswer {
+        preconditionFailure("abstract")
+    }
+
+    /// Calls `body` unless the machine has no transactions.
+    func withTransactions(in box: MachineBox, _ body: (any TransactionalState) -> Void) {}
+}
+
+final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: HostedKeyspace,
+    @unchecked Sendable
+{
+    private typealias Held = TransactionalMachine<Machine>
+    private typealias Box = TypedMachineBox<Held>
+
+    init(_ table: KeyspaceTable, place: Int) { super.init(table, place: place, boxType: Box.self) }
+
+    override func key(ofCommand bytes: [UInt8]) -> [UInt8]? {
+        ByteReader.value(Machine.Command.self, of: bytes, as: .command).map { Machine.key(of: $0) }
+    }
+
+    override func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime)
+        -> EncodedAnswer
+    {
+        let typed = call as? KeyspaceRead<Machine>
+        // Its task was cancelled.
+        if let typed, !typed.isAwaited { return .bytes([]) }
+        let own =
+            typed?.query
+            ?? (try? call.encodedQuery()).flatMap {
+                ByteReader.value(Machine.Query.self, of: $0, as: .command)
+            }
+        guard let own else { return .failed(KraftError(.badRequest, "the query can't be decoded")) }
+        var query = Held.Query(own)
+        query.lastLock = call.attempt.lastLock
+        // A checked cast would look the type up by name.
+        switch unsafeDowncast(box, to: Box.self).withMachine({ $0.answer(query, at: now) }) {
+        case .locked(let lock):
+            query.waits(for: lock)
+            return .locked(upTo: query.lastLock)
+        case .own(let answer):
+            typed?.answer = answer
+            guard typed == nil else { return .bytes([]) }
+            return ByteWriter.bytes(of: answer).map { .bytes($0) }
+                ?? .failed(KraftError(.badRequest, "the answer can't be encoded"))
+        }
+    }
+
+    override func withTransactions(in box: MachineBox, _ body: (any TransactionalState) -> Void) {
+        unsafeDowncast(box, to: Box.self).withMachine { if !$0.transactions.isEmpty { body($0) } }
+    }
+}
+
+final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspace, @unchecked Sendable {
+    private typealias Box = TypedMachineBox<Machine>
+
+    /// Looked up once, because each sweep needs it for each group.
+    private let visit = (Machine.self as? any (TransactionalState & LockingStateMachine).Type)?
+        .visit
+
+    init(_ table: KeyspaceTable) { super.init(table, place: 0, boxType: Box.self) }
+
+    override func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime)
+        -> EncodedAnswer
+    {
+        let box = unsafeDowncast(box, to: Box.self)
+        if let direct = call as? MachineRead<Machine>, box.withMachine({ direct.read($0, at: now) })
+        {
+            return .bytes([])
+        }
+        do throws(KraftError) {
+            return try call.encodedQuery().withUnsafeBytes { query in
+                box.withArrangeable {
+                    $0.answer(encoded: query, at: now, lastLock: call.attempt.lastLock)
+                }
+            }
+        } catch {
+            return .failed(error)
+        }
+    }
+
+    override func withTransactions(in box: MachineBox, _ body: (any TransactionalState) -> Void) {
+        visit?(box, body)
+    }
+}
+
+extension TransactionalState where Self: LockingStateMachine {
+    fileprivate static var visit: HostedKeyspace.Visit {
+        { box, body in
+            unsafeDowncast(box, to: TypedMachineBox<Self>.self).withMachine {
+                if !$0.transactions.isEmpty { body($0) }
+            }
+        }
+    }
+}

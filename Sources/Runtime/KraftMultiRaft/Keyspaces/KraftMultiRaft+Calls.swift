@@ -1,0 +1,76 @@
+extension KraftMultiRaft {
+    /// Makes a keyspace of groups that the program opens itself, on the shared adapter and under any names. They must
+    /// be the only ones on this node with such a state machine. Each node makes the same call, also after a restart.
+    ///
+    /// - `first`: how the keys were divided when the cluster began.
+    ///
+    /// Waits until the node has started. Throws `conflict` if the keyspace is open with other borders or another type.
+    public func adoptKeyspace<Machine: LockingStateMachine>(
+        _ name: String, first: Router, of machine: Machine.Type
+    ) async throws(KraftError) -> LoopKeyspace {
+        let table = KeyspaceTable(
+            name, first: first, lockedReply: Machine.lockedReply, owner: hub)
+        let shared = try await started().shared
+        let keyspace = LoopKeyspace(
+            try keyspaces.enter(AdoptedKeyspace<Machine>(table)).table, shared.caller)
+        _ = await shared.run { _ in
+            shared.sweeper.start()
+            keyspace.learn()
+        }
+        return keyspace
+    }
+
+    /// Updates the tables of all keyspaces with what the groups on this node say about their keys.
+    package func learnClaims() async {
+        for host in keyspaces.hosts {
+            guard let runtime = running?.runtimes[host.place] else { return }
+            _ = await runtime.run { _ in LoopKeyspace(host.table, runtime.caller).learn() }
+        }
+    }
+
+    // MARK: Other nodes
+
+    /// The other nodes that this one hears.
+    func livingPeers() async -> [NodeID] {
+        await peers().filter { $0.isAlive && !$0.hasLeft }.map(\.node)
+    }
+
+    /// The answer is `notFound` if the node hasn't seen the request. It may be this one.
+    func ask(_ node: NodeID, _ request: KeyspaceRequest) async -> KeyspaceAnswer {
+        await running?.shared.caller.ask(node, request).content ?? KeyspaceAnswer(.notRunning())
+    }
+
+    /// Asks a node's cluster layer: see `Keyspaces.ServeCluster`. Throws `notFound` if it hasn't carried the request
+    /// out, `outcomeUnknown` if its answer is missing.
+    package func ask(
+        _ node: NodeID, about group: GroupName? = nil, cluster request: [UInt8], timeout: Duration
+    ) async throws(KraftError) -> [UInt8] {
+        try await ask(node, KeyspaceRequest(group, .cluster(request), timeout: timeout)).get(group)
+    }
+
+    /// The same for the first node that doesn't throw `notFound`: this one, the group's likeliest leader, all others.
+    package func ask(
+        holderOf group: GroupName, cluster request: [UInt8], deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> [UInt8] {
+        guard let caller = running?.shared.caller else { throw .notRunning(group) }
+        return try await caller.ask(group, in: nil, .cluster(request), timeout: deadline.timeLeft)
+    }
+
+    // MARK: Clients
+
+    /// Where programs outside the cluster reach this node's keyspaces, as `host:port`; nil if they can't, or while
+    /// no keyspace was opened.
+    public var clientAddress: String? { keyspaces.clientAddress }
+
+    /// The nodes that clients can reach, encoded.
+    func clientNodes() async -> [UInt8] {
+        let request = KeyspaceRequest(nil, .clientAddress, timeout: .milliseconds(300))
+        let nodes = await (livingPeers() + [node]).mapAtOnce { node -> ClientAddress? in
+            guard case .done(let utf8) = await self.ask(node, request), !utf8.isEmpty else {
+                return nil
+            }
+            return ClientAddress(node, String(decoding: utf8, as: UTF8.self))
+        }
+        return ByteWriter.bytes(of: nodes.compactMap { $0 }) ?? []
+    }
+}

@@ -1,0 +1,51 @@
+import KraftKeyValue
+import KraftMultiRaft
+import KraftRedis
+
+/// The first byte of an encoded query of the store. Nodes of format 3 know the first two by these numbers.
+enum StoreQuery: UInt8 {
+    /// The payload of a `RedisRun.Call` follows.
+    case reads = 0
+    /// A `KeyPageRequest` follows.
+    case page = 3
+    /// A key follows. The answer is empty if it has no value, and otherwise its version (8 bytes) and value.
+    case get = 5
+}
+
+extension KeyValueStore: LockingStateMachine {
+    public mutating func answer(
+        encoded query: UnsafeRawBufferPointer, at now: GroupTime, lastLock: LogIndex
+    ) -> EncodedAnswer {
+        let payload = UnsafeRawBufferPointer(rebasing: query.dropFirst())
+        switch query.first.flatMap({ StoreQuery(rawValue: $0) }) {
+        case .reads:
+            if let lock = RedisRun.Call.lock(of: payload, in: self, upTo: lastLock) {
+                // A read of several keys at one moment must not pass newer locks. It could miss a transaction, and see
+                // a write that was made after it.
+                return RedisRun.Call.readsOneMoment(payload)
+                    ? .bytes(KeyValueStore.lockedReply) : .locked(upTo: lock)
+            }
+            let replies = RedisRun.Call.replies(
+                to: payload, from: self, at: now, limit: RedisRun.passedReplyLimitBytes)
+            return .bytes(replies.bytes)
+        case .page:
+            var reader = ByteReader(payload)
+            guard let request = try? KeyPageRequest(from: &reader) else { break }
+            let lock = lock(from: request.start, before: request.end, upTo: lastLock)
+            return lock.map { .locked(upTo: $0) } ?? .bytes(page(request).bytes)
+        case .get:
+            guard let key = Key(payload) else { break }
+            switch answer(.getPast(key, locksAfter: lastLock), at: now) {
+            case .locked(let lock): return .locked(upTo: lock)
+            case .value(let value, let version):
+                var writer = ByteWriter(capacity: 8 + value.count)
+                writer.write(version.rawValue)
+                writer.write(raw: value)
+                return .bytes(writer.bytes)
+            default: return .bytes([])
+            }
+        case nil: break
+        }
+        return .failed(KraftError(.badRequest, "the query can't be decoded"))
+    }
+}
