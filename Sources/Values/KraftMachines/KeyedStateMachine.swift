@@ -4,15 +4,15 @@ import KraftRouting
 /// groups.
 ///
 /// Commands on several keys can be carried out together: see `Keyspace.transaction`. Only these need the methods
-/// below, which have defaults.
+/// below, which have defaults. A `RecordStateMachine` is the short way to write one.
 public protocol KeyedStateMachine: SplittableStateMachine, KeyspaceSchema {
     /// Whether the reply says that the command was refused. Then the whole transaction that it is part of has no
     /// effect. False by default.
     static func isRefusal(_ reply: Reply) -> Bool
 
     /// Takes the records of a few keys out of the state, like `split(off:)` for a part. Each entry of a transaction
-    /// needs this once or twice. The default looks at all keys of the group, which takes long if there are hundreds of
-    /// thousands.
+    /// needs this once or twice. The default looks at all keys of the group, which limits the rate of transactions
+    /// from a few thousand keys on.
     mutating func split(off keys: [[UInt8]]) -> Self
 }
 

@@ -1,0 +1,188 @@
+import KraftRouting
+
+/// Where a record is. Behind the last one comes place 0 of a page that doesn't exist.
+typealias RecordSpot = (page: Int, place: Int)
+
+/// Records in the order of their keys, in pages. It keeps their sum up to date.
+///
+/// Equal records may be divided into pages differently, so no result may depend on that.
+struct RecordPages<Value: Sendable>: Sendable {
+    typealias Page = RecordPage<Value>
+
+    /// Ascending; none is empty.
+    private(set) var pages: [Page] = []
+    private(set) var sum = RecordSum()
+
+    var end: RecordSpot { (pages.count, 0) }
+
+    func spot(after spot: RecordSpot) -> RecordSpot {
+        spot.place + 1 == pages[spot.page].count ? (spot.page + 1, 0) : (spot.page, spot.place + 1)
+    }
+
+    // MARK: Searching
+
+    /// The first record whose key isn't before something. `isBefore` must be false from there on.
+    func first(notBefore isBefore: ([UInt8]) -> Bool) -> RecordSpot {
+        let page = countOfLeading(pages.count) { isBefore(pages[$0].lastKey) }
+        guard page < pages.count else { return end }
+        let heads = pages[page].heads
+        return (page, countOfLeading(heads.count) { isBefore(heads[$0].key) })
+    }
+
+    /// Where a key is, or where it would be inserted.
+    func spot(of key: [UInt8]) -> RecordSpot { first { $0.lexicographicallyPrecedes(key) } }
+
+    func find(_ key: [UInt8]) -> RecordSpot? {
+        let spot = spot(of: key)
+        return self.key(at: spot) == key ? spot : nil
+    }
+
+    /// Nil at the end.
+    private func key(at spot: RecordSpot) -> [UInt8]? {
+        spot.page < pages.count ? pages[spot.page].heads[spot.place].key : nil
+    }
+
+    // MARK: Single records
+
+    /// Adds a record, or replaces the one with its key.
+    mutating func put(_ head: RecordHead, _ value: Value) {
+        var (page, place) = spot(of: head.key)
+        guard let next = key(at: (page, place)) else { return append(head, value) }
+        sum += head.sum
+        guard next != head.key else {
+            sum -= pages[page].replace(at: place, with: head, value).sum
+            return
+        }
+        if pages[page].count == Page.limit {
+            let half = Page.limit / 2
+            _ = beginPage(at: (page, half))
+            if place > half { (page, place) = (page + 1, place - half) }
+        }
+        pages[page].insert(head, value, at: place)
+    }
+
+    /// Adds a record whose key comes after all others. Such records fill their pages.
+    mutating func append(_ head: RecordHead, _ value: Value) {
+        if pages.last?.count ?? Page.limit == Page.limit { pages.append(Page()) }
+        let (page, place) = (pages.count - 1, pages[pages.count - 1].count)
+        pages[page].insert(head, value, at: place)
+        sum += head.sum
+    }
+
+    mutating func remove(_ key: [UInt8]) -> (head: RecordHead, value: Value)? {
+        guard let (page, place) = find(key) else { return nil }
+        let record = pages[page].remove(at: place)
+        sum -= record.head.sum
+        if pages[page].count == 0 { pages.remove(at: page) } else { join(at: page + 1) }
+        join(at: page)
+        return record
+    }
+
+    // MARK: Many records
+
+    /// Takes out the records of a part. Ranges move as whole pages. Hashes need a look at each key.
+    mutating func split(off part: KeyPart) -> RecordPages {
+        var other = RecordPages()
+        guard !part.isEmpty else { return other }
+        guard part.placement == .key else {
+            var rest = RecordPages()
+            for page in pages {
+                for (head, value) in zip(page.heads, page.values) {
+                    if part.contains(head.key) {
+                        other.append(head, value)
+                    } else {
+                        rest.append(head, value)
+                    }
+                }
+            }
+            self = rest
+            return other
+        }
+        let borders = part.borders
+        for place in stride(from: 0, to: borders.count, by: 2) {
+            let first = beginPage(at: spot(of: borders[place]))
+            let last = beginPage(at: place + 1 < borders.count ? spot(of: borders[place + 1]) : end)
+            other.insert(pages[first..<last], at: other.end)
+            pages.removeSubrange(first..<last)
+            join(at: first)
+        }
+        sum -= other.sum
+        return other
+    }
+
+    /// Adds the other's records. Pages that fit between two records here stay whole.
+    mutating func absorb(_ other: RecordPages) {
+        var rest = other.pages[...]
+        while let page = rest.first {
+            let spot = spot(of: page.heads[0].key)
+            let next = key(at: spot)
+            let run = rest.prefix { page in next.map(page.lastKey.lexicographicallyPrecedes) ?? true
+            }
+            // A transaction's few records must not move the list of pages.
+            if run.isEmpty || other.sum.count < Page.limit {
+                for (head, value) in zip(page.heads, page.values) { put(head, value) }
+                rest.removeFirst()
+            } else {
+                insert(run, at: spot)
+                rest.removeFirst(run.count)
+            }
+        }
+    }
+
+    private mutating func insert(_ run: ArraySlice<Page>, at spot: RecordSpot) {
+        let page = beginPage(at: spot)
+        pages.insert(contentsOf: run, at: page)
+        for page in run { sum += page.sum }
+        join(at: page + run.count)
+        join(at: page)
+    }
+
+    /// Makes a page begin at the spot, and returns its number.
+    private mutating func beginPage(at spot: RecordSpot) -> Int {
+        guard spot.place > 0 else { return spot.page }
+        let upper = pages[spot.page].cut(at: spot.place)
+        pages.insert(upper, at: spot.page + 1)
+        return spot.page + 1
+    }
+
+    /// Joins a page to the one before it if together they fill half a page at most. So a record
+    /// that comes and goes doesn't divide and join pages each time.
+    private mutating func join(at page: Int) {
+        guard page > 0, page < pages.count,
+            pages[page - 1].count + pages[page].count <= Page.limit / 2
+        else { return }
+        let upper = pages.remove(at: page)
+        pages[page - 1].append(upper)
+    }
+
+    /// A record for about every `KeySample.limit`th of all bytes. No large record is left out.
+    func sample(of part: KeyPart) -> KeySample {
+        let step = sum.byteCount / KeySample.limit
+        return KeySample(of: part) { add in
+            var passed = 0
+            for page in pages {
+                guard passed + page.sum.byteCount >= step else {
+                    passed += page.sum.byteCount
+                    continue
+                }
+                for head in page.heads {
+                    passed += head.byteCount
+                    guard passed >= step else { continue }
+                    head.key.withUnsafeBytes { add($0, passed) }
+                    passed = 0
+                }
+            }
+        }
+    }
+}
+
+/// A binary search: for how many numbers from 0 on the condition holds.
+@inline(__always)
+private func countOfLeading(_ count: Int, where holds: (Int) -> Bool) -> Int {
+    var (low, high) = (0, count)
+    while low < high {
+        let middle = (low + high) / 2
+        if holds(middle) { low = middle + 1 } else { high = middle }
+    }
+    return low
+}

@@ -1,0 +1,86 @@
+import KraftRouting
+
+/// A state machine whose whole state is one `Records`. It gets snapshots, a digest, its size,
+/// splits, merges and transactions from them.
+///
+/// A command reads and changes only the record of its key. The machine must be a struct, and its
+/// other properties must be constants: they are neither stored nor sent to other nodes.
+///
+/// ```swift
+/// struct Accounts: RecordStateMachine {
+///     struct Deposit: Codable, BinaryCodable { var account: String, amount: Int }
+///     var records = Records<Int>()
+///
+///     static func key(of deposit: Deposit) -> String { deposit.account }
+///     mutating func apply(_ deposit: Deposit, at context: ApplyContext) -> Int {
+///         records[deposit.account, default: 0] += deposit.amount
+///         return records[deposit.account, default: 0]
+///     }
+///     func answer(_ account: String) -> Int? { records[account] }
+/// }
+/// ```
+public protocol RecordStateMachine: KeyedStateMachine {
+    associatedtype RecordValue: BinaryCodable
+    /// `String` or `[UInt8]`.
+    associatedtype CommandKey: RecordKey
+
+    var records: Records<RecordValue> { get set }
+
+    /// The key of the only record that the command reads and changes.
+    static func key(of command: Command) -> CommandKey
+
+    /// The key that the query is about. Nil if it is about several: then only `Keyspace.readAll`
+    /// answers it. By default, a query that has the type of keys is the key.
+    static func key(of query: Query) -> CommandKey?
+}
+
+extension RecordStateMachine where Query == CommandKey {
+    public static func key(of query: Query) -> CommandKey? { query }
+}
+
+// Only for strings. With bytes, these would satisfy the requirements that they call.
+extension RecordStateMachine where CommandKey == String {
+    public static func key(of command: Command) -> [UInt8] { (key(of: command) as String).keyBytes }
+    public static func key(of query: Query) -> [UInt8]? { (key(of: query) as String?)?.keyBytes }
+}
+
+extension RecordStateMachine {
+    public static var isDigestCheap: Bool { true }
+    public func digest() -> UInt64 { records.digest }
+    public var stateSize: StateSize? { records.size }
+
+    public func snapshot() -> RecordsSnapshot { records.snapshot() }
+
+    public mutating func restore(from pieces: inout SnapshotPieces) throws {
+        // The old records are freed first.
+        records = Records()
+        records = try Records(from: &pieces)
+        guard try pieces.next() == nil else { throw ByteReader.Malformed() }
+    }
+
+    public mutating func split(off part: KeyPart) -> Self { taking { $0.split(off: part) } }
+    public mutating func split(off keys: [[UInt8]]) -> Self { taking { $0.split(off: keys) } }
+    public mutating func absorb(_ part: Self) { records.absorb(part.records) }
+
+    public func middle(of part: KeyPart) -> [UInt8]? { records.middle(of: part) }
+    public func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
+        records.borders(in: part, every: byteCount)
+    }
+
+    /// The same machine with the records that `take` takes out of this one.
+    private mutating func taking(_ take: (inout Records<RecordValue>) -> Records<RecordValue>)
+        -> Self
+    {
+        precondition(!(Self.self is AnyObject.Type), "\(Self.self) must be a struct")
+        // First, because pages that change while a copy shares them are copied.
+        let taken = take(&records)
+        var other = self
+        other.records = taken
+        return other
+    }
+}
+
+extension RecordStateMachine where Self: AnyObject {
+    @available(*, unavailable, message: "a RecordStateMachine must be a struct")
+    public mutating func absorb(_ part: Self) {}
+}

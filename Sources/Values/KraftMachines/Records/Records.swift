@@ -1,0 +1,140 @@
+import KraftRouting
+
+/// A key of `Records`: a string, which stands for its UTF-8, or bytes.
+public protocol RecordKey {
+    /// Records are ordered by these, from left to right, with a prefix before any longer key.
+    var keyBytes: [UInt8] { get }
+}
+
+extension String: RecordKey {
+    public var keyBytes: [UInt8] { Array(utf8) }
+}
+
+extension [UInt8]: RecordKey {
+    public var keyBytes: [UInt8] { self }
+}
+
+/// Values by key, in the order of the keys' bytes: the state of a `RecordStateMachine`.
+///
+/// Reading or writing a record takes logarithmic time. A write also encodes the value, to keep the
+/// digest and the size up to date. So `Value` must be a value type, and equal values must have
+/// equal bytes. A copy costs nothing. The first write after it copies the list of pages, and each
+/// page of up to 128 records is copied when it is first written.
+///
+/// ```swift
+/// var stock = Records<Int>()
+/// stock["fruit/apple", default: 0] += 3
+/// stock["fruit/pear"] = 2
+/// stock["tool/saw"] = nil
+/// let fruit = stock[prefix: "fruit/"].reduce(0) { $0 + $1.value }
+/// ```
+public struct Records<Value: BinaryCodable>: Sendable {
+    var table = RecordPages<Value>()
+
+    public init() {}
+
+    /// The number of records, and the total size of their keys and encoded values.
+    public var size: StateSize { StateSize(keyCount: count, byteCount: table.sum.byteCount) }
+
+    /// A hash of all keys and values. It is equal for equal records, whatever their history.
+    public var digest: UInt64 { table.sum.digest }
+
+    /// The value of a key. Assign nil to remove the record.
+    public subscript(key: some RecordKey) -> Value? {
+        get { table.find(key.keyBytes).map { table.pages[$0.page].values[$0.place] } }
+        set {
+            if let newValue {
+                table.put(RecordHead(key.keyBytes, newValue), newValue)
+            } else {
+                _ = table.remove(key.keyBytes)
+            }
+        }
+    }
+
+    /// The value of a key, or `fallback` if it has none. Only a write adds the record.
+    public subscript(key: some RecordKey, default fallback: @autoclosure () -> Value) -> Value {
+        get { self[key] ?? fallback() }
+        set { self[key] = .some(newValue) }
+    }
+
+    // MARK: Ranges
+
+    /// The records whose keys begin with these bytes.
+    ///
+    /// Like every slice, it is a copy. Collect what you need from it before you change records.
+    public subscript(prefix prefix: some RecordKey) -> Slice<Records> {
+        let prefix = prefix.keyBytes
+        let end = table.first { $0.lexicographicallyPrecedes(prefix) || $0.starts(with: prefix) }
+        return self[Index(table.spot(of: prefix))..<Index(end)]
+    }
+
+    /// The records from a key on.
+    public subscript(from start: some RecordKey) -> Slice<Records> {
+        self[Index(table.spot(of: start.keyBytes))..<endIndex]
+    }
+
+    /// The records from `start` to before `end`. There are none unless `end` comes later.
+    public subscript(from start: some RecordKey, before end: some RecordKey) -> Slice<Records> {
+        let start = Index(table.spot(of: start.keyBytes))
+        return self[start..<Swift.max(start, Index(table.spot(of: end.keyBytes)))]
+    }
+
+    // MARK: Parts
+
+    /// Takes out the records of a part. A range moves as whole pages. For a part of a hashed
+    /// keyspace, each key is looked at.
+    public mutating func split(off part: KeyPart) -> Records {
+        var other = Records()
+        other.table = table.split(off: part)
+        return other
+    }
+
+    /// Takes out the records of these keys, and looks at no others.
+    public mutating func split(off keys: [[UInt8]]) -> Records {
+        var other = Records()
+        for key in keys {
+            if let (head, value) = table.remove(key) { other.table.put(head, value) }
+        }
+        return other
+    }
+
+    /// Adds other records. They replace those with the same keys.
+    public mutating func absorb(_ other: Records) { table.absorb(other.table) }
+
+    /// A position that divides the part's bytes about evenly. Nil if there is none.
+    public func middle(of part: KeyPart) -> [UInt8]? { table.sample(of: part).middle }
+
+    /// Positions that divide the part into slices of about this many bytes, ascending.
+    public func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
+        table.sample(of: part).borders(every: byteCount)
+    }
+}
+
+extension Records: BidirectionalCollection {
+    /// Where a record is. It is valid until the records change.
+    public struct Index: Comparable, Sendable {
+        let page: Int, place: Int
+
+        init(_ spot: RecordSpot) { (page, place) = spot }
+
+        public static func < (a: Index, b: Index) -> Bool { (a.page, a.place) < (b.page, b.place) }
+    }
+
+    public var count: Int { table.sum.count }
+    public var startIndex: Index { Index((0, 0)) }
+    public var endIndex: Index { Index(table.end) }
+
+    public subscript(index: Index) -> (key: [UInt8], value: Value) {
+        let page = table.pages[index.page]
+        return (page.heads[index.place].key, page.values[index.place])
+    }
+
+    public func index(after index: Index) -> Index {
+        Index(table.spot(after: (index.page, index.place)))
+    }
+
+    public func index(before index: Index) -> Index {
+        guard index.place == 0 else { return Index((index.page, index.place - 1)) }
+        return Index((index.page - 1, table.pages[index.page - 1].count - 1))
+    }
+}
