@@ -68,7 +68,7 @@ import Testing
         case .split: #expect(group.isDivisible, hint)
         case .merge(_, let into):
             #expect(view.groups[action.otherPlace].name == into && into != group.name, hint)
-        case .move, .remove: Issue.record("placement orders no \(action)")
+        case .move, .remove, .own, .carve: Issue.record("placement orders no \(action)")
         }
     }
 

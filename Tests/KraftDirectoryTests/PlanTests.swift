@@ -47,6 +47,7 @@ import Testing
     @Test func `a migration waits for a free place, and begins again if its target gave up`() {
         var scene = Scene()
         scene.directory.take(.createGroup(GroupShape("c"), copies: 3))
+        scene.serve(["c", "kv"], on: [5])
         var policy = PlacementPolicy()
         policy.migrationsAtOnce = 1
         scene.directory.take(.setPolicy(policy))

@@ -29,6 +29,15 @@ struct Scene {
         reports.take(NodeReport(node, groups: groups), [])
     }
 
+    /// Nodes say what their programs can open.
+    mutating func serve(_ names: [GroupName], on nodes: [NodeID]) {
+        for id in nodes {
+            var node = reports.node(id)!
+            node.profile = .init(serves: names.sorted())
+            reports.take(node, [])
+        }
+    }
+
     mutating func report(_ group: GroupReport) {
         let leader = reports.node(group.leader) ?? NodeReport(group.leader, groups: [])
         reports.take(leader, [group])

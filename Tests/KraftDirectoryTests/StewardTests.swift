@@ -150,7 +150,7 @@ private struct ModelCluster {
             groups[name] = child
         case .merge(_, let other): move(group.part, &group, other)
         case .move(let part, _, let other): move(group.part.intersection(part), &group, other)
-        case .remove: return
+        case .remove, .own, .carve: return
         }
         groups[order.group] = group
     }

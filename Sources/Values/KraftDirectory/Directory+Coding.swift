@@ -30,13 +30,14 @@ extension Directory: BinaryCodable {
     }
 }
 
-extension Goal {
+extension Goal: BinaryCodable {
     private enum Mark: UInt8 {
         case split = 1
         case merge, move, migrate, copies, leave, maintenance, rebalance
+        case create, createKeyspace, deleteKeyspace
     }
 
-    func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         func begin(_ mark: Mark) { writer.write(mark.rawValue) }
         switch self {
         case .split(let group, let position, let new):
@@ -69,10 +70,22 @@ extension Goal {
             begin(.maintenance)
             writer.write(node)
         case .rebalance: begin(.rebalance)
+        case .create(let name, let part, let parent, let replicas):
+            begin(.create)
+            writer.write(name)
+            writer.write(part)
+            writer.write(parent)
+            writer.write(replicas)
+        case .createKeyspace(let keyspace):
+            begin(.createKeyspace)
+            keyspace.encode(into: &writer)
+        case .deleteKeyspace(let name):
+            begin(.deleteKeyspace)
+            writer.write(name)
         }
     }
 
-    init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         guard let mark = Mark(rawValue: try reader.read()) else { throw ByteReader.Malformed() }
         switch mark {
         case .split:
@@ -94,6 +107,12 @@ extension Goal {
         case .leave: self = .leave(try reader.readNode())
         case .maintenance: self = .maintenance(try reader.readNode())
         case .rebalance: self = .rebalance
+        case .create:
+            self = .create(
+                try reader.readName(), try reader.readPart(), from: try reader.readName(),
+                on: try reader.readNodes())
+        case .createKeyspace: self = .createKeyspace(try NewKeyspace(from: &reader))
+        case .deleteKeyspace: self = .deleteKeyspace(try reader.readName())
         }
     }
 }
@@ -123,7 +142,7 @@ extension DirectoryCommand: BinaryCodable {
     private enum Kind: UInt8 {
         case join = 1
         case setMode, setPolicy, createKeyspace, createGroup, removeGroup, publish, setHome, begin,
-            end, renew, publishKeepingPins
+            end, renew, publishKeepingPins, setKeyspace, foundKeyspace, removeKeyspace, pin
     }
 
     public func encode(into writer: inout ByteWriter) {
@@ -172,6 +191,21 @@ extension DirectoryCommand: BinaryCodable {
             begin(.end)
             writer.write(compact: plan.rawValue)
             outcome.encode(into: &writer)
+        case .setKeyspace(let name, let settings):
+            begin(.setKeyspace)
+            writer.write(name)
+            settings.encode(into: &writer)
+        case .foundKeyspace(let keyspace, let founders):
+            begin(.foundKeyspace)
+            keyspace.encode(into: &writer)
+            writer.write(list: founders) { $0.write($1) }
+        case .removeKeyspace(let name):
+            begin(.removeKeyspace)
+            writer.write(name)
+        case .pin(let name, let anchors):
+            begin(.pin)
+            writer.write(name)
+            writer.write(compact: anchors)
         }
     }
 
@@ -212,6 +246,16 @@ extension DirectoryCommand: BinaryCodable {
         case .end:
             let plan = PlanID(try reader.readCompact())
             self = .end(plan, try Plan.Outcome(from: &reader))
+        case .setKeyspace:
+            self = .setKeyspace(try reader.readName(), try KeyspaceSettings(from: &reader))
+        case .foundKeyspace:
+            let keyspace = try NewKeyspace(from: &reader)
+            let founders = try reader.readList { reader throws(ByteReader.Malformed) in
+                try reader.readNodes()
+            }
+            self = .foundKeyspace(keyspace, founders: founders)
+        case .removeKeyspace: self = .removeKeyspace(try reader.readName())
+        case .pin: self = .pin(try reader.readName(), anchors: try reader.readCompact(upTo: .max))
         }
     }
 }

@@ -62,11 +62,26 @@ public struct Directory: Hashable, Sendable {
             table.put(group)
         case .begin(let goal): try begin(goal)
         case .end(let id, let outcome): return try end(id, outcome)
+        case .setKeyspace(let name, let settings): return try set(settings, of: name)
+        case .foundKeyspace(let keyspace, let founders): try found(keyspace, founders)
+        case .removeKeyspace(let name):
+            try check(.deleteKeyspace(name))
+            table.remove(keyspace: name)
+        case .pin(let name, let anchors):
+            let old = try group(name)
+            var group = old
+            (group.isPinned, group.isAnchored) = (true, anchors > 0)
+            if anchors > 0 {
+                try check(.copies(name, anchors))
+                group.copies = anchors
+            }
+            guard group != old else { return false }
+            table.put(group)
         }
         return true
     }
 
-    private func group(_ name: GroupName) throws(Refusal) -> GroupRecord {
+    func group(_ name: GroupName) throws(Refusal) -> GroupRecord {
         guard let group = table.group(name) else {
             throw Refusal(.notFound, "there is no group \(name)")
         }
@@ -113,7 +128,7 @@ public struct Directory: Hashable, Sendable {
 
     // MARK: Groups
 
-    private mutating func create(
+    mutating func create(
         _ keyspace: KeyspaceRecord, _ groups: [GroupShape], copies: Int
     ) throws(Refusal) {
         guard table.keyspace(keyspace.name) == nil else {
@@ -203,7 +218,7 @@ public struct Directory: Hashable, Sendable {
         guard !table.isRemoved(id) else {
             throw Refusal(.conflict, "that group \(name) was removed")
         }
-        (group.id, group.incarnation) = (id, incarnation)
+        (group.id, group.incarnation, group.founders) = (id, incarnation, [])
         table.put(group)
         return true
     }
@@ -240,6 +255,8 @@ public struct Directory: Hashable, Sendable {
                 // It has what its parent has.
                 let parent = old.first { !($0.part?.isDisjoint(with: part) ?? true) } ?? first
                 try add(shape, to: name, copies: parent.copies, place, isPinned: isHeld)
+                // Nodes of format 3 don't pass the home on.
+                if keepsPins { _ = try carryOut(.setHome(shape.name, parent.home)) }
                 continue
             }
             (group.part, group.epoch) = (part, shape.epoch)
@@ -305,14 +322,12 @@ public struct Directory: Hashable, Sendable {
         planTable.put(Plan(id: PlanID(table.version.rawValue), goal: goal))
     }
 
-    private func check(_ goal: Goal) throws(Refusal) {
+    func check(_ goal: Goal) throws(Refusal) {
         for name in goal.groups { _ = try group(name) }
         for id in goal.nodes { _ = try node(id) }
         switch goal {
         case .split(let name, let position, let new):
-            guard table.group(new) == nil else {
-                throw Refusal(.conflict, "there is a group \(new) already")
-            }
+            try check(name: new, besides: try group(name))
             guard let part = try group(name).part, !part.isEmpty else {
                 throw Refusal(.conflict, "\(name) has no keys that could be divided")
             }
@@ -345,6 +360,13 @@ public struct Directory: Hashable, Sendable {
                     $0.id != leaver && $0.mode != .left && $0.mode != .leaving
                 })
             else { throw Refusal(.conflict, "node \(leaver) is the last one") }
+        case .create(let name, let part, let parent, let replicas):
+            try check(name, part, from: try group(parent), on: replicas)
+        case .createKeyspace(let keyspace): try check(keyspace)
+        case .deleteKeyspace(let name):
+            guard try keyspace(name).name != DirectoryEntries.keyspace else {
+                throw Refusal(.conflict, "the keyspace \(name) belongs to the cluster, and stays")
+            }
         case .maintenance, .rebalance: break
         }
     }

@@ -1,3 +1,4 @@
+import KraftEngine
 import KraftRouting
 import RaftCore
 
@@ -25,6 +26,30 @@ public enum DirectoryCommand: Hashable, Sendable {
     case setHome(GroupName, String)
     case begin(Goal)
     case end(PlanID, Plan.Outcome)
+    /// If the number of copies changes, all groups of the keyspace get it.
+    case setKeyspace(GroupName, KeyspaceSettings)
+    /// Lists a keyspace, for `Goal.createKeyspace`.
+    ///
+    /// - `founders`: the first voters of each group; empty if the groups exist.
+    case foundKeyspace(NewKeyspace, founders: [[NodeID]])
+    /// Removes a keyspace with all its groups, for `Goal.deleteKeyspace`.
+    case removeKeyspace(GroupName)
+    /// Placement doesn't merge the group away, for `Goal.create`.
+    ///
+    /// - `anchors`: if not 0, the group keeps so many replicas where they are.
+    case pin(GroupName, anchors: Int)
+
+    /// The format that the cluster must have before this is proposed.
+    public var format: FormatVersion {
+        switch self {
+        case .begin(let goal): goal.format
+        case .publishKeepingPins, .setKeyspace, .foundKeyspace, .removeKeyspace, .pin:
+            FormatVersion(4)
+        // Nodes of format 3 would place its replicas on nodes that can't open it.
+        case .createGroup(let group, _) where !group.name.isInternal: FormatVersion(4)
+        default: FormatVersion(3)
+        }
+    }
 }
 
 public enum DirectoryReply: Hashable, Sendable {

@@ -9,6 +9,15 @@ extension GroupName {
     /// Whether the group is Kraft's own. Lists and counts of the users' groups leave it out.
     public var isInternal: Bool { string.hasPrefix(GroupName.internalPrefix) }
 
+    /// The keyspace that a name such as `accounts.7` or `accounts.2.5` points to; nil for other names.
+    var keyspaceInName: GroupName? {
+        let bytes = string.utf8
+        guard let dot = bytes.firstIndex(of: UInt8(ascii: ".")),
+            bytes[dot...].allSatisfy({ $0 == UInt8(ascii: ".") || (48...57).contains($0) })
+        else { return nil }
+        return GroupName(String(string[..<dot]))
+    }
+
     private static func internalName(_ name: String) -> GroupName {
         guard let name = GroupName(internalPrefix + name) else {
             preconditionFailure("\(internalPrefix)\(name) must be a legal name")

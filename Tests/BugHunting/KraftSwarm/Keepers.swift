@@ -306,7 +306,7 @@ final class Keepers {
         case .move(let part, _, let receiver):
             return move(part, from: name, to: receiver.string)
         // The steward turns it into a command.
-        case .remove: return nil
+        case .remove, .own, .carve: return nil
         }
     }
 
@@ -401,7 +401,7 @@ extension Action.Order {
         switch self {
         case .change: "a change of members"
         case .transfer: "a transfer"
-        case .split: "a split"
+        case .split, .own, .carve: "a split"
         case .merge: "a merge"
         case .move: "a move"
         case .remove: "a removal"

@@ -1,3 +1,4 @@
+import KraftDirectory
 import KraftRouting
 import Logging
 import Synchronization
@@ -18,9 +19,6 @@ public final class KeyMove: Sendable {
 
     private let now = Mutex(State.running(percent: 0, waitsFor: nil))
     private let task = Mutex<Task<Void, Never>?>(nil)
-
-    /// How much data a slice has.
-    static let sliceSizeBytes = 4 << 20
 
     public var state: State { now.withLock { $0 } }
 
@@ -71,23 +69,35 @@ extension KraftMultiRaft {
     public func move(
         _ part: KeyPart, from giver: String, to receiver: String, bytesPerSecond: Int? = nil
     ) async throws(KraftError) -> KeyMove {
-        let (from, to) = (try GroupName(checking: giver), try GroupName(checking: receiver))
+        try await move(
+            part, from: try GroupName(checking: giver), to: try GroupName(checking: receiver),
+            bytesPerSecond: bytesPerSecond, until: .never)
+    }
+
+    /// - `end`: no slice begins after it.
+    func move(
+        _ part: KeyPart, from: GroupName, to: GroupName, bytesPerSecond: Int?, until end: Instant
+    ) async throws(KraftError) -> KeyMove {
         let metadata: Logger.Metadata = [
             "group": "\(from)", "to": "\(to)", "keys": "\(part)",
         ]
         let logger = configuration.logger
-        let slices: [KeyPart]
-        let pause: Duration?
+        let slices: SlicedMove
         do throws(KraftError) {
             guard from != to else {
                 throw KraftError(.badRequest, "a group can't take its own keys over", group: from)
             }
             let deadline = ContinuousClock.now + configuration.requestTimeout
-            try KeyMove.check(
-                part, from: try await trackedStatus(of: from, deadline: deadline),
-                to: try await trackedStatus(of: to, deadline: deadline))
-            pause = try KeyMove.pause(bytesPerSecond)
-            slices = try await self.slices(of: part, in: from)
+            let giver = try await trackedStatus(of: from, deadline: deadline)
+            let receiver = try await trackedStatus(of: to, deadline: deadline)
+            // State machines may only be asked about their own keys.
+            try SlicedMove.check(part, from: giver, to: receiver)
+            let borders = try await runtime(of: from).onDriver(from) { driver throws(KraftError) in
+                try driver.borders(in: part, from)
+            }
+            slices = try SlicedMove(
+                part, from: giver, to: receiver, borders: borders, bytesPerSecond: bytesPerSecond,
+                until: end)
         } catch {
             logger.info("keys don't move", metadata: metadata.merging(error))
             throw error
@@ -95,7 +105,7 @@ extension KraftMultiRaft {
         logger.info("keys begin to move", metadata: metadata)
         let move = KeyMove()
         move.run { move in
-            let end = await self.move(slices, from, to, pause: pause, move)
+            let end = await self.move(slices, from, to, move)
             if case .failed(let error) = end {
                 logger.info(
                     "keys have stopped moving; what has moved stays moved",
@@ -110,21 +120,43 @@ extension KraftMultiRaft {
 
     /// Moves slices one after the other. Returns the final state.
     private func move(
-        _ slices: [KeyPart], _ from: GroupName, _ to: GroupName, pause: Duration?, _ move: KeyMove
+        _ slices: SlicedMove, _ giver: GroupName, _ receiver: GroupName, _ move: KeyMove
     ) async -> KeyMove.State {
-        for (place, slice) in slices.enumerated() {
-            let percent = place * 100 / slices.count
+        var slices = slices
+        while !Task.isCancelled {
+            var (pause, reason) = (SlicedMove.pollTime, String?.none)
             do throws(KraftError) {
-                try await self.move(slice, from, to) {
-                    move.set(.running(percent: percent, waitsFor: $0))
+                let from = try await status(of: giver.string)
+                let to = try await status(of: receiver.string)
+                switch try slices.next(from, to, at: .after(.zero)) {
+                case .done: return .done
+                case .wait(let time, let obstacle): (pause, reason) = (time, obstacle)
+                case .give(let part):
+                    reason = try await give(part, of: from, to: to)
+                    if reason == nil { slices.gave() }
                 }
             } catch { return .failed(error) }
-            guard let pause, place + 1 < slices.count else { continue }
-            do { try await Task.sleep(for: pause) } catch {
-                return .failed(KeyMove.cancelled(from))
-            }
+            move.set(.running(percent: slices.percent, waitsFor: reason))
+            try? await Task.sleep(for: .nanoseconds(pause.rawValue))
         }
-        return .done
+        return .failed(SlicedMove.cancelled(giver))
+    }
+
+    /// Returns why the keys can't be cut off now, if so. Throws if a group isn't here.
+    private func give(
+        _ part: KeyPart, of giver: GroupStatus, to receiver: GroupStatus
+    ) async throws(KraftError) -> String? {
+        let (name, deadline) = (giver.name, Instant.after(configuration.requestTimeout))
+        do throws(KraftError) {
+            try await runtime(of: name).result(of: SplitCall(group: name)) { driver, call in
+                driver.give(
+                    part, of: name, at: giver.epoch, to: receiver, deadline: deadline, call: call)
+            }
+            return nil
+        } catch {
+            guard error.code != .notFound else { throw error }
+            return error.message
+        }
     }
 
     /// Merges a group into another one, which gets all its keys. The first group stays, without keys, until
@@ -137,81 +169,13 @@ extension KraftMultiRaft {
         let name = try GroupName(checking: giver)
         let deadline = ContinuousClock.now + configuration.requestTimeout
         guard let owned = try await trackedStatus(of: name, deadline: deadline).owned else {
-            throw KeyMove.isUnaccounted(name)
+            throw SlicedMove.isUnaccounted(name)
         }
         return try await move(owned, from: giver, to: receiver, bytesPerSecond: bytesPerSecond)
-    }
-
-    /// Divides a part into slices small enough to be unavailable for a moment.
-    private func slices(of part: KeyPart, in name: GroupName) async throws(KraftError) -> [KeyPart]
-    {
-        let runtime = try await runtime(of: name)
-        let borders = try await runtime.onDriver(name) { driver throws(KraftError) in
-            try driver.borders(in: part, name)
-        }
-        var (slices, rest) = ([KeyPart](), part)
-        for border in borders {
-            guard let behind = KeyPart(part.placement, from: border) else { continue }
-            slices.append(rest.subtracting(behind))
-            rest = rest.intersection(behind)
-        }
-        return (slices + [rest]).filter { !$0.isEmpty }
-    }
-
-    /// Moves a slice. If the receiver couldn't take it, tries again.
-    private func move(
-        _ slice: KeyPart, _ giver: GroupName, _ receiver: GroupName, wait: (String?) -> Void
-    ) async throws(KraftError) {
-        var giftCount = 0
-        while true {
-            let (from, to) = (
-                try await status(of: giver.string), try await status(of: receiver.string)
-            )
-            let rest = from.owned?.intersection(slice) ?? slice
-            if let handsOver = from.handsOver {
-                wait(KeyMove.obstacle(to: handsOver.to, from, to))
-            } else if rest.isEmpty {
-                return wait(nil)
-            } else {
-                guard giftCount < KeyMove.triesPerSlice else {
-                    throw KraftError(
-                        .conflict, "\(receiver) has refused these keys again and again",
-                        group: giver)
-                }
-                do throws(KraftError) {
-                    let deadline = Instant.after(configuration.requestTimeout)
-                    try await runtime(of: giver).result(of: SplitCall(group: giver)) {
-                        driver, call in
-                        driver.give(
-                            rest, of: giver, at: from.epoch, to: to, deadline: deadline, call: call)
-                    }
-                    giftCount += 1
-                    wait(nil)
-                } catch {
-                    guard error.code != .notFound else { throw error }
-                    wait(error.message)
-                }
-            }
-            do { try await Task.sleep(for: .milliseconds(5)) } catch {
-                throw KeyMove.cancelled(giver)
-            }
-        }
     }
 }
 
 extension KeyMove {
-    /// How often a slice may be cut off and taken back before the move fails. Each time, nobody serves it
-    /// for a while.
-    fileprivate static let triesPerSlice = 8
-
-    static func isUnaccounted(_ group: GroupName) -> KraftError {
-        KraftError(.conflict, "the group doesn't track its keys yet", group: group)
-    }
-
-    fileprivate static func cancelled(_ group: GroupName) -> KraftError {
-        KraftError(.unavailable, "the move was cancelled", group: group)
-    }
-
     /// How far a split is, by what one node says about both groups.
     ///
     /// - `before`: the status of the old group before the split.
@@ -227,49 +191,6 @@ extension KeyMove {
             return .running(percent: 75, waitsFor: "a majority to have \(child)")
         }
         return .done
-    }
-
-    /// What keeps a part from getting to another group; nil if nothing does.
-    fileprivate static func obstacle(
-        to group: GroupID, _ giver: GroupStatus, _ receiver: GroupStatus
-    ) -> String? {
-        // It may be gone for good, for instance because it was removed on other nodes.
-        if group != receiver.id { return "keys of \(giver.name) on their way to group \(group)" }
-        return receiver.leader.isNone ? "\(receiver.name) to have a leader" : nil
-    }
-
-    /// How long to wait between two slices to move about this much data per second.
-    fileprivate static func pause(_ bytesPerSecond: Int?) throws(KraftError) -> Duration? {
-        guard let bytesPerSecond else { return nil }
-        guard bytesPerSecond > 0 else {
-            throw KraftError(.badRequest, "bytesPerSecond: must be at least 1")
-        }
-        return .seconds(Double(sliceSizeBytes) / Double(bytesPerSecond))
-    }
-
-    /// Throws if the groups can't move this part.
-    fileprivate static func check(
-        _ part: KeyPart, from giver: GroupStatus, to receiver: GroupStatus
-    ) throws(KraftError) {
-        guard let owned = giver.owned else { throw isUnaccounted(giver.name) }
-        guard let others = receiver.owned else { throw isUnaccounted(receiver.name) }
-        guard others.placement == owned.placement, others.isDisjoint(with: owned) else {
-            throw KraftError(
-                .conflict, "\(receiver.name) is in another keyspace", group: giver.name)
-        }
-        guard !part.isEmpty else {
-            throw KraftError(
-                .conflict, "the group owns none of these keys: they may have moved already",
-                group: giver.name)
-        }
-        guard part.placement == owned.placement, part.isSubset(of: owned) else {
-            throw KraftError(
-                .conflict, "the group doesn't own all of these keys", group: giver.name)
-        }
-        for group in [giver, receiver] where group.handsOver != nil || group.splitOff != nil {
-            throw KraftError(
-                .conflict, "another change of the group's keys is under way", group: group.name)
-        }
     }
 }
 

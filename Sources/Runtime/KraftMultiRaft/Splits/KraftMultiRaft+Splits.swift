@@ -1,3 +1,4 @@
+import KraftDirectory
 import Logging
 
 extension KraftMultiRaft {
@@ -62,7 +63,7 @@ extension KraftMultiRaft {
         var pause = GrowingPause()
         while true {
             let status = try await trackedStatus(of: parent, deadline: deadline)
-            guard let owned = status.owned else { throw KeyMove.isUnaccounted(parent) }
+            guard let owned = status.owned else { throw SlicedMove.isUnaccounted(parent) }
             let part = try await part(of: owned, from: key, in: parent)
             // The parent's epoch rises with each split, so no other child has this name.
             let child = try GroupName(checking: "\(parent).\(status.epoch.next)")

@@ -1,3 +1,5 @@
+import KraftDirectory
+
 /// The driver's share of splits.
 ///
 /// A split takes a part out of the parent's state machine. In the same turn, the part becomes the new
@@ -61,7 +63,8 @@ extension NodeDriver {
 
     /// Makes a group keep track of the keys that it owns.
     func own(
-        _ part: KeyPart, _ name: GroupName, at epoch: Epoch, deadline: Instant, call: SplitCall
+        _ part: KeyPart, _ name: GroupName, at epoch: Epoch, atLeast least: Epoch = .first,
+        deadline: Instant, call: SplitCall
     ) {
         do throws(KraftError) {
             if part.placement.hashing == .wholeKeys {
@@ -71,7 +74,8 @@ extension NodeDriver {
             return call.fail(error)
         }
         order(name, call) { slot, token in
-            engine.own(part, slot, at: epoch, token: token, deadline: deadline, now: now)
+            engine.own(
+                part, slot, at: epoch, atLeast: least, token: token, deadline: deadline, now: now)
         }
     }
 
@@ -105,7 +109,7 @@ extension NodeDriver {
 
     /// Where a part can be divided into slices that travel one by one.
     func borders(in part: KeyPart, _ name: GroupName) throws(KraftError) -> [[UInt8]] {
-        try usableMachine(of: name).borders(in: part, every: KeyMove.sliceSizeBytes)
+        try usableMachine(of: name).borders(in: part, every: SlicedMove.sliceSizeBytes)
     }
 
     private func order(

@@ -407,7 +407,7 @@ extension Action.Order {
             return (path(giver, "give"), GiveBody.json(nil, to: receiver))
         case .move(let part, let giver, let receiver):
             return (path(giver, "give"), GiveBody.json(part, to: receiver))
-        case .split, .remove: return nil
+        case .split, .remove, .own, .carve: return nil
         }
     }
 }

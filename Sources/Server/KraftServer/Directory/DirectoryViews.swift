@@ -4,7 +4,7 @@ import KraftMultiRaft
 extension PlanView {
     /// A plan of the directory.
     init(_ plan: Plan, _ progress: PlanStep) {
-        (id, kind, group) = ("\(plan.id)", plan.goal.kind.rawValue, plan.goal.group)
+        (id, kind, group) = ("\(plan.id)", plan.goal.kind.rawValue, plan.goal.subject)
         (step, percent, state) = (progress.phase.rawValue, progress.percent, .running)
         moved = progress.moved
         switch plan.outcome {
@@ -12,18 +12,6 @@ extension PlanView {
         case .done: (state, percent) = (.done, 100)
         case .cancelled: (state, percent) = (.cancelled, nil)
         case .failed(let reason): (state, percent, error) = (.failed, nil, reason)
-        }
-    }
-}
-
-extension Goal {
-    /// The group that the plan is about; nil if it is about the cluster.
-    fileprivate var group: GroupName? {
-        switch self {
-        case .split(let group, _, _), .merge(let group, _), .move(_, let group, _),
-            .migrate(let group, _, _), .copies(let group, _):
-            group
-        case .leave, .maintenance, .rebalance: nil
         }
     }
 }

@@ -22,6 +22,10 @@ public struct Action: Hashable, Sendable {
         case move(KeyPart, from: GroupName, to: GroupName)
         /// The group has no keys any more, and its replicas can be deleted.
         case remove(GroupName, GroupID)
+        /// The group keeps track of these keys, which are its own, from this epoch or a later one on.
+        case own(GroupName, KeyPart, atLeast: Epoch)
+        /// A split in which the new group gets these keys.
+        case carve(KeyPart, from: GroupName, into: GroupName)
     }
 
     public enum Reason: Hashable, Sendable {
@@ -34,6 +38,8 @@ public struct Action: Hashable, Sendable {
         case maintenance(NodeID)
         /// Another datacenter has fewer replicas of the group.
         case crowded(datacenter: String)
+        /// The group has no replica in the datacenter of its clients.
+        case home(String)
         case large(sizeBytes: UInt64)
         case hot(requestsPerSecond: UInt64)
         case small(sizeBytes: UInt64)
@@ -73,6 +79,8 @@ extension Action.Order: CustomStringConvertible {
         case .merge(let group, let other): return "\(group) is merged into \(other)"
         case .move(_, let from, let to): return "\(from) gives keys to \(to)"
         case .remove(let group, _): return "\(group) is removed"
+        case .own(let group, _, let epoch): return "\(group) tracks its keys from epoch \(epoch) on"
+        case .carve(_, let group, let new): return "\(new) is split off \(group)"
         }
     }
 }
@@ -89,6 +97,7 @@ extension Action.Reason: CustomStringConvertible {
         case .maintenance(let node): "node \(node) is in maintenance"
         case .crowded(let datacenter):
             "too many of its replicas are in datacenter \(datacenter.isEmpty ? "\"\"" : datacenter)"
+        case .home(let datacenter): "its clients are in datacenter \(datacenter)"
         case .large(let size): "it has grown to \(size >> 20) MiB"
         case .hot(let load): "it gets \(load) requests a second"
         case .small(let size): "both are small, with \(size >> 10) KiB and little load"

@@ -17,9 +17,12 @@ extension ClusterView {
     /// What it would cost if a node left now.
     public func departure(of leaver: NodeID) -> Departure {
         var departure = Departure(last: [], fewer: [])
-        let others = nodes.filter { $0.id != leaver && $0.mode != .leaving && $0.mode != .left }
-        let hasHolder = others.contains { $0.mode == .active && $0.silence == nil && $0.hasRoom }
+        let rest = nodes.filter { $0.id != leaver && $0.mode != .leaving && $0.mode != .left }
         for group in groups where group.replicas.contains(where: { $0.node == leaver }) {
+            let others = group.barred.isEmpty ? rest : rest.filter { !group.barred.contains($0.id) }
+            let hasHolder = others.contains {
+                $0.mode == .active && $0.silence == nil && $0.hasRoom
+            }
             let hasCopy = group.replicas.contains { replica in
                 replica.node != leaver && replica.kind == .voter && isAlive(replica.node)
             }

@@ -65,6 +65,12 @@ public struct ClusterView: Hashable, Sendable {
         public var isDivisible = true
         /// The datacenter that most of its clients are in; nil if unknown.
         public var home: String?
+        /// Somebody has chosen its nodes, so its replicas move only if they must.
+        public var isAnchored = false
+        /// Nodes that lack its state machine. They get no replica of it.
+        public var barred: [NodeID] = []
+        /// Where its keyspace differs from the policy.
+        public var settings = KeyspaceSettings()
 
         public init(
             _ name: GroupName, on nodes: [NodeID], leader: NodeID, wantedCopies: Int = 3
@@ -151,7 +157,7 @@ extension ClusterView {
         case .transfer(_, _, let to): groups[place].leader = to
         case .split: split(place)
         case .merge: merge(place, into: action.otherPlace)
-        case .move, .remove: break
+        case .move, .remove, .own, .carve: break
         }
     }
 

@@ -35,7 +35,7 @@ extension Placement {
     /// For each node the groups that could move away from it.
     private func groupsByNode() -> [[Int]] {
         var lists = [[Int]](repeating: [], count: nodes.count)
-        for group in groups.indices where !groups[group].isTaken {
+        for group in groups.indices where !groups[group].isTaken && !view.groups[group].isAnchored {
             let range = range(of: group)
             guard range.allSatisfy({ isAlive(members[$0]) }) else { continue }
             for place in range { lists[members[place].node].append(group) }
@@ -94,8 +94,10 @@ extension Placement {
             if nodes[node].datacenter == nodes[source].datacenter { here += 1 }
             if nodes[node].datacenter == nodes[target].datacenter { there += 1 }
         }
-        let isSpread = nodes[source].datacenter == nodes[target].datacenter || there < here
-        return isSpread ? kind : nil
+        let isLastAtHome = here == 1 && nodes[source].datacenter == groups[group].home
+        let isSpread =
+            nodes[source].datacenter == nodes[target].datacenter || there < here && !isLastAtHome
+        return isSpread && canOpen(group, on: target) ? kind : nil
     }
 
     // MARK: Leaders

@@ -69,7 +69,8 @@ extension Placement {
             if handOverLead(of: group) || view.groups[group].isPlanned || leave(group) { continue }
             // Whoever is away for a moment comes back to the group as it was.
             guard range(of: group).allSatisfy({ isAlive(members[$0]) }) else { continue }
-            if !giveUpSurplus(of: group) { spread(group) }
+            if giveUpSurplus(of: group) || view.groups[group].isAnchored { continue }
+            if !bringHome(group) { spread(group) }
         }
     }
 
@@ -100,7 +101,13 @@ extension Placement {
             // count as a migration that others wait for.
             let others = range(of: group).filter { $0 != leaver && members[$0].isVoter }
             let steady = others.count { isSteady(members[$0]) }
-            let remaining = nodes.count { $0.mode != .leaving && $0.mode != .left }
+            let remaining = nodes.indices.count { other in
+                // A node that has just been restarted may not have opened the keyspace yet.
+                let mayHold =
+                    canOpen(group, on: other) || !nodes[other].isAlive
+                    || others.contains { members[$0].node == other }
+                return mayHold && nodes[other].mode != .leaving && nodes[other].mode != .left
+            }
             if remaining <= others.count, steady > others.count / 2 {
                 move(group, from: [node], to: [], because: reason)
             }
@@ -124,7 +131,8 @@ extension Placement {
     private func canGrow(_ group: Int) -> Bool {
         let range = range(of: group)
         return nodes.indices.contains { node in
-            nodes[node].canHold && !range.contains { members[$0].node == node }
+            nodes[node].canHold && canOpen(group, on: node)
+                && !range.contains { members[$0].node == node }
         }
     }
 
@@ -150,6 +158,25 @@ extension Placement {
         }
         guard let spare else { return false }
         move(group, from: [spare], to: [], because: .surplus(count: voters.count, wanted: wanted))
+        return true
+    }
+
+    /// A group can be led from its home datacenter only if it has a replica there.
+    private mutating func bringHome(_ group: Int) -> Bool {
+        let home = groups[group].home
+        guard home >= 0, case let copies = copies(of: group), copies[home] == 0 else {
+            return false
+        }
+        let leader = groups[group].leader
+        let spare = range(of: group).filter { members[$0].kind == .voter }.map { members[$0].node }
+            .max { a, b in
+                (copies[nodes[a].datacenter], a == leader ? 0 : 1)
+                    < (copies[nodes[b].datacenter], b == leader ? 0 : 1)
+            }
+        guard let spare, nodes[spare].freeMigrations > 0,
+            let target = takeTarget(for: group, without: [spare], in: home)
+        else { return false }
+        move(group, from: [spare], to: [(target, .voter)], because: .home(datacenters[home]))
         return true
     }
 

@@ -8,12 +8,14 @@ extension Placement {
     /// was merged isn't split. Nor do they follow the load of other groups by turns: that changes what is
     /// too busy, but not what is quiet.
     mutating func divide() {
-        let load = busyLoad
+        let share = busyLoad
         for (place, group) in view.groups.enumerated()
         where !groups[place].isTaken && group.canBeSplit {
+            let policy = group.settings.applied(to: policy)
+            guard policy.isDividing else { continue }
             if group.sizeBytes > policy.splitSizeBytes {
                 order(.split(group.name), because: .large(sizeBytes: group.sizeBytes), at: place)
-            } else if group.load.lasting > load, !group.isHotSpot {
+            } else if group.load.lasting > max(share, policy.leastSplitLoad), !group.isHotSpot {
                 order(
                     .split(group.name), because: .hot(requestsPerSecond: group.load.lasting),
                     at: place)
@@ -24,7 +26,8 @@ extension Placement {
             let (left, right) = (view.groups[border.left], view.groups[border.right])
             let size =
                 max(left.sizeBytes, left.peakSizeBytes) + max(right.sizeBytes, right.peakSizeBytes)
-            guard size < policy.splitSizeBytes / 4,
+            let policy = left.settings.applied(to: policy)
+            guard policy.isDividing, size < policy.splitSizeBytes / 4,
                 left.load.peak + right.load.peak < policy.leastSplitLoad / 4
             else { continue }
             // Nobody has chosen where the right one begins, so nobody knows it by name: it is the one that
@@ -36,12 +39,12 @@ extension Placement {
         }
     }
 
-    /// More requests per second are too many for a group.
+    /// More requests per second are too great a share of a node's load.
     private var busyLoad: UInt64 {
         // What a group surely bears isn't known during its first minute.
         let total = view.groups.reduce(0) { $0 + max($1.load.lasting, $1.load.now) }
         let mean = total / UInt64(max(1, nodes.count { $0.canHold }))
-        return max(policy.leastSplitLoad, mean * policy.splitLoadPercent / 100)
+        return mean * policy.splitLoadPercent / 100
     }
 }
 

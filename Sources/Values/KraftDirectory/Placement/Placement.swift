@@ -36,7 +36,7 @@ public struct Placement {
         placement.replaceLostReplicas()
         placement.meetConstraints()
         placement.leaveRestToPlans()
-        if policy.isDividing { placement.divide() }
+        placement.divide()
         if policy.isBalancing {
             placement.balanceReplicas()
             placement.balanceLeaders()
@@ -145,6 +145,10 @@ public struct Placement {
     }
 
     func isAlive(_ member: Member) -> Bool { member.node >= 0 && nodes[member.node].isAlive }
+    /// Whether a node has the group's state machine.
+    func canOpen(_ group: Int, on node: Int) -> Bool {
+        !view.groups[group].barred.contains(view.nodes[node].id)
+    }
     func isGone(_ member: Member) -> Bool { member.node < 0 || nodes[member.node].isGone }
 
     /// Whether the group has a leader and a majority that could carry anything out.
@@ -204,17 +208,24 @@ public struct Placement {
     ///
     /// - `removed`: nodes that lose their replica at the same time.
     /// - `limit`: only datacenters with fewer replicas than this.
+    /// - `only`: this datacenter or none.
     mutating func takeTarget(
-        for group: Int, without removed: [Int] = [], with added: [Int] = [], below limit: Int = .max
+        for group: Int, without removed: [Int] = [], with added: [Int] = [],
+        below limit: Int = .max, in only: Int? = nil
     ) -> Int? {
         let copies = copies(of: group, without: removed, with: added)
         var taken = added
         for place in range(of: group) where members[place].node >= 0 {
             taken.append(members[place].node)
         }
+        if !view.groups[group].barred.isEmpty {
+            taken += nodes.indices.filter { !canOpen(group, on: $0) && !taken.contains($0) }
+        }
         var holders = [Int](repeating: 0, count: datacenters.count)
         for node in taken where nodes[node].canHold { holders[nodes[node].datacenter] += 1 }
-        let open = datacenters.indices.filter { targets.sizes[$0] > holders[$0] }
+        let open = datacenters.indices.filter {
+            targets.sizes[$0] > holders[$0] && $0 == only ?? $0
+        }
         guard let fewest = open.map({ copies[$0] }).min(), fewest < limit else { return nil }
         var best: Int?
         for datacenter in open where copies[datacenter] == fewest {

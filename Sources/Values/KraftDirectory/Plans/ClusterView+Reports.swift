@@ -10,6 +10,10 @@ extension ClusterView {
             // Placement itself brings a group to its number of copies.
             if case .copies = plan.goal { continue }
             planned += plan.goal.groups
+            if case .create(let name, _, _, _) = plan.goal { planned.append(name) }
+            if case .deleteKeyspace(let name) = plan.goal {
+                planned += table.claims(of: name).map(\.group)
+            }
         }
         planned.sort()
         var nodes = table.nodes.map { record in
@@ -24,9 +28,22 @@ extension ClusterView {
             [Group](), [(part: KeyPart?, isPinned: Bool, keyspace: GroupName?)]()
         )
         groups.reserveCapacity(table.groupCount)
+        // ordered: looked up only
+        var barred: [GroupName: [NodeID]] = [:]
         for record in table.groups {
             var group = Group(record.name, on: [], leader: .none, wantedCopies: record.copies)
             group.home = record.home.isEmpty ? nil : record.home
+            group.isAnchored = record.isAnchored
+            let served = record.keyspace ?? record.name
+            if barred[served] == nil {
+                barred[served] = nodes.map(\.id).filter {
+                    reports.node($0)?.serves(served) == false
+                }
+            }
+            group.barred = barred[served] ?? []
+            if let keyspace = record.keyspace.flatMap(table.keyspace) {
+                group.settings = keyspace.settings
+            }
             group.isBusy = true
             if let report = reports.group(record.name), report.id == record.id {
                 group.leader = report.leader
@@ -42,7 +59,7 @@ extension ClusterView {
                 }
                 group.isBusy = report.isChanging || report.isJoint || report.isSplitting
                 group.isPlanned =
-                    report.givesTo != nil || ClusterView.contains(planned, record.name)
+                    report.givesTo != nil || planned.containsAscending(record.name)
                 group.sizeBytes = min(report.sizeBytes, ClusterView.sizeLimitBytes)
                 group.peakSizeBytes = min(report.peakSizeBytes, ClusterView.sizeLimitBytes)
                 group.isHotSpot = report.isHotSpot
@@ -57,15 +74,6 @@ extension ClusterView {
 
     /// No group has as much. Sums over all groups can't overflow below it.
     static let sizeLimitBytes: UInt64 = 1 << 42
-
-    private static func contains(_ names: [GroupName], _ name: GroupName) -> Bool {
-        var (low, high) = (0, names.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if names[middle] < name { low = middle + 1 } else { high = middle }
-        }
-        return low < names.count && names[low] == name
-    }
 
     /// The borders between groups with one interval each that nobody has pinned.
     private static func borders(

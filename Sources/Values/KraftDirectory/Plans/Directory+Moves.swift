@@ -15,7 +15,7 @@ extension Directory {
         case .merge(let giver, _), .move(_, let giver, _):
             guard plan.goal.kind == .merge else { return nil }
             return plan.outcome == .done ? 0 : reports.group(giver)?.sizeBytes
-        case .split, .copies, .maintenance, .rebalance: return nil
+        default: return nil
         }
         if plan.outcome == .done { return 0 }
         func bytesLeft(_ group: GroupReport?) -> UInt64 {

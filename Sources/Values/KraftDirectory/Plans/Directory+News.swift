@@ -20,8 +20,12 @@ extension Directory {
                 guard known.id == report.id, known.epoch < report.epoch, known.part != nil else {
                     continue
                 }
-            } else if owned.isEmpty || table.isRemoved(report.id) {
-                continue
+            } else {
+                // One of an earlier keyspace with the same name has a lower epoch.
+                guard !owned.isEmpty, !table.isRemoved(report.id),
+                    let keyspace = report.keyspace.flatMap(table.keyspace),
+                    report.epoch >= keyspace.firstEpoch
+                else { continue }
             }
             changes.append(Change(report: report, known: known, new: owned))
         }
@@ -38,7 +42,8 @@ extension Directory {
     private func renewals(in reports: Reports) -> [DirectoryCommand] {
         reports.groups.compactMap { report in
             guard let known = table.group(report.name), known.id != report.id,
-                known.incarnation < report.incarnation, !report.leader.isNone
+                known.incarnation < report.incarnation, !report.leader.isNone,
+                known.founders.isEmpty || report.owned != nil
             else { return nil }
             return .renew(report.name, report.id, incarnation: report.incarnation)
         }
@@ -49,6 +54,7 @@ extension Directory {
         var known: GroupRecord?
         var new: KeyPart
 
+        var keyspace: GroupName? { known?.keyspace ?? report.keyspace }
         /// What the table says that the group owns.
         var old: KeyPart { known?.part ?? KeyPart(noneOf: new.placement) }
     }
@@ -56,7 +62,10 @@ extension Directory {
     /// The changes that belong together with one: all between which keys have moved. Nil if some are unknown.
     private static func complete(_ first: Int, _ changes: [Change]) -> [Int]? {
         let placement = changes[first].new.placement
-        let others = changes.indices.filter { changes[$0].new.placement == placement }
+        let others = changes.indices.filter {
+            changes[$0].new.placement == placement
+                && changes[$0].keyspace == changes[first].keyspace
+        }
         var set = [first]
         while true {
             guard let old = KeyPart.joined(set.map { changes[$0].old }, placement),
@@ -93,6 +102,7 @@ extension Directory {
         let last = plans.filter { plan in
             switch plan.goal {
             case .split(_, _, let child): new.contains(child)
+            case .create(let name, _, _, _): plan.isRunning && (old + new).contains(name)
             case .merge(let giver, let receiver), .move(_, let giver, let receiver):
                 old.contains(giver) && old.contains(receiver)
             default: false

@@ -1,3 +1,4 @@
+import KraftEngine
 import KraftRouting
 import RaftCore
 
@@ -52,10 +53,29 @@ public enum Goal: Hashable, Sendable {
     case maintenance(NodeID)
     /// Nothing is left that would improve the cluster.
     case rebalance
+    /// A new group has these keys, which may be none. See `Directory.creation`.
+    ///
+    /// - `from`: the group that it is split off.
+    /// - `on`: the nodes of its replicas; empty if placement chooses them.
+    case create(GroupName, KeyPart, from: GroupName, on: [NodeID])
+    /// The keyspace is listed, and its groups serve. They are made unless they exist.
+    case createKeyspace(NewKeyspace)
+    /// The keyspace is gone, with all its data.
+    case deleteKeyspace(GroupName)
+
+    /// The format that the cluster must have before such a plan begins.
+    public var format: FormatVersion {
+        switch self {
+        case .create, .createKeyspace, .deleteKeyspace: FormatVersion(4)
+        default: FormatVersion(3)
+        }
+    }
 
     /// What such a plan is called, in the HTTP API too.
     public enum Kind: String, CaseIterable, Sendable {
-        case split, merge, move, migrate, replication, leave, maintenance, rebalance
+        case split, merge, move, migrate, replication, leave, maintenance, rebalance, create
+        case createKeyspace = "create_keyspace"
+        case deleteKeyspace = "delete_keyspace"
     }
 
     public var kind: Kind {
@@ -69,6 +89,21 @@ public enum Goal: Hashable, Sendable {
         case .leave: .leave
         case .maintenance: .maintenance
         case .rebalance: .rebalance
+        case .create: .create
+        case .createKeyspace: .createKeyspace
+        case .deleteKeyspace: .deleteKeyspace
+        }
+    }
+
+    /// The group that the plan is about; nil if it is about a keyspace, a node or the cluster.
+    public var subject: GroupName? { kind == .create ? newGroup : groups.first }
+
+    /// The keyspace that is created or deleted.
+    public var keyspace: GroupName? {
+        switch self {
+        case .createKeyspace(let keyspace): keyspace.name
+        case .deleteKeyspace(let name): name
+        default: nil
         }
     }
 
@@ -77,7 +112,8 @@ public enum Goal: Hashable, Sendable {
         switch self {
         case .split(let group, _, _), .migrate(let group, _, _), .copies(let group, _): [group]
         case .merge(let giver, let receiver), .move(_, let giver, let receiver): [giver, receiver]
-        case .leave, .maintenance, .rebalance: []
+        case .create(_, _, let parent, _): [parent]
+        case .leave, .maintenance, .rebalance, .createKeyspace, .deleteKeyspace: []
         }
     }
 
@@ -86,7 +122,8 @@ public enum Goal: Hashable, Sendable {
         switch self {
         case .migrate(_, let from, let to): [from, to]
         case .leave(let node), .maintenance(let node): [node]
-        case .split, .merge, .move, .copies, .rebalance: []
+        case .create(_, _, _, let replicas): replicas
+        case .split, .merge, .move, .copies, .rebalance, .createKeyspace, .deleteKeyspace: []
         }
     }
 
@@ -97,7 +134,10 @@ public enum Goal: Hashable, Sendable {
 
     /// The name that the plan gives to a group.
     var newGroup: GroupName? {
-        if case .split(_, _, let new) = self { new } else { nil }
+        switch self {
+        case .split(_, _, let new), .create(let new, _, _, _): new
+        default: nil
+        }
     }
 
     /// What both plans would change; nil if they don't disturb each other.
@@ -105,6 +145,7 @@ public enum Goal: Hashable, Sendable {
         let mine = groups + [newGroup].compactMap { $0 }
         let theirs = other.groups + [other.newGroup].compactMap { $0 }
         if let group = mine.first(where: { theirs.contains($0) }) { return "group \(group)" }
+        if let keyspace, keyspace == other.keyspace { return "keyspace \(keyspace)" }
         switch (self, other) {
         case (.rebalance, .rebalance): return "the whole cluster"
         case (.leave(let node), .leave(let same)), (.leave(let node), .maintenance(let same)),
@@ -128,6 +169,9 @@ extension Goal: CustomStringConvertible {
         case .leave(let node): "let node \(node) leave"
         case .maintenance(let node): "prepare node \(node) for maintenance"
         case .rebalance: "spread replicas and leaders"
+        case .create(let name, _, _, _): "create the group \(name)"
+        case .createKeyspace(let keyspace): "create the keyspace \(keyspace.name)"
+        case .deleteKeyspace(let name): "delete the keyspace \(name)"
         }
     }
 }

@@ -15,6 +15,8 @@ public struct PlanStep: Hashable, Sendable {
     public enum Next: Hashable, Sendable {
         /// Order this, again if nothing has changed for a while.
         case order(Action.Order)
+        /// Change the directory itself.
+        case record(DirectoryCommand)
         case wait(for: String)
         case end(Plan.Outcome)
     }
@@ -40,6 +42,7 @@ public struct PlanStep: Hashable, Sendable {
     public var waitsFor: String? {
         switch next {
         case .order(let order): "\(order)"
+        case .record: "the directory to record it"
         case .wait(let reason): reason
         case .end: nil
         }
@@ -47,6 +50,9 @@ public struct PlanStep: Hashable, Sendable {
 
     static func order(_ order: Action.Order, _ phase: Phase = .planned) -> PlanStep {
         PlanStep(phase: phase, next: .order(order))
+    }
+    static func record(_ command: DirectoryCommand) -> PlanStep {
+        PlanStep(phase: .committing, next: .record(command))
     }
     static func wait(_ phase: Phase, _ percent: Int? = nil, for reason: String) -> PlanStep {
         PlanStep(phase: phase, percent: percent, next: .wait(for: reason))
@@ -73,6 +79,10 @@ extension Directory {
         case .leave(let node): leave(node, reports)
         case .maintenance(let node): maintain(node, reports)
         case .rebalance: rebalance(reports)
+        case .create(let name, let part, let parent, let replicas):
+            create(name, part, from: parent, on: replicas, reports)
+        case .createKeyspace(let keyspace): create(keyspace, reports)
+        case .deleteKeyspace(let name): delete(keyspace: name, reports)
         }
     }
 
@@ -91,6 +101,20 @@ extension Directory {
         if let position, let part = group.part, !part.contains(position: position) {
             return .fail("\(name) no longer owns that key")
         }
+        return divide(group, into: new, reports) { report in
+            guard position != nil || report.isDivisible else {
+                return .fail("\(name) has nothing to divide")
+            }
+            return .order(.split(name, at: position, into: new))
+        }
+    }
+
+    /// What must be done before a group that isn't listed yet can be split off, or else `split`.
+    func divide(
+        _ group: GroupRecord, into new: GroupName, _ reports: Reports,
+        split: (GroupReport) -> PlanStep
+    ) -> PlanStep {
+        let name = group.name
         guard let report = reports.group(name) else {
             return .wait(.planned, for: "news of \(name)")
         }
@@ -98,11 +122,15 @@ extension Directory {
             return .wait(.committing, for: "a majority to have the first state of \(new)")
         }
         if let reason = hindrance(to: report) { return .wait(.planned, for: reason) }
-        if position == nil, !report.isDivisible { return .fail("\(name) has nothing to divide") }
         if let other = report.members.first(where: { $0.kind != .voter }) {
             return .fail("\(name) can't be split: it has a \(other.kind) on node \(other.node)")
         }
-        return .order(.split(name, at: position, into: new))
+        // The new group begins at the parent's next epoch.
+        let least = table.leastEpoch(for: new)
+        if report.epoch < least, let part = report.owned ?? group.part {
+            return .order(.own(name, part, atLeast: least))
+        }
+        return split(report)
     }
 
     private func merge(
@@ -132,7 +160,7 @@ extension Directory {
         return give(from: report, to: receiver, reports) ?? .order(.merge(giver, into: receiver))
     }
 
-    private func move(
+    func move(
         _ part: KeyPart, from giver: GroupName, to receiver: GroupName, _ reports: Reports
     ) -> PlanStep {
         guard let group = table.group(giver), table.group(receiver) != nil else {
@@ -187,7 +215,7 @@ extension Directory {
     }
 
     /// What must end before the group's keys can change.
-    private func hindrance(to group: GroupReport) -> String? {
+    func hindrance(to group: GroupReport) -> String? {
         if group.leader.isNone { return "\(group.name) to have a leader" }
         if group.isChanging || group.isJoint {
             return "the change of \(group.name)'s members to end"
@@ -235,6 +263,9 @@ extension Directory {
         if let new, new.kind != .learner { return .fail("node \(to) has a replica already") }
         guard table.node(to)?.mode == .active else { return .fail("node \(to) takes no replicas") }
         guard silence == nil else { return .wait(.planned, for: "node \(to) to answer") }
+        if let record = table.group(name), reports.node(to)?.canOpen(record) == false {
+            return .fail("the program on node \(to) hasn't opened \(record.keyspace ?? name)")
+        }
         if let busy = [from, to].first(where: { migrations(at: $0, besides: id, reports) }) {
             return .wait(.planned, for: "a free place: node \(busy) takes part in other migrations")
         }
@@ -330,7 +361,9 @@ extension Directory {
         }
         let target = table.nodes.first { other in
             other.mode == .active && group.member(other.id) == nil
-                && reports.node(other.id).map { $0.silence == nil } ?? false
+                && reports.node(other.id).map {
+                    $0.silence == nil && $0.serves(group.keyspace ?? group.name)
+                } ?? false
         }
         let change = MembershipChange(
             add: target.map { [.init($0.id, .voter)] } ?? [], remove: [node])

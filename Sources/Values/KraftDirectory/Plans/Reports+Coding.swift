@@ -22,23 +22,21 @@ extension NodeNews: BinaryCodable {
         writer.write(flag: node.hasRoom)
         writer.write(list: node.groups) { $0.write($1) }
         writer.write(list: groups) { $1.encode(into: &$0) }
-        // Nearly always there is nothing more to say, and earlier versions say no more.
-        guard !node.missing.isEmpty || !node.strangers.isEmpty else { return }
+        // Nodes of format 3 accept more only if somebody is missing.
+        guard node.saysMore else { return }
         writer.write(list: node.missing) { $0.write($1) }
         writer.write(list: node.strangers) { $1.encode(into: &$0) }
+        guard let profile = node.profile else { return }
+        writer.write(list: profile.serves) { $0.write($1) }
+        writer.write(compact: profile.http)
+        writer.write(optional: profile.datacenter) { $0.write(compact: $1) }
     }
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         guard try reader.read(UInt8.self) == NodeNews.format else { throw ByteReader.Malformed() }
         let id = try reader.readNode()
         let hasRoom = try reader.readBit()
-        let names = try reader.readList(upTo: DirectoryLimits.groups) {
-            reader throws(ByteReader.Malformed) in try reader.readName()
-        }
-        guard zip(names, names.dropFirst()).allSatisfy({ $0 < $1 }) else {
-            throw ByteReader.Malformed()
-        }
-        node = NodeReport(id, groups: names, hasRoom: hasRoom)
+        node = NodeReport(id, groups: try reader.readAscendingNames(), hasRoom: hasRoom)
         groups = try reader.readList(upTo: DirectoryLimits.groups) {
             reader throws(ByteReader.Malformed) in try GroupReport(from: &reader)
         }
@@ -49,9 +47,29 @@ extension NodeNews: BinaryCodable {
         node.strangers = try reader.readList(upTo: DirectoryLimits.nodes) {
             reader throws(ByteReader.Malformed) in try NodeReport.Stranger(from: &reader)
         }
-        guard !node.missing.isEmpty || !node.strangers.isEmpty else {
-            throw ByteReader.Malformed()
+        if reader.remaining > 0 {
+            node.profile = NodeReport.Profile(
+                serves: try reader.readAscendingNames(),
+                http: try reader.readText(upTo: DirectoryLimits.addressBytes),
+                datacenter: try reader.readOptional { reader throws(ByteReader.Malformed) in
+                    try reader.readText(upTo: DirectoryLimits.datacenterBytes)
+                })
         }
+        guard node.saysMore else { throw ByteReader.Malformed() }
+    }
+}
+
+extension NodeReport {
+    fileprivate var saysMore: Bool { !missing.isEmpty || !strangers.isEmpty || profile != nil }
+}
+
+extension ByteReader {
+    fileprivate mutating func readAscendingNames() throws(Malformed) -> [GroupName] {
+        let names = try readList(upTo: DirectoryLimits.groups) { reader throws(Malformed) in
+            try reader.readName()
+        }
+        guard zip(names, names.dropFirst()).allSatisfy({ $0 < $1 }) else { throw Malformed() }
+        return names
     }
 }
 

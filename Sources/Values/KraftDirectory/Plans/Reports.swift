@@ -75,6 +75,8 @@ public struct NodeReport: Hashable, Sendable {
     public var missing: [NodeID] = []
     /// Nodes that it refuses, because they give the id of a member but have another data folder.
     public var strangers: [Stranger] = []
+    /// What nodes say from format 4 on.
+    public var profile: Profile?
     /// The node itself has said nothing yet.
     var isPresumed = false
 
@@ -98,13 +100,42 @@ public struct NodeReport: Hashable, Sendable {
         }
     }
 
-    func holds(_ group: GroupName) -> Bool {
-        var (low, high) = (0, groups.count)
+    public struct Profile: Hashable, Sendable {
+        /// The keyspaces and single groups that the node's program can open, ascending.
+        public var serves: [GroupName]
+        /// Empty if it has none.
+        public var http = ""
+        public var datacenter: String?
+    }
+
+    func holds(_ group: GroupName) -> Bool { groups.containsAscending(group) }
+
+    /// Whether the node has the state machine of a keyspace or single group. Nodes of format 3 have only
+    /// the key-value store.
+    func serves(_ name: GroupName) -> Bool {
+        (profile?.serves.containsAscending(name) ?? (name == DirectoryEntries.keyspace))
+            || name.isInternal
+    }
+
+    func canOpen(_ group: GroupRecord) -> Bool { serves(group.keyspace ?? group.name) }
+
+    /// The keyspace of one of the node's groups, by its name. Those of the key-value store have any name.
+    func keyspace(of group: GroupName) -> GroupName? {
+        guard profile != nil else { return DirectoryEntries.keyspace }
+        if let keyspace = group.keyspaceInName, serves(keyspace) { return keyspace }
+        return serves(group) ? nil : DirectoryEntries.keyspace
+    }
+}
+
+extension [GroupName] {
+    /// A binary search, for arrays that are sorted.
+    func containsAscending(_ name: GroupName) -> Bool {
+        var (low, high) = (0, count)
         while low < high {
             let middle = (low + high) / 2
-            if groups[middle] < group { low = middle + 1 } else { high = middle }
+            if self[middle] < name { low = middle + 1 } else { high = middle }
         }
-        return low < groups.count && groups[low] == group
+        return low < count && self[low] == name
     }
 }
 
@@ -139,6 +170,8 @@ public struct GroupReport: Hashable, Sendable {
     // What the directory's leader has found out.
     var peakSizeBytes: UInt64 = 0
     var isHotSpot = false
+    /// For groups that aren't listed yet. Nil for a group of its own.
+    var keyspace: GroupName? = DirectoryEntries.keyspace
 
     public init(
         _ name: GroupName, id: GroupID, incarnation: UInt64 = 1, term: Term = Term(1),

@@ -41,7 +41,7 @@ struct PlanDeadlines {
         defer { watches[plan.id] = watch }
         var limit = PlanDeadlines.keysTime
         switch plan.goal {
-        case .split, .merge: break
+        case .split, .merge, .createKeyspace, .deleteKeyspace: break
         case .move(let part, let giver, _):
             // Much data takes long. Keys that were given back don't count as new ones when they go
             // again.
@@ -50,7 +50,7 @@ struct PlanDeadlines {
             {
                 (watch.since, watch.left) = (now, left)
             }
-        case .migrate, .copies, .leave, .maintenance, .rebalance:
+        case .migrate, .copies, .leave, .maintenance, .rebalance, .create:
             limit = PlanDeadlines.replicasTime
             watch.since = max(watch.since, headway.last(at: plan.goal.nodes) ?? watch.since)
         }

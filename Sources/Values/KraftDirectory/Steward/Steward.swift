@@ -17,8 +17,8 @@ public struct Steward: Sendable {
     private var heardByOthers: [NodeID: Instant] = [:]
     // ordered: looked up only
     private var loads: [GroupName: LoadHistory] = [:]
-    /// How long neighbours must be small and quiet to be merged, from the policy.
-    private var quietTime = PlacementPolicy().mergeAfter
+    /// As it was at the last `next`.
+    private var table = DirectoryTable()
     private var deadlines = PlanDeadlines()
     /// The most that plans still had to move since this steward knows them.
     // ordered: looked up only
@@ -87,14 +87,17 @@ public struct Steward: Sendable {
     /// A node tells about itself and its groups. `load` is what the groups get at the moment.
     public mutating func take(_ node: NodeReport, _ groups: [GroupReport], at now: Instant) {
         hear(node.id, at: now)
-        var groups = groups
+        // A node that was away may still have a removed group, whose name another one has now.
+        var groups = groups.filter { !table.isRemoved($0.id) }
         for place in groups.indices {
             let group = groups[place]
+            let keyspace = node.keyspace(of: group.name)
+            groups[place].keyspace = keyspace
             // The others don't know how busy the group is.
             if group.leader == node.id {
                 loads[group.name, default: LoadHistory(at: now)].take(
                     group.load.now, sizeBytes: group.sizeBytes, epoch: group.epoch, at: now,
-                    quietTime: quietTime)
+                    quietTime: table.policy(of: keyspace).mergeAfter)
                 let known = reports.group(group.name)
                 if let known, known.leader != node.id { leaderSince[group.name] = now }
                 deadlines.headway.take(group, after: known, at: now)
@@ -156,7 +159,7 @@ public struct Steward: Sendable {
     public mutating func next(
         _ directory: Directory, at now: Instant, keepsPins: Bool = true
     ) -> Errands {
-        quietTime = directory.table.policy.mergeAfter
+        table = directory.table
         for node in directory.table.nodes where node.mode != .left {
             let silence = now - (heard[node.id] ?? began)
             reports.set(silence: silence >= Steward.patience ? silence : nil, of: node.id)
@@ -181,6 +184,7 @@ public struct Steward: Sendable {
         for group in spared where group.until <= now { spared.remove(group.name) }
         var errands = Errands()
         errands.commands = directory.news(in: reports, keepsPins: keepsPins)
+        account(at: now, &errands)
         advancePlans(directory, at: now, &errands)
         place(directory, at: now, &errands)
         readmit(directory, at: now, &errands)
@@ -190,6 +194,17 @@ public struct Steward: Sendable {
         isInHaste =
             now - lastNews.time < Steward.hasteTime && directory.plans.contains { $0.isRunning }
         return errands
+    }
+
+    /// The first groups of a keyspace begin to keep track of their keys, at the epoch that is listed.
+    private mutating func account(at now: Instant, _ errands: inout Errands) {
+        for group in table.groups where !group.founders.isEmpty && pending[group.name] == nil {
+            guard let part = group.part, let report = reports.group(group.name),
+                report.owned == nil, !report.leader.isNone
+            else { continue }
+            let order = Action.Order.own(group.name, part, atLeast: group.epoch)
+            give(order, because: "\(order), because it is new", at: now, &errands)
+        }
     }
 
     /// Finds members that come back without their data. They are let in once nobody has heard the node
@@ -250,6 +265,7 @@ public struct Steward: Sendable {
                         ?? .end(plan.id, expiry.outcome(at: step)))
             case (.order(let order), nil):
                 if pending[order.group] == nil { wanted.append((order, plan)) }
+            case (.record(let command), nil): errands.commands.append(command)
             case (.wait, nil): break
             }
         }
@@ -393,7 +409,9 @@ private struct PendingOrder: Keyed {
         case .split: report.isSplitting
         // The keys go in slices. Between two of them, another order would begin the same once more.
         case .merge: report.owned?.isEmpty ?? false
-        case .move(let part, _, _): report.owned?.isDisjoint(with: part) ?? false
+        case .move(let part, _, _), .carve(let part, _, _):
+            report.owned?.isDisjoint(with: part) ?? false
+        case .own(_, _, let least): report.owned != nil && report.epoch >= least
         case .remove: false
         }
     }
@@ -444,7 +462,7 @@ extension DirectoryTable {
             guard let name = GroupName("\(parts.joined(separator: ".")).\(number)") else {
                 return nil
             }
-            if self.group(name) == nil { return name }
+            if self.group(name) == nil, !wasRemoved(name) { return name }
             number += 1
         }
     }
@@ -462,17 +480,6 @@ extension Action.Reason {
 extension MembershipChange {
     /// Those that get or lose a replica.
     fileprivate var nodes: [NodeID] { add.map(\.node) + remove }
-}
-
-extension Action.Order {
-    /// The group whose leader carries it out.
-    public var group: GroupName {
-        switch self {
-        case .change(let group, _), .transfer(let group, _, _), .split(let group, _, _),
-            .merge(let group, _), .move(_, let group, _), .remove(let group, _):
-            group
-        }
-    }
 }
 
 extension ClusterView {
@@ -507,7 +514,7 @@ extension ClusterView {
             groups[place].isBusy = true
             groups[place].leader = to
         // The group may refuse these again and again, so repairs don't wait for them.
-        case .split, .merge, .move: groups[place].isPlanned = true
+        case .split, .merge, .move, .own, .carve: groups[place].isPlanned = true
         case .remove: groups[place].isBusy = true
         }
     }

@@ -27,6 +27,7 @@ extension ByteWriter {
     mutating func write(_ name: GroupName) { write(compact: name.string) }
     mutating func write(_ epoch: Epoch) { write(compact: epoch.rawValue) }
     mutating func write(_ node: NodeID) { write(compact: UInt64(node.rawValue)) }
+    mutating func write(_ nodes: [NodeID]) { write(list: nodes) { $0.write($1) } }
     mutating func write(_ id: GroupID) { write(id.rawValue) }
 
     mutating func write<Value>(
@@ -108,6 +109,11 @@ extension ByteReader {
         let node = NodeID(UInt32(try readCompact(upTo: Int(UInt32.max))))
         guard !node.isNone else { throw Fault() }
         return node
+    }
+
+    /// Members of one group.
+    mutating func readNodes() throws(Fault) -> [NodeID] {
+        try readList(upTo: Membership.memberLimit) { reader throws(Fault) in try reader.readNode() }
     }
 
     mutating func readOptional<Value>(

@@ -33,6 +33,21 @@ extension KeyPart {
         return KeyPart(placement, borders: borders)
     }
 
+    /// The keys that begin with these bytes. Nil if the prefix is too long for a border.
+    package init?(prefix: [UInt8]) {
+        var end = prefix.lastIndex { $0 != 0xFF }.map { Array(prefix[...$0]) }
+        if let last = end?.indices.last { end?[last] += 1 }
+        self.init(.key, from: prefix, to: end)
+    }
+
+    /// Its first position alone.
+    var firstPosition: KeyPart? {
+        guard let start = borders.first else { return nil }
+        let number = start.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+        let next = placement == .key ? start + [0] : KeyPart.position(of: number &+ 1)
+        return KeyPart(placement, from: start, to: next)
+    }
+
     /// Where its intervals begin.
     var starts: [[UInt8]] { stride(from: 0, to: borders.count, by: 2).map { borders[$0] } }
 }

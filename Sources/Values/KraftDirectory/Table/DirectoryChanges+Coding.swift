@@ -3,11 +3,19 @@ import KraftRouting
 import RaftCore
 
 extension DirectoryChanges: BinaryCodable {
-    /// Older nodes refuse a newer format, and keep their table until they are updated.
-    private static let format: UInt8 = 1
+    /// What nodes of format 3 read.
+    private static let plain: UInt8 = 1
+    /// The same, followed by the additions of each keyspace and group. Only commands of format 4 lead to it.
+    private static let extended: UInt8 = 2
+
+    private var hasAdditions: Bool {
+        keyspaces.contains { $0.settings != KeyspaceSettings() || $0.firstEpoch != .first }
+            || groups.contains { !$0.founders.isEmpty || $0.isAnchored }
+    }
 
     public func encode(into writer: inout ByteWriter) {
-        writer.write(DirectoryChanges.format)
+        let hasAdditions = hasAdditions
+        writer.write(hasAdditions ? DirectoryChanges.extended : DirectoryChanges.plain)
         writer.write(from)
         writer.write(to)
         writer.write(optional: policy) { $1.encode(into: &$0) }
@@ -16,10 +24,20 @@ extension DirectoryChanges: BinaryCodable {
         writer.write(list: keyspaces) { $1.encode(into: &$0) }
         writer.write(list: groups) { $1.encode(into: &$0) }
         writer.write(list: removed) { $1.encode(into: &$0) }
+        guard hasAdditions else { return }
+        for keyspace in keyspaces {
+            keyspace.settings.encode(into: &writer)
+            writer.write(keyspace.firstEpoch)
+        }
+        for group in groups {
+            writer.write(group.founders)
+            writer.write(flag: group.isAnchored)
+        }
     }
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        guard try reader.read(UInt8.self) == DirectoryChanges.format else {
+        let format = try reader.read(UInt8.self)
+        guard format == DirectoryChanges.plain || format == DirectoryChanges.extended else {
             throw ByteReader.Malformed()
         }
         self.init(from: try reader.readEpoch(), to: try reader.readEpoch())
@@ -40,6 +58,17 @@ extension DirectoryChanges: BinaryCodable {
         }
         removed = try reader.readList(upTo: DirectoryLimits.removedGroups) {
             reader throws(ByteReader.Malformed) in try RemovedGroup(from: &reader)
+        }
+        if format == DirectoryChanges.extended {
+            for place in keyspaces.indices {
+                keyspaces[place].settings = try KeyspaceSettings(from: &reader)
+                keyspaces[place].firstEpoch = try reader.readEpoch()
+            }
+            for place in groups.indices {
+                groups[place].founders = try reader.readNodes()
+                groups[place].isAnchored = try reader.readBit()
+            }
+            guard hasAdditions else { throw ByteReader.Malformed() }
         }
         guard isPossible else { throw ByteReader.Malformed() }
     }

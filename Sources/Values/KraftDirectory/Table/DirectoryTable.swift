@@ -32,6 +32,35 @@ public struct DirectoryTable: Hashable, Sendable {
     /// Whether a group with this id existed and is gone for good.
     public func isRemoved(_ id: GroupID) -> Bool { removedTable[id] != nil }
 
+    /// Whether a group of this name existed and is gone for good.
+    public func wasRemoved(_ name: GroupName) -> Bool { leastEpoch(for: name) > .first }
+
+    /// The epoch from which a new group may have this name. A group serves whatever comes with its
+    /// name and epoch, so it must be above all epochs of a removed one.
+    func leastEpoch(for name: GroupName) -> Epoch {
+        let last = removedTable.lazy.filter { $0.name == name }.map(\.version).max()
+        return last.map(DirectoryTable.epoch(after:)) ?? .first
+    }
+
+    /// An epoch above all that groups had at a version of the table. Their keys change far fewer than
+    /// 2^16 times for each version.
+    static func epoch(after version: Epoch) -> Epoch { Epoch(version.rawValue << 16) }
+
+    /// Whether a keyspace of this name was deleted, provided that none is listed.
+    func hadKeyspace(_ name: GroupName) -> Bool {
+        removedTable.contains { $0.name.keyspaceInName == name }
+    }
+
+    /// Whether the keyspace is listed, and all its first groups have begun to serve.
+    public func isReady(keyspace name: GroupName) -> Bool {
+        keyspace(name) != nil && groups.allSatisfy { $0.keyspace != name || $0.founders.isEmpty }
+    }
+
+    /// The policy for the groups of a keyspace; that of the cluster for nil.
+    public func policy(of keyspace: GroupName?) -> PlacementPolicy {
+        keyspace.flatMap { keyspaceTable[$0] }?.settings.applied(to: policy) ?? policy
+    }
+
     /// What the groups of a keyspace own, for `Router.learning`.
     public func claims(of keyspace: GroupName) -> [Claim] {
         groupTable.compactMap { group in
@@ -65,6 +94,12 @@ public struct DirectoryTable: Hashable, Sendable {
         var group = group
         group.version = version
         groupTable.put(group)
+    }
+
+    /// Its groups go with it. Other nodes then fetch the whole table, because keys lose their owners.
+    mutating func remove(keyspace name: GroupName) {
+        for group in groupTable where group.keyspace == name { remove(group) }
+        keyspaceTable.remove(name)
     }
 
     mutating func remove(_ group: GroupRecord) {

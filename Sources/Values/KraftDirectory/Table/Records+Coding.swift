@@ -120,8 +120,8 @@ extension ByteReader {
     }
 }
 
-extension PlacementPolicy {
-    func encode(into writer: inout ByteWriter) {
+extension PlacementPolicy: BinaryCodable {
+    public func encode(into writer: inout ByteWriter) {
         for number in [
             copies, migrationsAtOnce, transfersAtOnce, tolerancePercent, leaderWeights.datacenter,
             leaderWeights.load, leaderWeights.role, leaderWeights.threshold,
@@ -141,7 +141,7 @@ extension PlacementPolicy {
 
     private static let mergeTimeFollows: UInt8 = 2
 
-    init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         self.init()
         copies = try reader.readCompact(upTo: .max)
         migrationsAtOnce = try reader.readCompact(upTo: .max)

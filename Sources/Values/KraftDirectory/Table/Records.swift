@@ -25,6 +25,9 @@ public struct KeyspaceRecord: Hashable, Sendable {
     public var kind: Router.Kind
     /// How keys are mapped to positions. Nil for a custom router, whose groups own no intervals.
     public var placement: KeyPart.Placement?
+    public var settings = KeyspaceSettings()
+    /// The epoch at which its first groups began. It tells keyspaces of the same name apart.
+    public internal(set) var firstEpoch = Epoch.first
     public internal(set) var version = Epoch(0)
 
     public init(_ name: GroupName, kind: Router.Kind, placement: KeyPart.Placement?) {
@@ -47,6 +50,10 @@ public struct GroupRecord: Hashable, Sendable {
     public var copies: Int
     /// The datacenter of its clients; empty if nobody said so.
     public var home = ""
+    /// The nodes that are to create it. Empty once it serves, and `id` is its real one.
+    public internal(set) var founders: [NodeID] = []
+    /// Somebody has chosen its nodes, so its replicas move only if they must.
+    public internal(set) var isAnchored = false
     public internal(set) var version = Epoch(0)
 
     /// Whether placement may merge it into the group before it. `publish` takes the pin from a

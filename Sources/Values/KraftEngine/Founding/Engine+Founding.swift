@@ -3,6 +3,9 @@ import RaftCore
 
 /// Nodes compare how their cluster was founded when they connect.
 extension Engine {
+    /// How the cluster was founded, as far as this node knows.
+    package var founding: Founding { lives.record.founding }
+
     /// Why a node must be refused whose identity is known; nil if it was founded like this one.
     mutating func foundingObjection(to hello: Hello) -> String? {
         guard !lives.record.founding.agrees(with: hello.founding) else {

@@ -79,6 +79,12 @@ struct Descriptor: Hashable, Sendable {
         self.epoch = epoch
     }
 
+    /// Jumps to a later epoch, with the same keys.
+    mutating func raise(to later: Epoch) throws(Obstacle) {
+        guard outgoing == nil, incoming == nil else { throw .busy }
+        epoch = max(epoch, later)
+    }
+
     // MARK: Splitting
 
     /// Cuts off a part that becomes a new group. Returns that group's descriptor.

@@ -13,11 +13,18 @@ extension Engine {
     /// don't name the epoch at which it was chosen. Changes nothing if it already owns exactly these.
     ///
     /// Refused with `staleRoute` if the group isn't at `epoch`, `badChange` if it owns others.
+    ///
+    /// - `least`: the group continues at this epoch, if that is later. Refused with `conflict` in
+    ///   format 3, and while keys are on their way.
     package mutating func own(
-        _ part: KeyPart, _ slot: GroupSlot, at epoch: Epoch, token: RequestToken,
-        deadline: Instant, now: Instant
+        _ part: KeyPart, _ slot: GroupSlot, at epoch: Epoch, atLeast least: Epoch = .first,
+        token: RequestToken, deadline: Instant, now: Instant
     ) {
-        order(.own(part, at: epoch), slot, .local(token), deadline: deadline)
+        guard least > epoch else {
+            return order(.own(part, at: epoch), slot, .local(token), deadline: deadline)
+        }
+        guard format >= FormatVersion(4) else { return refuse(.local(token), .conflict) }
+        order(.raise(part, at: epoch, to: least), slot, .local(token), deadline: deadline)
     }
 
     /// Splits a group: a new one gets these keys, with the same members and sessions. Both groups
@@ -93,6 +100,11 @@ extension Engine {
         switch order {
         case .restore(let order): return try applyRestore(order, slot, index).map { .exchange($0) }
         case .own(let part, let epoch): try own(slot, part, at: epoch)
+        case .raise(let part, let epoch, let later):
+            try own(slot, part, at: epoch)
+            guard var shape = groups[slot].shape else { throw .notOwned }
+            try shape.descriptor.raise(to: later)
+            groups[slot].reshaped(shape)
         case .split(let part, let parent, let name, let incarnation, let epoch):
             return .split(
                 try split(slot, index, part, of: parent, into: (name, incarnation), at: epoch))

@@ -47,7 +47,7 @@ extension KeyChange {
                 self = .returned(
                     outgoing.part, from: outgoing.receiver, reason: KeyChange.reason(refusal))
             }
-        case .own, .piece, .decline, .restore: return nil
+        case .own, .raise, .piece, .decline, .restore: return nil
         }
     }
 

@@ -8,6 +8,8 @@ import RaftCore
 enum ShapeOrder: Hashable {
     /// The group keeps track of its keys from now on, and owns these.
     case own(KeyPart, at: Epoch)
+    /// The same, and its epoch jumps to a later one. Needs format 4.
+    case raise(KeyPart, at: Epoch, to: Epoch)
     /// These keys get a group of their own.
     case split(KeyPart, of: GroupID, to: GroupName, incarnation: UInt64, at: Epoch)
     /// A majority of a child's members has its first state.
@@ -33,7 +35,7 @@ enum ShapeOrder: Hashable {
     /// Whether it would move keys into or out of the group.
     var movesKeys: Bool {
         switch self {
-        case .split, .give, .piece, .absorb: true
+        case .raise, .split, .give, .piece, .absorb: true
         default: false
         }
     }
@@ -63,7 +65,7 @@ enum ShapeOrder: Hashable {
 extension ShapeOrder: BinaryCodable {
     private enum Kind: UInt8 {
         case own = 1
-        case split, safe, give, piece, absorb, decline, settle, absorbWithClocks
+        case split, safe, give, piece, absorb, decline, settle, absorbWithClocks, raise
         case restore = 16
     }
 
@@ -83,6 +85,9 @@ extension ShapeOrder: BinaryCodable {
         }
         switch self {
         case .own(let part, let epoch): begin(.own, part, at: epoch)
+        case .raise(let part, let epoch, let later):
+            begin(.raise, part, at: epoch)
+            writer.write(later.rawValue)
         case .split(let part, let parent, let name, let incarnation, let epoch):
             begin(.split, part, at: epoch)
             writer.write(parent.rawValue)
@@ -124,7 +129,7 @@ extension ShapeOrder: BinaryCodable {
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         guard let kind = Kind(rawValue: try reader.read()) else { throw ByteReader.Malformed() }
         switch kind {
-        case .own, .split, .give:
+        case .own, .raise, .split, .give:
             let epoch = Epoch(try reader.readNumber())
             self = try ShapeOrder(kind, try KeyPart(from: &reader), at: epoch, from: &reader)
         case .safe: self = .safe(child: GroupID(try reader.read(UInt64.self)))
@@ -158,6 +163,12 @@ extension ShapeOrder: BinaryCodable {
     ) throws(ByteReader.Malformed) {
         guard kind != .own else {
             self = .own(part, at: epoch)
+            return
+        }
+        guard kind != .raise else {
+            let later = Epoch(try reader.readNumber())
+            guard later > epoch else { throw ByteReader.Malformed() }
+            self = .raise(part, at: epoch, to: later)
             return
         }
         let group = GroupID(try reader.read(UInt64.self))

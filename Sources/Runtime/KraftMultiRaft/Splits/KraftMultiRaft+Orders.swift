@@ -1,0 +1,48 @@
+import KraftDirectory
+
+extension KraftMultiRaft {
+    /// Carries out an order of the directory's leader. Keys go on moving after this has returned.
+    /// Throws `notFound` unless this node has all of the order's groups.
+    ///
+    /// - `firstPart`: what a group owns that doesn't keep track of its keys yet.
+    package func carryOut(
+        _ order: Action.Order, firstPart: (GroupName) -> KeyPart?, timeout: Duration
+    ) async throws(KraftError) {
+        let (name, deadline) = (order.group, ContinuousClock.now + timeout)
+        var (run, pause) = (OrderRun(order), GrowingPause())
+        while true {
+            var groups: [GroupStatus] = []
+            for group in order.groups { groups.append(try await status(of: group.string)) }
+            let left = deadline.timeLeft
+            switch try run.next(groups, firstPart: firstPart) {
+            case .track(let group, let part, let epoch):
+                try await own(part, by: group.string, at: epoch, timeout: left)
+                guard try await status(of: group.string).owned == nil else { continue }
+                let lag = KraftError(.unavailable, "this node lags behind", group: group)
+                try await pause.wait(after: lag, deadline: deadline)
+                continue
+            case .findMiddle(let part):
+                try run.take(middle: try await middle(of: part, in: name.string))
+                continue
+            case .change(let change):
+                _ = try await changeMembers(
+                    of: name.string, add: change.add, remove: change.remove, timeout: left)
+            case .transfer(let heir):
+                try await transferLeadership(of: name.string, to: heir, timeout: left)
+            case .own(let part, let epoch, let least):
+                let end = Instant.after(left)
+                try await runtime(of: name).result(of: SplitCall(group: name)) { driver, call in
+                    driver.own(part, name, at: epoch, atLeast: least, deadline: end, call: call)
+                }
+            case .split(let part, let child, let epoch):
+                try await split(
+                    name.string, off: part, into: child.string, at: epoch, timeout: left)
+            case .move(let part, let receiver):
+                _ = try await move(
+                    part, from: name, to: receiver, bytesPerSecond: nil,
+                    until: .after(.zero) + OrderRun.moveTime)
+            }
+            return
+        }
+    }
+}

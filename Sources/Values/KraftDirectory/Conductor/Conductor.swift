@@ -1,0 +1,217 @@
+import KraftEngine
+import KraftMachines
+import KraftRouting
+import RaftCore
+
+/// What one node does about the directory. It tells the directory's leader about its groups, and gets the
+/// changes of the table in return. On the leader, it also says what the steward wants done.
+///
+/// A shell drives it in rounds, one at a time:
+/// 1. Ask `isDue` every `tick`. If so, call `look`.
+/// 2. Carry out the effects in order, each to its end. `report` and `readDirectory` have results for `take`,
+///    which returns more effects. Ignore other failures: a later round tries again.
+/// 3. At any time, pass the reports of other nodes to `answer`.
+///
+/// Nothing else depends on the directory: while it has no leader, only plans and placement wait.
+package struct Conductor: Sendable {
+    /// As far as this node knows. Empty if the cluster has no directory.
+    package private(set) var table = DirectoryTable()
+    /// Only on the directory's leader.
+    package private(set) var office: Office?
+    /// The groups led here that have too few replicas, by name.
+    package private(set) var shortages: [Shortage] = []
+    private var rates = CommandRates()
+    /// The round under way, until its result has come.
+    private var round: (seen: Observation, news: NodeNews)?
+    private var lastRound: (began: Instant, pause: Nanoseconds)?
+    /// Whether somebody may be waiting for this node's reports, as the directory's leader has said.
+    private var isInHaste = false
+    /// The last changes didn't fit the table here.
+    private var needsWholeTable = false
+    /// Nil until the policy's limit was applied.
+    private var migrationBytesPerSecond: UInt64?
+
+    /// What the directory's leader knows. A new leader begins with nothing.
+    package struct Office: Sendable {
+        package var term: Term
+        package var directory: Directory
+        package var steward: Steward
+
+        package func step(of plan: Plan) -> PlanStep { steward.step(of: plan, in: directory) }
+    }
+
+    package enum Effect: Hashable, Sendable {
+        /// Send this to the directory's leader, and call `take(answer:)`.
+        case report([UInt8])
+        /// Read the directory linearizably, and call `take(_:at:)`.
+        case readDirectory
+        case propose(DirectoryCommand)
+        /// Remove a node from the cluster. Propose the command only once that is durable.
+        case expel(NodeID, then: DirectoryCommand)
+        /// Let a member in again that has lost its data.
+        case readmit(NodeReport.Stranger)
+        /// Send each to a node that has its groups, where an `OrderRun` carries it out. Up to
+        /// `ordersAtOnce` may run at the same time.
+        case order([Action.Order])
+        /// Create a group on this node, with these first voters.
+        case found(GroupName, keyspace: GroupName, voters: [NodeID])
+        /// Remove this node's replica of a group that no longer exists.
+        case delete(GroupName, GroupID)
+        /// The keyspace was deleted. If the table lists the name, that is another keyspace.
+        case close(keyspace: GroupName)
+        case limitMigrations(bytesPerSecond: UInt64)
+        /// The table has changed, so routers may be out of date.
+        case learn(DirectoryTable)
+        case leaders(LeaderHints)
+        /// Why the cluster is rearranged.
+        case log(String)
+    }
+
+    package static let tick = Nanoseconds.milliseconds(250)
+    package static let ordersAtOnce = 64
+    /// A node reports once a second. With this many groups more it waits another second, since it has
+    /// to look at all of them.
+    private static let groupsPerSecond = 1_000
+
+    package init() {}
+
+    /// Whether it is time for a round. A quarter of the usual pause is enough while there is news or
+    /// plans get on, since each of their steps takes a few reports.
+    ///
+    /// - `replicaVersion`: of the table in this node's replica of the directory, if it has one.
+    package func isDue(at now: Instant, replicaVersion: Epoch?) -> Bool {
+        guard let (began, pause) = lastRound else { return true }
+        let isUrgent = isInHaste || needsWholeTable || replicaVersion ?? Epoch(0) > table.version
+        return now >= began + (isUrgent ? Nanoseconds(pause.rawValue / 4) : pause)
+    }
+
+    /// Begins a round.
+    package mutating func look(_ seen: Observation, at now: Instant) -> [Effect] {
+        lastRound = (now, .seconds(UInt64(1 + seen.groups.count / Conductor.groupsPerSecond)))
+        rates.look(seen.commandsApplied, at: now)
+        shortages = seen.shortages(table, after: shortages, at: now)
+        let news = seen.news(rates, table)
+        round = (seen, news)
+        guard seen.ledTerm == nil else { return [.readDirectory] }
+        office = nil
+        var writer = ByteWriter()
+        writer.write(needsWholeTable ? 0 : table.version.rawValue)
+        news.encode(into: &writer)
+        return [.report(writer.bytes)]
+    }
+
+    /// Takes the answer to this node's report; nil if there was none.
+    package mutating func take(answer: [UInt8]?) -> [Effect] {
+        guard let seen = round?.seen else { return [] }
+        (round, isInHaste) = (nil, false)
+        var effects: [Effect] = []
+        answer?.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            guard let changes = try? DirectoryChanges(from: &reader) else { return }
+            var next = table
+            needsWholeTable = !next.take(changes)
+            effects = adopt(next)
+            // Earlier versions don't tell who leads, or whether there is haste.
+            if let leaders = try? LeaderHints(from: &reader) { effects.append(.leaders(leaders)) }
+            isInHaste = (try? reader.read(UInt8.self)) == 1
+        }
+        return effects + chores(seen)
+    }
+
+    /// Takes the directory that its leader has read; nil if that has failed.
+    package mutating func take(_ directory: Directory?, at now: Instant) -> [Effect] {
+        guard let (seen, news) = round, let term = seen.ledTerm else { return [] }
+        round = nil
+        guard let directory else { return chores(seen) }
+        var effects = adopt(directory.table)
+        var steward = (office?.term == term ? office?.steward : nil) ?? Steward(now: now)
+        // Otherwise each change would copy what the steward knows.
+        office = nil
+        steward.take(news.node, news.groups, at: now)
+        for peer in seen.peers where peer.isAlive && !peer.hasLeft {
+            steward.hear(peer.node, at: now)
+        }
+        var errands = Steward.Errands()
+        errands.commands = DirectoryEntries.missing(
+            in: directory, seen.members(steward.reports), steward.reports, seen.router)
+        // What the steward decides depends on these.
+        if errands.commands.isEmpty {
+            errands = steward.next(directory, at: now, keepsPins: seen.format >= FormatVersion(4))
+        }
+        office = Office(term: term, directory: directory, steward: steward)
+        (isInHaste, needsWholeTable) = (steward.isInHaste, false)
+        effects += [.leaders(steward.leaders)] + errands.reasons.map(Effect.log) + chores(seen)
+        for command in errands.commands where command.format <= seen.format {
+            if case .end(let id, .done) = command, case .leave(let node)? = directory.plan(id)?.goal
+            {
+                effects.append(.expel(node, then: command))
+            } else {
+                effects.append(.propose(command))
+            }
+        }
+        effects += errands.readmissions.map(Effect.readmit)
+        return errands.orders.isEmpty ? effects : effects + [.order(errands.orders)]
+    }
+
+    /// Takes another node's report. Answers with the changes of the table that it doesn't have yet.
+    ///
+    /// Throws `badRequest` for other bytes, `notFound` if this node doesn't lead the directory.
+    package mutating func answer(report: [UInt8], at now: Instant) throws(KraftError) -> [UInt8] {
+        let told = report.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            return try? (version: Epoch(reader.read(UInt64.self)), news: NodeNews(from: &reader))
+        }
+        guard let (version, news) = told else {
+            throw KraftError(.badRequest, "body: not a node's report")
+        }
+        office?.steward.take(news.node, news.groups, at: now)
+        guard let office else {
+            throw KraftError(.notFound, "this node doesn't lead the directory", group: .directory)
+        }
+        var writer = ByteWriter()
+        office.directory.table.changes(since: version).encode(into: &writer)
+        office.steward.leaders.encode(into: &writer)
+        writer.write(flag: office.steward.isInHaste)
+        return writer.bytes
+    }
+
+    /// Placement leaves a group's replicas where they are for a while.
+    package mutating func spare(_ group: GroupName, at now: Instant) {
+        office?.steward.spare(group, at: now)
+    }
+
+    private mutating func adopt(_ next: DirectoryTable) -> [Effect] {
+        guard next.version != table.version else { return [] }
+        let gone = table.keyspaces.filter { next.keyspace($0.name)?.firstEpoch != $0.firstEpoch }
+        table = next
+        return gone.map { .close(keyspace: $0.name) } + [.learn(next)]
+    }
+
+    /// What the table asks of this node.
+    private mutating func chores(_ seen: Observation) -> [Effect] {
+        guard table.version > Epoch(0) else { return [] }
+        var effects = seen.groups.filter { table.isRemoved($0.id) }.map {
+            Effect.delete($0.name, $0.id)
+        }
+        for group in table.groups where group.founders.contains(seen.node) {
+            guard let keyspace = group.keyspace, seen.serves.contains(keyspace),
+                !seen.groups.contains(where: { $0.name == group.name })
+            else { continue }
+            effects.append(.found(group.name, keyspace: keyspace, voters: group.founders))
+        }
+        let rate = max(
+            table.policy.migrationBytesPerSecond, PlacementPolicy.leastMigrationBytesPerSecond)
+        if rate != migrationBytesPerSecond {
+            effects.append(.limitMigrations(bytesPerSecond: rate))
+        }
+        migrationBytesPerSecond = rate
+        return effects
+    }
+}
+
+extension Conductor.Observation {
+    /// The term in which this node leads the directory; nil if it doesn't.
+    fileprivate var ledTerm: Term? {
+        groups.first { $0.name == .directory && $0.role == .leader }?.term
+    }
+}

@@ -1,0 +1,172 @@
+import KraftEngine
+import KraftRouting
+import RaftCore
+
+extension Conductor {
+    /// What a node knows about itself, its peers and its groups at one moment.
+    package struct Observation: Sendable {
+        package var node: NodeID
+        /// Of its peer port; empty if that isn't known.
+        package var address: String
+        package var datacenter: String?
+        package var format: FormatVersion
+        /// Whether its disk can take more replicas.
+        package var hasRoom: Bool
+        package var peers: [PeerStatus]
+        package var groups: [GroupStatus]
+        /// What nodes have said when they connected. This node may be among them.
+        package var contacts: [NodeID: Contact] = [:]  // ordered: looked up only
+        package var commandsApplied: [GroupName: UInt64] = [:]  // ordered: looked up only
+        /// Of the groups that it leads, if their state machines can tell.
+        package var sizes: [GroupName: Size] = [:]  // ordered: looked up only
+        /// The keyspaces and single groups that its program can open.
+        package var serves: [GroupName] = []
+        /// That of the key-value store, whose groups are founded with the cluster.
+        package var router: Router?
+
+        package init(
+            node: NodeID, address: String, datacenter: String?, format: FormatVersion,
+            hasRoom: Bool, peers: [PeerStatus], groups: [GroupStatus]
+        ) {
+            (self.node, self.address, self.datacenter) = (node, address, datacenter)
+            (self.format, self.hasRoom, self.peers, self.groups) = (format, hasRoom, peers, groups)
+        }
+    }
+
+    package struct Contact: Hashable, Sendable {
+        package var http: String?
+        package var datacenter: String?
+
+        package init(http: String?, datacenter: String?) {
+            (self.http, self.datacenter) = (http, datacenter)
+        }
+    }
+
+    package struct Size: Hashable, Sendable {
+        package var keyCount: Int
+        package var byteCount: Int
+
+        package init(keyCount: Int, byteCount: Int) {
+            (self.keyCount, self.byteCount) = (keyCount, byteCount)
+        }
+    }
+}
+
+extension Conductor.Observation {
+    /// A group with fewer keys is split only for its size.
+    private static let manyKeys = 1_000
+
+    /// What the node tells the directory's leader.
+    func news(_ rates: CommandRates, _ table: DirectoryTable) -> NodeNews {
+        var report = NodeReport(node, groups: groups.map(\.name), hasRoom: hasRoom)
+        let members = peers.filter { !$0.hasLeft }
+        report.missing = members.filter { !$0.isAlive }.map(\.node)
+        report.strangers = members.compactMap { peer in
+            peer.stranger.map { .init(peer.node, store: $0.store, address: $0.address) }
+        }
+        if format >= FormatVersion(4) {
+            // ordered: sorted at once
+            let names = Set(serves).sorted()
+            report.profile = .init(
+                serves: names, http: contacts[node]?.http ?? "", datacenter: datacenter)
+        }
+        let told = groups.filter { $0.role == .leader || $0.leader.isNone }
+        return NodeNews(
+            report,
+            told.map { group in
+                let keyspace = report.keyspace(of: group.name)
+                return self.report(of: group, rates, table.policy(of: keyspace))
+            })
+    }
+
+    private func report(
+        of group: GroupStatus, _ rates: CommandRates, _ policy: PlacementPolicy
+    ) -> GroupReport {
+        var report = GroupReport(group)
+        report.givesTo = group.handsOver.map { handOver in
+            groups.first { $0.id == handOver.to }?.name ?? group.name
+        }
+        report.load.now = UInt64(rates[group.name] ?? 0)
+        guard let size = sizes[group.name] else { return report }
+        report.sizeBytes = UInt64(max(0, size.byteCount))
+        // Otherwise a group with a single hot key would be split again and again, once for each
+        // leader of the directory.
+        report.isDivisible =
+            size.keyCount >= Self.manyKeys
+            || size.keyCount > 1 && report.sizeBytes > policy.splitSizeBytes
+        return report
+    }
+
+    /// The nodes of the cluster, for the directory's leader to enter.
+    func members(_ reports: Reports) -> [DirectoryEntries.Node] {
+        func entry(_ id: NodeID, _ address: String, hasLeft: Bool) -> DirectoryEntries.Node {
+            let (report, contact) = (reports.node(id), contacts[id])
+            return DirectoryEntries.Node(
+                id: id, address: address, http: contact?.http ?? report?.profile?.http ?? "",
+                datacenter: id == node
+                    ? datacenter : contact?.datacenter ?? report?.profile?.datacenter,
+                hasLeft: hasLeft, hasReported: report != nil)
+        }
+        return [entry(node, address, hasLeft: false)]
+            + peers.map { entry($0.node, $0.address, hasLeft: $0.hasLeft) }
+    }
+
+    /// The groups led here that have too few living replicas. `old` says since when.
+    func shortages(_ table: DirectoryTable, after old: [Shortage], at now: Instant) -> [Shortage] {
+        let absent = peers.filter { !$0.isAlive || $0.hasLeft }.map(\.node)
+        let nodeCount = table.nodes.count { $0.mode != .left }
+        // ordered: looked up only
+        let since = Dictionary(old.map { ($0.group, $0.since) }) { first, _ in first }
+        return groups.compactMap { group -> Shortage? in
+            guard group.role == .leader, let wanted = table.group(group.name)?.copies else {
+                return nil
+            }
+            let living = group.replicas.count { replica in
+                replica.kind != .learner && !absent.contains(replica.node)
+                    && replica.state != "unreachable" && replica.state != "damaged"
+            }
+            guard living < wanted else { return nil }
+            return Shortage(
+                group: group.name, living: living, wanted: wanted, since: since[group.name] ?? now,
+                canEnd: nodeCount >= wanted)
+        }.sorted { $0.group < $1.group }
+    }
+}
+
+/// A group with fewer living replicas than it should have.
+package struct Shortage: Hashable, Sendable {
+    package var group: GroupName
+    package var living: Int
+    package var wanted: Int
+    package var since: Instant
+    /// Whether the cluster has enough nodes for them.
+    package var canEnd: Bool
+}
+
+/// Commands per second of each group, between the last two looks.
+package struct CommandRates: Sendable {
+    private var counters: [GroupName: UInt64] = [:]  // ordered: looked up only
+    private var earlier: [GroupName: UInt64] = [:]  // ordered: looked up only
+    private var lastLook: Instant?
+    private var span = Nanoseconds.zero
+
+    /// Looks that follow each other more closely are ignored, because their rates would be noise.
+    private static let shortestSpan = Nanoseconds.milliseconds(200)
+
+    package init() {}
+
+    // ordered: looked up only
+    package mutating func look(_ counters: [GroupName: UInt64], at now: Instant) {
+        if let lastLook {
+            guard now >= lastLook + CommandRates.shortestSpan else { return }
+            span = now - lastLook
+        }
+        (earlier, self.counters, lastLook) = (self.counters, counters, now)
+    }
+
+    /// Nil until two looks have seen the group. Its counter falls if it was created again.
+    package subscript(group: GroupName) -> Double? {
+        guard let old = earlier[group], let new = counters[group], new >= old else { return nil }
+        return Double(new - old) * 1e9 / Double(span.rawValue)
+    }
+}

@@ -1,0 +1,127 @@
+import KraftEngine
+import KraftRouting
+import RaftCore
+
+extension Action.Order {
+    /// The group whose leader carries it out.
+    public var group: GroupName {
+        switch self {
+        case .change(let group, _), .transfer(let group, _, _), .split(let group, _, _),
+            .merge(let group, _), .move(_, let group, _), .remove(let group, _),
+            .own(let group, _, _), .carve(_, let group, _):
+            group
+        }
+    }
+
+    /// The groups that a node must have to carry it out.
+    public var groups: [GroupName] {
+        switch self {
+        case .merge(let giver, let receiver), .move(_, let giver, let receiver): [giver, receiver]
+        default: [group]
+        }
+    }
+}
+
+/// Turns an order into calls of the engine, on a node that has its groups.
+///
+/// The node may lag behind. Each call names the epoch that it has seen, so the group refuses it then.
+package struct OrderRun: Sendable {
+    package let order: Action.Order
+    /// Where a split begins: as it was ordered, or the median once that is known.
+    private var start: [UInt8]?
+
+    /// `track` and `findMiddle` are followed by more steps. Any other step is the last.
+    package enum Step: Hashable, Sendable {
+        /// Make the group keep track of its keys, and wait until this node has applied that.
+        case track(GroupName, KeyPart, at: Epoch)
+        /// Ask the state machine for the middle of these keys, and call `take(middle:)`.
+        case findMiddle(KeyPart)
+        case change(MembershipChange)
+        case transfer(to: NodeID)
+        case own(KeyPart, at: Epoch, atLeast: Epoch)
+        case split(KeyPart, into: GroupName, at: Epoch)
+        /// Begin a `SlicedMove` that ends after `moveTime`.
+        case move(KeyPart, to: GroupName)
+    }
+
+    /// For how long an order to move keys holds. The directory's leader gives it again while the plan
+    /// is running, so keys stop moving soon after a plan was cancelled.
+    package static let moveTime = Steward.retry
+
+    package init(_ order: Action.Order) {
+        self.order = order
+        if case .split(_, let position, _) = order { start = position }
+    }
+
+    /// - `groups`: the status of each of the order's `groups` on this node.
+    /// - `firstPart`: what a group owns that doesn't keep track of its keys yet.
+    package func next(
+        _ groups: [GroupStatus], firstPart: (GroupName) -> KeyPart?
+    ) throws(KraftError) -> Step {
+        precondition(groups.map(\.name) == order.groups, "the status of other groups")
+        let group = groups[0]
+        switch order {
+        case .change(_, let change): return .change(change)
+        case .transfer(_, _, let heir): return .transfer(to: heir)
+        case .own(_, let part, let least): return .own(part, at: group.epoch, atLeast: least)
+        case .remove: throw fault(.badRequest, "only the directory removes groups")
+        case .split, .carve, .merge, .move: break
+        }
+        for group in groups where group.role == .witness {
+            throw KraftError(
+                .notFound, "this node is a witness of the group, and has none of its keys",
+                group: group.name)
+        }
+        guard let owned = group.owned, groups.allSatisfy({ $0.owned != nil }) else {
+            let untracked = groups.first { $0.owned == nil } ?? group
+            guard let part = firstPart(untracked.name) else {
+                throw KraftError(
+                    .conflict, "the group has no keys that could be divided", group: untracked.name)
+            }
+            return .track(untracked.name, part, at: untracked.epoch)
+        }
+        switch order {
+        case .merge(_, let receiver): return .move(owned, to: receiver)
+        case .move(let part, _, let receiver):
+            return .move(try share(part, of: owned), to: receiver)
+        case .carve(let part, _, let child):
+            return .split(try share(part, of: owned), into: child, at: group.epoch)
+        case .split(_, _, let child): return try split(owned, at: group.epoch, into: child)
+        case .change, .transfer, .own, .remove: preconditionFailure("handled above")
+        }
+    }
+
+    /// - `middle`: nil if the state machine can't tell.
+    package mutating func take(middle: [UInt8]?) throws(KraftError) {
+        guard let middle else {
+            throw fault(.conflict, "the group has too few keys to find a median: say where")
+        }
+        start = middle
+    }
+
+    private func split(
+        _ owned: KeyPart, at epoch: Epoch, into wanted: GroupName?
+    ) throws(KraftError) -> Step {
+        guard let start else { return .findMiddle(owned) }
+        guard owned.contains(position: start), let rest = KeyPart(owned.placement, from: start)
+        else { throw fault(.conflict, "at: the group doesn't own this key") }
+        let part = owned.intersection(rest)
+        guard part != owned else { throw fault(.conflict, "at: the group begins there already") }
+        // The parent's epoch rises with each split, so no other child has this name.
+        guard let child = wanted ?? GroupName("\(order.group).\(epoch.next)") else {
+            throw fault(.badRequest, "name: must be given, since the group's own is too long")
+        }
+        return .split(part, into: child, at: epoch)
+    }
+
+    private func share(_ part: KeyPart, of owned: KeyPart) throws(KraftError) -> KeyPart {
+        guard part.placement == owned.placement else {
+            throw fault(.badRequest, "the part isn't one of that keyspace")
+        }
+        return owned.intersection(part)
+    }
+
+    private func fault(_ code: KraftError.Code, _ message: String) -> KraftError {
+        KraftError(code, message, group: order.group)
+    }
+}

@@ -1,0 +1,123 @@
+import KraftEngine
+import KraftRouting
+import RaftCore
+
+/// Decides how keys go from one group to another, slice by slice, on a node that has both.
+///
+/// The groups finish each slice by themselves. Call `next` until it says `done` or throws.
+package struct SlicedMove: Sendable {
+    private let slices: [KeyPart]
+    /// The slice under way.
+    private var place = 0
+    /// How often it was cut off.
+    private var giftCount = 0
+    /// Between two slices.
+    private let pause: Nanoseconds?
+    /// No slice is cut off from then on.
+    private let end: Instant
+
+    package enum Step: Hashable, Sendable {
+        /// Give these keys to the receiver. Call `gave` if that works, and wait for `pollTime`.
+        case give(KeyPart)
+        /// - `for`: nil if the move goes on by itself.
+        case wait(Nanoseconds, for: String?)
+        case done
+    }
+
+    /// How much data a slice has.
+    package static let sliceSizeBytes = 4 << 20
+    package static let pollTime = Nanoseconds.milliseconds(5)
+    /// How often a slice may be cut off and taken back before the move fails. Each time, nobody serves it
+    /// for a while.
+    private static let triesPerSlice = 8
+
+    /// Throws `conflict` if the groups can't move this part now.
+    ///
+    /// - `borders`: ascending positions that divide the part into slices.
+    /// - `bytesPerSecond`: about how fast; nil for as fast as possible.
+    package init(
+        _ part: KeyPart, from giver: GroupStatus, to receiver: GroupStatus, borders: [[UInt8]],
+        bytesPerSecond: Int? = nil, until end: Instant = .never
+    ) throws(KraftError) {
+        try SlicedMove.check(part, from: giver, to: receiver)
+        guard bytesPerSecond ?? 1 > 0 else {
+            throw KraftError(.badRequest, "bytesPerSecond: must be at least 1")
+        }
+        pause = bytesPerSecond.map {
+            Nanoseconds(UInt64(SlicedMove.sliceSizeBytes) * 1_000_000_000 / UInt64($0))
+        }
+        var (slices, rest) = ([KeyPart](), part)
+        for border in borders {
+            guard let behind = KeyPart(part.placement, from: border) else { continue }
+            slices.append(rest.subtracting(behind))
+            rest = rest.intersection(behind)
+        }
+        self.slices = (slices + [rest]).filter { !$0.isEmpty }
+        self.end = end
+    }
+
+    package var percent: Int { place * 100 / slices.count }
+
+    /// What to do now, by what this node says about both groups.
+    package mutating func next(
+        _ giver: GroupStatus, _ receiver: GroupStatus, at now: Instant
+    ) throws(KraftError) -> Step {
+        guard now < end else { throw SlicedMove.cancelled(giver.name) }
+        if let handsOver = giver.handsOver {
+            // That group may be gone for good, for instance because it was removed on other nodes.
+            let reason =
+                handsOver.to != receiver.id
+                ? "keys of \(giver.name) on their way to group \(handsOver.to)"
+                : receiver.leader.isNone ? "\(receiver.name) to have a leader" : nil
+            return .wait(SlicedMove.pollTime, for: reason)
+        }
+        while place < slices.count {
+            let rest = giver.owned?.intersection(slices[place]) ?? slices[place]
+            guard rest.isEmpty else {
+                if giftCount < SlicedMove.triesPerSlice { return .give(rest) }
+                throw KraftError(
+                    .conflict, "\(receiver.name) has refused these keys again and again",
+                    group: giver.name)
+            }
+            (place, giftCount) = (place + 1, 0)
+            if let pause, place < slices.count { return .wait(pause, for: nil) }
+        }
+        return .done
+    }
+
+    /// The giver has cut the keys off.
+    package mutating func gave() { giftCount += 1 }
+
+    package static func cancelled(_ group: GroupName) -> KraftError {
+        KraftError(.unavailable, "the move was cancelled", group: group)
+    }
+
+    package static func isUnaccounted(_ group: GroupName) -> KraftError {
+        KraftError(.conflict, "the group doesn't track its keys yet", group: group)
+    }
+
+    /// Throws if the groups can't move this part.
+    package static func check(
+        _ part: KeyPart, from giver: GroupStatus, to receiver: GroupStatus
+    ) throws(KraftError) {
+        guard let owned = giver.owned else { throw isUnaccounted(giver.name) }
+        guard let others = receiver.owned else { throw isUnaccounted(receiver.name) }
+        guard others.placement == owned.placement, others.isDisjoint(with: owned) else {
+            throw KraftError(
+                .conflict, "\(receiver.name) is in another keyspace", group: giver.name)
+        }
+        guard !part.isEmpty else {
+            throw KraftError(
+                .conflict, "the group owns none of these keys: they may have moved already",
+                group: giver.name)
+        }
+        guard part.placement == owned.placement, part.isSubset(of: owned) else {
+            throw KraftError(
+                .conflict, "the group doesn't own all of these keys", group: giver.name)
+        }
+        for group in [giver, receiver] where group.handsOver != nil || group.splitOff != nil {
+            throw KraftError(
+                .conflict, "another change of the group's keys is under way", group: group.name)
+        }
+    }
+}

@@ -1,0 +1,139 @@
+import KraftRouting
+import RaftCore
+
+/// Groups of a keyspace that people create and delete by name.
+extension Directory {
+    /// The goal of a new group that takes some keys of a keyspace over, with their data.
+    ///
+    /// - `part`: nil for a group without keys.
+    /// - `replicas`: empty if placement chooses them.
+    public func creation(
+        of name: GroupName, in keyspace: GroupName, part: KeyPart?, replicas: [NodeID] = []
+    ) throws(Refusal) -> Goal {
+        guard let placement = try self.keyspace(keyspace).placement else {
+            throw Refusal(.conflict, "the keyspace has a custom router, which names its groups")
+        }
+        let part = part ?? KeyPart(noneOf: placement)
+        guard part.placement == placement else {
+            throw Refusal(
+                .conflict, "the router spreads keys by their hash, so a group has no ranges of keys"
+            )
+        }
+        let owners = table.claims(of: keyspace).filter { owner in
+            guard part.isEmpty else { return !owner.part.isDisjoint(with: part) }
+            return owner.part.firstPosition.map { $0 != owner.part } ?? false
+        }
+        let busy = plans.filter(\.isRunning).flatMap(\.goal.groups)
+        guard let parent = owners.first(where: { !busy.contains($0.group) }) ?? owners.first else {
+            throw Refusal(.conflict, "no group of \(keyspace) can be split")
+        }
+        let goal = Goal.create(name, part, from: parent.group, on: replicas.sorted())
+        try check(goal)
+        return goal
+    }
+
+    /// The goal that removes a group. Its keys go to the group around it, the default group of a
+    /// prefix router, or a neighbour. Data that is written meanwhile goes with them.
+    ///
+    /// - `keyCount`: how many keys the group stores now. Refused unless that is 0.
+    public func deletion(of name: GroupName, keyCount: Int) throws(Refusal) -> Goal {
+        let group = try group(name)
+        guard let keyspace = group.keyspace.flatMap(table.keyspace), let part = group.part else {
+            throw Refusal(.conflict, "\(name) owns no keys of a keyspace")
+        }
+        let others = table.claims(of: keyspace.name).filter { $0.group != name && !$0.part.isEmpty }
+        func owner(at border: [UInt8]?) -> GroupName? {
+            border.flatMap { border in others.first { $0.part.borders.contains(border) }?.group }
+        }
+        let (left, right) = (
+            owner(at: part.borders.first), owner(at: part.borders.dropFirst().last)
+        )
+        let fallback = keyspace.kind == .prefix && left != right ? owner(at: []) : nil
+        guard let heir = fallback ?? left ?? right ?? others.first?.group else {
+            throw Refusal(.conflict, "\(name) is the last group of \(keyspace.name)")
+        }
+        guard keyCount == 0 else { throw Refusal(.conflict, "\(name) holds \(keyCount) keys") }
+        return .merge(name, into: heir)
+    }
+
+    /// Throws unless a group that is split off `parent` may have this name. Nodes know by the name which
+    /// state machine a group needs.
+    func check(name: GroupName, besides parent: GroupRecord) throws(Refusal) {
+        guard table.group(name) == nil else {
+            throw Refusal(.conflict, "there is a group \(name) already")
+        }
+        guard let keyspace = parent.keyspace else { return }
+        let named = name.keyspaceInName.flatMap(table.keyspace)?.name ?? DirectoryEntries.keyspace
+        guard named != keyspace else { return }
+        throw Refusal(
+            .badRequest,
+            keyspace == DirectoryEntries.keyspace
+                ? "name: \(name) belongs to the keyspace \(named)"
+                : "name: groups of \(keyspace) are called like \(keyspace).7")
+    }
+
+    func check(
+        _ name: GroupName, _ part: KeyPart, from parent: GroupRecord, on replicas: [NodeID]
+    ) throws(Refusal) {
+        guard !name.isInternal else { throw Refusal(.badRequest, "name: \(name) is reserved") }
+        try check(name: name, besides: parent)
+        guard let keyspace = parent.keyspace, part.placement == parent.part?.placement else {
+            throw Refusal(.badRequest, "the part isn't one of that keyspace")
+        }
+        for other in table.claims(of: keyspace)
+        where !other.part.isEmpty && other.part.isSubset(of: part) {
+            throw Refusal(
+                .conflict, "these are all keys of \(other.group): merge or delete it first")
+        }
+        let limit = Membership.memberLimit / 2
+        guard replicas.count <= limit, zip(replicas, replicas.dropFirst()).allSatisfy({ $0 < $1 })
+        else { throw Refusal(.badRequest, "replicas: up to \(limit) distinct nodes") }
+        for node in replicas where table.node(node)?.mode != .active {
+            throw Refusal(
+                .conflict, "node \(node) takes no replicas: it is in maintenance or leaves")
+        }
+    }
+
+    /// Splits the group off, moves the rest of its keys to it, and then its replicas to their nodes.
+    func create(
+        _ name: GroupName, _ part: KeyPart, from parent: GroupName, on replicas: [NodeID],
+        _ reports: Reports
+    ) -> PlanStep {
+        guard let old = table.group(parent), let keyspace = old.keyspace else {
+            return .fail("\(parent) no longer exists")
+        }
+        for node in replicas where reports.node(node)?.serves(keyspace) == false {
+            return .fail("the program on node \(node) hasn't opened \(keyspace)")
+        }
+        guard let group = table.group(name), let owned = group.part else {
+            return divide(old, into: name, reports) { report in
+                // A split needs keys. A group that is to have none borrows one position.
+                guard let owned = report.owned ?? old.part,
+                    let first = part.isEmpty ? owned.firstPosition : owned.intersection(part),
+                    !first.isEmpty, first != owned
+                else { return .fail("the keys of \(parent) have changed") }
+                return .order(.carve(first, from: parent, into: name))
+            }
+        }
+        if !owned.isSubset(of: part) {
+            return move(owned.subtracting(part), from: name, to: parent, reports)
+        }
+        for other in table.claims(of: keyspace)
+        where other.group != name && !other.part.isDisjoint(with: part) {
+            return move(part, from: other.group, to: name, reports)
+        }
+        guard let report = reports.group(name) else {
+            return .wait(.planned, for: "news of \(name)")
+        }
+        if let reason = hindrance(to: report) { return .wait(.committing, for: reason) }
+        let change = MembershipChange(
+            add: replicas.filter { report.member($0)?.kind != .voter }.map { .init($0, .voter) },
+            remove: replicas.isEmpty
+                ? [] : report.members.map(\.node).filter { !replicas.contains($0) })
+        if change != MembershipChange() { return .order(.change(name, change), .streaming) }
+        guard group.isPinned, group.isAnchored == !replicas.isEmpty else {
+            return .record(.pin(name, anchors: replicas.count))
+        }
+        return .done
+    }
+}

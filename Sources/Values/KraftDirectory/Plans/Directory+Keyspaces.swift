@@ -1,0 +1,148 @@
+import KraftRouting
+import RaftCore
+
+/// Keyspaces that are created, changed and deleted while the cluster runs.
+extension Directory {
+    /// Leaves room for the numbers in the names of its groups.
+    private static let keyspaceNameLimit = 96
+
+    func keyspace(_ name: GroupName) throws(Refusal) -> KeyspaceRecord {
+        guard let keyspace = table.keyspace(name) else {
+            throw Refusal(.notFound, "there is no keyspace \(name)")
+        }
+        return keyspace
+    }
+
+    func check(_ new: NewKeyspace) throws(Refusal) {
+        let name = new.name
+        guard table.keyspace(name) == nil else {
+            throw Refusal(.conflict, "there is a keyspace \(name) already")
+        }
+        guard name != DirectoryEntries.keyspace, new.groups.allSatisfy({ !$0.name.isInternal })
+        else { throw Refusal(.badRequest, "the name \(name) is reserved") }
+        guard name.string.utf8.count <= Directory.keyspaceNameLimit else {
+            throw Refusal(.badRequest, "name: up to \(Directory.keyspaceNameLimit) characters")
+        }
+        if let fault = new.record.settings.fault { throw Refusal(.badRequest, fault) }
+        guard let placement = new.record.placement,
+            KeyPart.joined(new.groups.compactMap(\.part), placement) == KeyPart(allOf: placement),
+            new.groups.allSatisfy({ $0.name.keyspaceInName == name })
+        else { throw Refusal(.badRequest, "each key needs one owner, with a name like \(name).1") }
+        if let other = table.groups.first(where: { $0.name.keyspaceInName == name }) {
+            throw Refusal(.conflict, "there is a group \(other.name) already")
+        }
+    }
+
+    // MARK: Commands
+
+    mutating func set(_ settings: KeyspaceSettings, of name: GroupName) throws(Refusal) -> Bool {
+        var keyspace = try keyspace(name)
+        if let fault = settings.fault { throw Refusal(.badRequest, fault) }
+        guard keyspace.settings != settings else { return false }
+        let hasOtherCopies = keyspace.settings.copies != settings.copies
+        keyspace.settings = settings
+        table.put(keyspace)
+        guard hasOtherCopies else { return true }
+        for var group in Array(table.groups) where group.keyspace == name && !group.isAnchored {
+            group.copies = table.policy(of: name).copies
+            table.put(group)
+        }
+        return true
+    }
+
+    mutating func found(_ new: NewKeyspace, _ founders: [[NodeID]]) throws(Refusal) {
+        try check(new)
+        guard founders.isEmpty || founders.count == new.groups.count else {
+            throw Refusal(.badRequest, "founders: each group needs some")
+        }
+        var (record, shapes) = (new.record, new.groups)
+        if !founders.isEmpty, table.hadKeyspace(new.name) {
+            // Nodes and clients that were away still know the old groups. Other names keep the
+            // replicas apart, and later epochs overrule the old routes.
+            record.firstEpoch = DirectoryTable.epoch(after: table.version)
+            for place in shapes.indices {
+                let name = GroupName("\(new.name).\(table.version).\(place + 1)")
+                shapes[place].name = name ?? shapes[place].name
+                shapes[place].epoch = record.firstEpoch
+            }
+        }
+        try create(record, shapes, copies: record.settings.copies ?? table.policy.copies)
+        for (shape, founders) in zip(shapes, founders) {
+            var group = try group(shape.name)
+            // `renew` brings the id that the founders derive.
+            (group.founders, group.incarnation) = (founders, 0)
+            table.put(group)
+        }
+    }
+
+    // MARK: Plans
+
+    func create(_ new: NewKeyspace, _ reports: Reports) -> PlanStep {
+        let name = new.name
+        guard table.keyspace(name) == nil else {
+            let late = table.groups.first { $0.keyspace == name && !$0.founders.isEmpty }
+            return late.map { .wait(.committing, for: "\($0.name) to have a leader") } ?? .done
+        }
+        var living: [NodeReport] = []
+        for node in table.nodes where node.mode != .left {
+            guard let report = reports.node(node.id), !report.isPresumed || report.silence != nil
+            else { return .wait(.planned, for: "news of node \(node.id)") }
+            if report.silence == nil { living.append(report) }
+        }
+        let exists = living.contains { $0.groups.contains { $0.keyspaceInName == name } }
+        if exists, !table.hadKeyspace(name) { return adopt(new, reports) }
+        let active = living.filter { table.node($0.id)?.mode == .active && $0.hasRoom }
+        let hosts = active.filter { $0.serves(name) }.map(\.id)
+        let count = max(1, min(new.record.settings.copies ?? table.policy.copies, active.count))
+        guard hosts.count >= count else {
+            return .wait(.planned, for: "\(count) nodes to open \(name); \(hosts.count) have")
+        }
+        let founders = new.groups.indices.map { group in
+            (0..<count).map { hosts[(group + $0) % hosts.count] }.sorted()
+        }
+        return .record(.foundKeyspace(new, founders: founders))
+    }
+
+    /// Lists the groups that a program has made before it had a directory.
+    private func adopt(_ new: NewKeyspace, _ reports: Reports) -> PlanStep {
+        var found = new
+        found.groups = []
+        var copies = table.policy.copies
+        for report in reports.groups where report.name.keyspaceInName == new.name {
+            let first = new.groups.first { $0.name == report.name }?.part
+            guard let part = report.owned ?? first else { continue }
+            copies = min(max(copies, report.voters.count), Membership.memberLimit / 2)
+            found.groups.append(
+                GroupShape(
+                    report.name, id: report.id, incarnation: report.incarnation,
+                    epoch: report.epoch, part: part))
+        }
+        if found.record.settings.copies == nil, copies != table.policy.copies {
+            found.record.settings.copies = copies
+        }
+        guard (try? check(found)) != nil else {
+            return .wait(.planned, for: "the groups of \(new.name) to own each key once")
+        }
+        return .record(.foundKeyspace(found, founders: []))
+    }
+
+    func delete(keyspace name: GroupName, _ reports: Reports) -> PlanStep {
+        guard table.keyspace(name) != nil else { return .done }
+        // Nodes delete only groups that were listed, and none that another group waits for.
+        for group in table.groups where group.keyspace == name {
+            guard let report = reports.group(group.name) else {
+                if group.founders.isEmpty { return .wait(.planned, for: "news of \(group.name)") }
+                continue
+            }
+            guard !report.leader.isNone, reports.node(report.leader)?.silence == nil else {
+                continue
+            }
+            if report.isSplitting || report.givesTo != nil || report.id != group.id
+                || report.epoch > group.epoch
+            {
+                return .wait(.planned, for: "the keys of \(group.name) to come to rest")
+            }
+        }
+        return .record(.removeKeyspace(name))
+    }
+}
