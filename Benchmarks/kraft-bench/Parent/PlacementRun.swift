@@ -107,7 +107,7 @@ struct PlacementRun {
             let end = number + 1 < groups ? KeyPart.position(of: UInt64(number + 1) * step) : nil
             return GroupShape(name(number), part: KeyPart(.hash, from: start, to: end))
         }
-        guard let keyspace = GroupName("accounts") else { throw BenchFailure("no name") }
+        let keyspace = DirectoryEntries.keyspace
         try take(
             .createKeyspace(
                 KeyspaceRecord(keyspace, kind: .consistentHash, placement: .hash), shapes, copies: 3

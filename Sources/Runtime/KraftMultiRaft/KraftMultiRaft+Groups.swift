@@ -149,7 +149,7 @@ extension KraftMultiRaft {
     }
 
     /// Runs `body` on the group's loop and waits until the call has ended.
-    private func onLoop(
+    func onLoop(
         _ name: GroupName, _ body: @escaping @Sendable (NodeDriver, DoneCall) -> Void
     ) async throws(KraftError) {
         try await runtime(of: name).result(of: DoneCall(group: name), body)

@@ -85,12 +85,12 @@ extension NodeDriver {
     }
 
     /// Removes a group, open or not. `call` ends when the removal is durable.
-    func removeGroup(_ name: GroupName, call: DoneCall) {
+    func removeGroup(_ name: GroupName, isReplaced: Bool = false, call: DoneCall) {
         guard isServing else { return call.fail(.notRunning(name)) }
         guard let slot = engine.slot(of: name), opening[name] == nil else {
             return call.fail(.noSuchGroup(name))
         }
-        guard engine.mayRemove(slot) else {
+        guard engine.mayRemove(slot, isReplaced: isReplaced) else {
             return call.fail(
                 KraftError(
                     .conflict,
@@ -102,7 +102,7 @@ extension NodeDriver {
         traps.forget(engine.id(of: slot))
         registry.remove(name)
         noteNews()
-        engine.removeGroup(slot, token: token, now: now)
+        engine.removeGroup(slot, isReplaced: isReplaced, token: token, now: now)
     }
 
     /// Stops or starts a group on this node.

@@ -1,6 +1,17 @@
 import KraftDirectory
 
 extension KraftMultiRaft {
+    /// Removes this node's replica of a group that the directory has removed, but none of a later group
+    /// with that name.
+    package func removeGroup(
+        _ name: GroupName, _ id: GroupID, isReplaced: Bool
+    ) async throws(KraftError) {
+        try await onLoop(name) { driver, call in
+            guard driver.engine.slot(of: id) != nil else { return call.fail(.noSuchGroup(name)) }
+            driver.removeGroup(name, isReplaced: isReplaced, call: call)
+        }
+    }
+
     /// Carries out an order of the directory's leader. Keys go on moving after this has returned.
     /// Throws `notFound` unless this node has all of the order's groups.
     ///

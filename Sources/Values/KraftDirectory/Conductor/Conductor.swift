@@ -56,7 +56,9 @@ package struct Conductor: Sendable {
         /// Create a group on this node, with these first voters.
         case found(GroupName, keyspace: GroupName, voters: [NodeID])
         /// Remove this node's replica of a group that no longer exists.
-        case delete(GroupName, GroupID)
+        ///
+        /// - `isReplaced`: see `Engine.mayRemove`.
+        case delete(GroupName, GroupID, isReplaced: Bool)
         /// The keyspace was deleted. If the table lists the name, that is another keyspace.
         case close(keyspace: GroupName)
         case limitMigrations(bytesPerSecond: UInt64)
@@ -191,7 +193,7 @@ package struct Conductor: Sendable {
     private mutating func chores(_ seen: Observation) -> [Effect] {
         guard table.version > Epoch(0) else { return [] }
         var effects = seen.groups.filter { table.isRemoved($0.id) }.map {
-            Effect.delete($0.name, $0.id)
+            Effect.delete($0.name, $0.id, isReplaced: table.group($0.name) != nil)
         }
         for group in table.groups where group.founders.contains(seen.node) {
             guard let keyspace = group.keyspace, seen.serves.contains(keyspace),

@@ -202,10 +202,18 @@ extension Engine {
     /// a higher incarnation. `token` completes when that is durable. The slot is invalid at once,
     /// unless this is refused with `conflict`, because `mayRemove` says no.
     public mutating func removeGroup(_ slot: GroupSlot, token: RequestToken, now: Instant) {
+        removeGroup(slot, isReplaced: false, token: token, now: now)
+    }
+
+    package mutating func removeGroup(
+        _ slot: GroupSlot, isReplaced: Bool, token: RequestToken, now: Instant
+    ) {
         let slot = slot.rawValue
         precondition(groups.isLive(slot), "removes a group that doesn't exist")
         guard !isFenced else { return refuse(.local(token), .nodeStopped) }
-        guard mayRemove(GroupSlot(rawValue: slot)) else { return refuse(.local(token), .conflict) }
+        guard mayRemove(GroupSlot(rawValue: slot), isReplaced: isReplaced) else {
+            return refuse(.local(token), .conflict)
+        }
         groups.noteRemoval(of: groups[slot].name, incarnation: groups[slot].incarnation)
         if groups[slot].beginning.origin != nil {
             groups.noteFormer(groups[slot].raft.replica.id, of: groups[slot].id)

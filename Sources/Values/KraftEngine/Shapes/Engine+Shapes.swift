@@ -321,9 +321,13 @@ extension Engine {
     /// Not before a majority has the first state of the group that was split off last, because any replica
     /// may have to repeat the split. Also not while keys are on their way to or from another group, because
     /// that group waits for this one.
-    public func mayRemove(_ slot: GroupSlot) -> Bool {
+    public func mayRemove(_ slot: GroupSlot) -> Bool { mayRemove(slot, isReplaced: false) }
+
+    /// - `isReplaced`: another group has its name by now. So it has ended all its splits and hand-overs,
+    ///   even if this replica was away and can never learn that.
+    package func mayRemove(_ slot: GroupSlot, isReplaced: Bool) -> Bool {
         guard !keepsForChild(slot.rawValue) else { return false }
-        guard let shape = groups[slot.rawValue].shape else { return true }
+        guard let shape = groups[slot.rawValue].shape, !isReplaced else { return true }
         let id = groups[slot.rawValue].id
         for handOver in handOvers.all {
             guard let giver = groups.slot(of: handOver.giver),
