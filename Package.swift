@@ -48,6 +48,7 @@ let package = Package(
     products: [
         .library(name: "Kraft", targets: ["Kraft"]),
         .library(name: "KraftMultiRaft", targets: ["KraftMultiRaft"]),
+        .library(name: "KraftServer", targets: ["KraftServer", "Kraft"]),
         .library(name: "KraftClient", targets: ["KraftClient"]),
         // Released programs that depend on this product alone import KraftEngine.
         .library(name: "KraftKeyValue", targets: ["KraftKeyValue", "KraftEngine"]),
@@ -111,19 +112,19 @@ let package = Package(
         // For programs outside the cluster. Links no engine.
         module("Sources/Runtime/KraftClient", ["KraftKeyspaces", "KraftHTTPClient"]),
 
-        module(
-            "Sources/Server/KraftServer",
-            ["KraftMultiRaft", "KraftKeyValue", "KraftDirectory", "KraftHTTP", "KraftRedis"]),
+        module("Sources/Server/KraftServer", ["KraftMultiRaft", "KraftHTTP"]),
 
         module("Sources/Services/KeyValue/KraftKeyValue", ["KraftMachines"], busy),
         module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"], busy),
+        module("Sources/Services/KeyValue/KraftKeyValueService", ["KraftServer", "KraftRedis"]),
 
         // The demo's writes, and what must be there after them.
         module("Sources/Programs/KraftLoad", ["KraftLoop", "KraftRedis"], busy),
         program(
             "Sources/Programs/kraft-node",
             [
-                "KraftServer", "KraftLoad", "KraftHTTPClient", "CKraftVersion", argumentParser,
+                "KraftKeyValueService", "KraftLoad", "KraftHTTPClient", "CKraftVersion",
+                argumentParser,
                 .product(name: "Yams", package: "Yams", condition: .when(traits: ["Tools"])),
             ]),
 

@@ -40,6 +40,7 @@ class MachineBox: @unchecked Sendable {
     func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
         preconditionFailure("abstract")
     }
+    var size: StateSize? { preconditionFailure("abstract") }
     /// Takes another box's state over. False if it is of another type.
     func adopt(_ other: MachineBox) -> Bool { preconditionFailure("abstract") }
 
@@ -110,6 +111,7 @@ final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @unchecked 
     override func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
         machine.bordersInPart(part, every: byteCount)
     }
+    override var size: StateSize? { machine.sizeOfState }
     override func adopt(_ other: MachineBox) -> Bool {
         guard let other = other as? TypedMachineBox<S> else { return false }
         machine = other.machine

@@ -1,13 +1,14 @@
 import Foundation
 import KraftDirectory
-import KraftKeyValue
 import KraftMultiRaft
 import Synchronization
 
 /// Answers requests about the cluster, its groups and its health.
 final class ClusterHandler: Sendable {
     private let manager: KraftMultiRaft
-    private let directory: RoutingDirectory
+    private let dispatcher: Dispatcher
+    private let relay: Relay
+    private let services: [any KraftService]
     private let keeper: DirectoryKeeper
     private let book: AddressBook
     /// Not the directory's: how often clients ask must not change what placement measures.
@@ -15,13 +16,37 @@ final class ClusterHandler: Sendable {
     private let startingLogs = Mutex(StartingLogs())
 
     init(
-        manager: KraftMultiRaft, directory: RoutingDirectory, keeper: DirectoryKeeper,
-        book: AddressBook
+        _ server: KraftServer, _ services: [any KraftService], _ keeper: DirectoryKeeper
     ) {
-        self.manager = manager
-        self.directory = directory
-        self.keeper = keeper
-        self.book = book
+        (manager, book, relay) = (server.kraft, server.book, server.relay)
+        (dispatcher, self.services, self.keeper) = (server.dispatcher, services, keeper)
+    }
+
+    var routes: [HTTPRoute] {
+        [
+            HTTPRoute("GET", "/healthz", options: .whileStopping) { _ in try self.liveness() },
+            HTTPRoute("GET", "/readyz") { _ in try await self.readiness() },
+            HTTPRoute("GET", "/metrics", options: .whileStopping) { _ in await self.metrics() },
+            HTTPRoute("GET", "/v1/health") { _ in await self.health() },
+            HTTPRoute("GET", "/v1/cluster/info") { _ in .json(await self.view().info) },
+            HTTPRoute("GET", "/v1/cluster/members") { _ in .json(await self.view().members) },
+            HTTPRoute("GET", "/v1/cluster/sharding", parameters: ["keyspace"]) {
+                try await self.sharding($0)
+            },
+            HTTPRoute("POST", "/v1/cluster/init") {
+                try $0.checkNoFields()
+                return try await self.initialize(deadline: $0.deadline)
+            },
+            HTTPRoute("GET", "/v1/groups") { _ in await self.groups() },
+            HTTPRoute("GET", "/v1/groups/{group}") { try await self.group($0.group()) },
+            HTTPRoute("POST", "/v1/groups/{group}/transfer") {
+                try await self.transfer($0.group(), TransferBody($0.body), timeout: $0.timeout)
+            },
+            HTTPRoute("POST", "/v1/groups/{group}/snapshot") {
+                try $0.checkNoFields()
+                return try await self.snapshot($0.group(), timeout: $0.timeout)
+            },
+        ]
     }
 
     /// To be called when the node's groups are open, before anybody asks whether it is ready.
@@ -39,47 +64,54 @@ final class ClusterHandler: Sendable {
         return rates.withLock { $0.look(counters, now: .now) }
     }
 
-    func info(http: String) async -> HTTPAnswer { .json(await view(http).info) }
-
-    func members(http: String) async -> HTTPAnswer { .json(await view(http).members) }
-
-    private func view(_ http: String) async -> ClusterView {
+    private func view() async -> ClusterView {
         ClusterView(
-            status: await manager.status(), http: http, epoch: directory.current?.version,
-            table: await keeper.newestTable(), directoryLeader: directory.leader(of: .directory),
+            status: await manager.status(), http: book.own, epoch: mainTable?.router.version,
+            table: await keeper.newestTable(),
+            directoryLeader: manager.keyspaces.leader(of: .directory),
             nowUnixMilliseconds: Int64(Date().timeIntervalSince1970 * 1_000))
     }
 
-    /// Which group owns which keys, and how large those are that are on this node.
-    func sharding() async throws(HTTPFault) -> ShardingView {
-        directory.learn(await manager.claims())
-        guard let router = directory.current else {
+    /// The keyspace that is meant if a request names none.
+    private var mainTable: KeyspaceTable? {
+        manager.keyspaces.table(named: "kv") ?? manager.keyspaces.tables.min { $0.name < $1.name }
+    }
+
+    /// Which group of a keyspace owns which keys. Other nodes are asked about groups that aren't here.
+    private func sharding(_ request: ServerRequest) async throws(HTTPFault) -> HTTPAnswer {
+        await manager.learnClaims()
+        let name = request.parameters["keyspace"]
+        guard let table = name.map(manager.keyspaces.table(named:)) ?? mainTable else {
             var fault = HTTPFault(
                 .unavailable, "this node has not learned the cluster's routing yet")
+            if let name, mainTable != nil {
+                fault = .notFound("keyspace: there is no '\(name.prefix(128))'")
+            }
             fault.elsewhere = .anyHolder
             throw fault
         }
-        let status = await manager.status()
-        let rates = await readRates()
-        var shards: [GroupName: ShardingView.Shard] = [:]
-        for group in status.groups {
-            shards[group.name] = ShardingView.Shard(
-                leader: group.leader, replicas: group.voters, size: await size(of: group.name),
+        let groups = await manager.status().groups
+        let (rates, sizes) = (await readRates(), await manager.sizes(of: groups.map(\.name)))
+        var view = ShardingView(router: table.router, groups: [:], leader: manager.keyspaces.leader)
+        for group in groups {
+            view.groups[group.name] = ShardingView.Shard(
+                leader: group.leader, replicas: group.voters, size: sizes[group.name],
                 writesPerSecond: rates[group.name] ?? 0)
         }
-        return ShardingView(router: router, groups: shards, leader: directory.leader)
-    }
-
-    /// The size of this node's replica; nil if it has none of the group's data.
-    private func size(of name: GroupName) async -> GroupMeters.Size? {
-        guard let group = try? manager.group(name.string, of: KeyValueStore.self),
-            case .size(let keyCount, let bytes) = try? await group.read(.size, .local)
-        else { return nil }
-        return GroupMeters.Size(keyCount: keyCount, byteCount: bytes)
+        if !request.isForwarded, !view.missing.isEmpty {
+            // Nodes of format 3 have only this keyspace, and don't know the parameter.
+            var parameters = QueryParameters()
+            if table.name != "kv" { parameters.set("keyspace", to: table.name) }
+            view.add(await relay.askOthers(request.path, parameters, timeout: request.timeout))
+        }
+        (view.name, view.names) = (table.name, manager.keyspaces.tables.map(\.name).sorted())
+        return .json(view.json)
     }
 
     func groups() async -> HTTPAnswer {
-        let parts = directory.current?.partsByGroup ?? [:]
+        let parts = manager.keyspaces.tables.reduce(into: [GroupName: KeyPart]()) { all, table in
+            all.merge(table.router.partsByGroup) { first, _ in first }
+        }
         var groups: [JSON] = []
         for group in await manager.status().groups where !group.name.isInternal {
             groups.append(await view(group, routed: parts[group.name]).json)
@@ -90,12 +122,12 @@ final class ClusterHandler: Sendable {
     func group(_ name: GroupName) async throws(HTTPFault) -> HTTPAnswer {
         do throws(KraftError) {
             let status = try await manager.status(of: name.string)
-            let part = directory.owns(name) ? directory.current?.part(of: name) : nil
+            let part = manager.isRouted(name) ? manager.router(of: name)?.part(of: name) : nil
             var shown = await view(status, routed: part)
             shown.isDetailed = true
             return .json(shown.json)
         } catch {
-            throw await .ofGroup(error, name, isRouted: directory.owns(name), book)
+            throw await .ofGroup(error, name, isRouted: manager.isRouted(name), book)
         }
     }
 
@@ -117,7 +149,7 @@ final class ClusterHandler: Sendable {
             {
                 throw .inGroup(name, .notFound, "to: node \(body.to) is not a member")
             }
-            throw await .ofGroup(error, name, isRouted: directory.owns(name), book)
+            throw await .ofGroup(error, name, isRouted: manager.isRouted(name), book)
         }
         return .json(["group": .string(name.string), "leader": .node(body.to)])
     }
@@ -130,7 +162,7 @@ final class ClusterHandler: Sendable {
                 "index": .unsigned(taken.index.rawValue), "bytes": .unsigned(taken.byteCount),
             ])
         } catch {
-            throw await .ofGroup(error, name, isRouted: directory.owns(name), book)
+            throw await .ofGroup(error, name, isRouted: manager.isRouted(name), book)
         }
     }
 
@@ -144,7 +176,7 @@ final class ClusterHandler: Sendable {
         repeat {
             try? await Task.sleep(for: .milliseconds(50))
             let held = await manager.status().groups.count { !$0.name.isInternal }
-            guard !isNew || held >= directory.current?.holders.count ?? 1 else { continue }
+            guard !isNew || held >= manager.keyHolders.count else { continue }
             isReady = (try? await readiness()) != nil
         } while !isReady && deadline - .now > .milliseconds(200) && !Task.isCancelled
         return .json(["founded": .bool(isNew), "ready": .bool(isReady)])
@@ -172,12 +204,13 @@ final class ClusterHandler: Sendable {
             throw HTTPFault(.unavailable, obstacle)
         }
         // The first requests find the groups that own their keys now.
-        directory.learn(await manager.claims())
-        guard let router = directory.current else {
-            throw HTTPFault(.unavailable, "this node has not joined the cluster yet")
+        await manager.learnClaims()
+        guard !dispatcher.table.isIncomplete else { throw RouteTable.starting }
+        for service in services {
+            if let obstacle = await service.obstacle() { throw HTTPFault(.unavailable, obstacle) }
         }
         let held = Set(status.groups.map(\.name))
-        let isWhole = router.holders.allSatisfy { held.contains(router.owners[$0].group) }
+        let isWhole = manager.keyHolders.allSatisfy(held.contains)
         guard isWhole || PassingOn.canPass(to: status.peers) else {
             throw HTTPFault(
                 .unavailable, "no other node is reachable that may hold the other groups")

@@ -1,6 +1,7 @@
 import Foundation
 import Testing
 
+@testable import KraftKeyValueService
 @testable import KraftServer
 @testable import kraft_node
 

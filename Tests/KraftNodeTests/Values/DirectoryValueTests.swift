@@ -129,10 +129,10 @@ private func entries(_ count: UInt32, hasLeft: NodeID? = nil) -> [DirectoryEntri
             NodeReport(1, groups: names + [merged]),
             (names + [merged]).map { GroupReport(group($0)) }, at: .zero)
         _ = steward.next(directory, at: .zero)
-        let routing = RoutingDirectory(router)
-        routing.learn(steward.leaders)
+        let routing = Keyspaces()
+        routing.learn(leaders: steward.leaders.hints.map { ($0.group, $0.leader) })
         #expect(routing.leader(of: merged) == 1)
-        routing.learn(directory.table)
+        routing.forgetLeaders { directory.table.group($0) == nil }
         #expect(routing.leader(of: merged) == nil)
         #expect(routing.leader(of: names[0]) == 1)
     }

@@ -2,16 +2,25 @@ import KraftKeyValue
 import KraftMultiRaft
 import Testing
 
+@testable import KraftKeyValueService
 @testable import KraftServer
 
-private func endpoint(_ request: String) throws -> Endpoint {
-    let parts = request.split(separator: " ")
-    return try Endpoint(method: String(parts[0]), path: parts[1])
+private func found(_ line: String) throws(HTTPFault) -> (route: HTTPRoute, request: ServerRequest) {
+    let parts = line.split(separator: " ")
+    return try TestRoutes.request(String(parts[0]), parts[1])
 }
 
-private func status(_ request: String) -> Int {
+private func work(_ line: String) throws(HTTPFault) -> KeyRequest? {
+    try TestRoutes.call(try found(line))?.work
+}
+
+/// 200 if the request gets as far as the node.
+private func status(_ line: String) async -> Int {
     do {
-        _ = try endpoint(request)
+        let (route, request) = try found(line)
+        if route === KeyAction.strayRoute { return try await route.answer(request).status }
+        if request.path.hasPrefix("/v1/groups/") { _ = try request.group() }
+        _ = try work(line)
         return 200
     } catch {
         return (error as? HTTPFault)?.status ?? 0
@@ -22,18 +31,16 @@ private func status(_ request: String) -> Int {
 struct EndpointTests {
     @Test("keys are percent-encoded bytes of one segment")
     func keys() throws {
-        #expect(try endpoint("GET /v1/kv/a") == .getKey(#require(KeyValueStore.Key("a"))))
-        #expect(try endpoint("PUT /v1/kv/a%2Fb") == .putKey(#require(KeyValueStore.Key("a/b"))))
+        func key(_ bytes: some Sequence<UInt8>) throws -> KeyValueStore.Key {
+            try #require(KeyValueStore.Key(Array(bytes)))
+        }
+        #expect(try work("GET /v1/kv/a") == .read(key("a".utf8), .linearizable))
+        #expect(try work("PUT /v1/kv/a%2Fb") == .write(.put(key("a/b".utf8), value: [])))
+        #expect(try work("DELETE /v1/kv/%00%ff") == .write(.delete(key([0, 255]))))
         #expect(
-            try endpoint("DELETE /v1/kv/%00%ff")
-                == .deleteKey(#require(KeyValueStore.Key([0, 255]))))
-        #expect(
-            try endpoint("POST /v1/kv/append/append")
-                == .appendKey(#require(KeyValueStore.Key("append"))))
-        #expect(
-            try endpoint("POST /v1/kv/n/increment")
-                == .incrementKey(#require(KeyValueStore.Key("n"))))
-        #expect(try endpoint("GET /v1/kv/a+b") == .getKey(#require(KeyValueStore.Key("a+b"))))
+            try work("POST /v1/kv/append/append") == .write(.append(key("append".utf8), value: [])))
+        #expect(try work("POST /v1/kv/n/increment") == .write(.increment(key("n".utf8), by: 1)))
+        #expect(try work("GET /v1/kv/a+b") == .read(key("a+b".utf8), .linearizable))
     }
 
     @Test(
@@ -42,49 +49,36 @@ struct EndpointTests {
             "GET /v1/kv/", "GET /v1/kv/a/b", "PUT /v1/kv/a/", "GET /v1/kv/%2", "GET /v1/kv/%zz",
             "GET /v1/kv/sch\u{F6}n",
         ])
-    func badKeys(request: String) {
-        #expect(status(request) == 400)
+    func badKeys(request: String) async {
+        #expect(await status(request) == 400)
     }
 
     @Test("a key may have 4,096 bytes and no more")
-    func keyLength() {
+    func keyLength() async {
         let key = String(repeating: "%61", count: 4_096)
-        #expect(status("GET /v1/kv/\(key)") == 200)
-        #expect(status("GET /v1/kv/\(key)a") == 400)
+        #expect(await status("GET /v1/kv/\(key)") == 200)
+        #expect(await status("GET /v1/kv/\(key)a") == 400)
     }
 
     @Test("the built paths of the contract are known")
-    func built() throws {
-        let name = try #require(GroupName("kv-0"))
-        let expected: [(String, Endpoint)] = [
-            ("GET /v1/kv", .scanKeys), ("GET /v1/cluster/info", .clusterInfo),
-            ("GET /v1/cluster/members", .clusterMembers),
-            ("GET /v1/cluster/sharding", .clusterSharding), ("GET /v1/groups", .groups),
-            ("GET /v1/groups/kv-0", .group(name)),
-            ("POST /v1/groups/kv-0/transfer", .transferGroup(name)), ("GET /v1/health", .health),
-            ("POST /v1/sessions", .openSession),
-            ("POST /v1/groups/kv-0/members", .changeMembers(name)),
-            ("POST /v1/groups/kv-0/step-down", .stepDown(name)),
-            ("POST /v1/groups/kv-0/elect", .elect(name)),
-            ("POST /v1/groups/kv-0/snapshot", .snapshotGroup(name)),
-            ("POST /v1/groups/kv-0/split", .splitGroup(name)),
-            ("POST /v1/groups/kv-0/merge", .mergeGroup(name)),
-            ("POST /v1/groups/kv-0/move", .moveKeys(name)), ("GET /v1/plans", .plans),
-            ("GET /v1/plans/kv-0@1.2", .plan("kv-0@1.2")),
-            ("GET /v1/plans/kv-0%401.2", .plan("kv-0@1.2")), ("GET /v1/plans/7", .plan("7")),
-            ("DELETE /v1/plans/7", .cancelPlan("7")),
-            ("POST /v1/cluster/join", .joinCluster), ("POST /v1/cluster/leave", .leaveCluster),
-            ("POST /v1/cluster/maintenance", .setMaintenance),
-            ("POST /v1/cluster/rebalance", .rebalance),
-            ("POST /v1/groups/kv-0/replication", .replicateGroup(name)),
-            ("DELETE /v1/groups/kv-0/replication", .cancelReplication(name)),
-            ("GET /v1/cluster/migrations", .migrations), ("POST /v1/cluster/migrations", .migrate),
-            ("DELETE /v1/cluster/migrations/3", .cancelMigration("3")),
-            ("GET /v1/cluster/policy", .policy), ("POST /v1/cluster/policy", .setPolicy),
-            ("GET /healthz", .liveness), ("GET /readyz", .readiness), ("GET /metrics", .metrics),
-            ("POST /v1/txn", .transact),
+    func built() async throws {
+        let lines = [
+            "GET /v1/cluster/info", "GET /v1/cluster/members", "GET /v1/cluster/sharding",
+            "GET /v1/groups", "GET /v1/groups/kv-0", "POST /v1/groups/kv-0/transfer",
+            "GET /v1/health", "POST /v1/groups/kv-0/members", "POST /v1/groups/kv-0/step-down",
+            "POST /v1/groups/kv-0/elect", "POST /v1/groups/kv-0/snapshot",
+            "POST /v1/groups/kv-0/split", "POST /v1/groups/kv-0/merge", "POST /v1/groups/kv-0/move",
+            "GET /v1/plans", "GET /v1/plans/kv-0@1.2", "GET /v1/plans/kv-0%401.2",
+            "GET /v1/plans/7", "DELETE /v1/plans/7", "POST /v1/cluster/join",
+            "POST /v1/cluster/leave", "POST /v1/cluster/maintenance", "POST /v1/cluster/rebalance",
+            "POST /v1/groups/kv-0/replication", "DELETE /v1/groups/kv-0/replication",
+            "GET /v1/cluster/migrations", "POST /v1/cluster/migrations",
+            "DELETE /v1/cluster/migrations/3", "GET /v1/cluster/policy", "POST /v1/cluster/policy",
+            "GET /healthz", "GET /readyz", "GET /metrics",
         ]
-        for (request, wanted) in expected { #expect(try endpoint(request) == wanted) }
+        for line in lines { #expect(await status(line) == 200, "\(line)") }
+        #expect(try found("GET /v1/plans/kv-0%401.2").request.text(at: 0) == "kv-0@1.2")
+        #expect(try found("POST /v1/groups/kv-0/split").request.group() == GroupName("kv-0"))
     }
 
     @Test(
@@ -95,8 +89,8 @@ struct EndpointTests {
             "GET /v1/groups/a/explain", "POST /v1/queues/q/enqueue", "GET /v1/queues/q/stats",
             "PUT /v1/vectors/c/1", "POST /v1/vectors/c/search",
         ])
-    func notImplemented(request: String) {
-        #expect(status(request) == 501)
+    func notImplemented(request: String) async {
+        #expect(await status(request) == 501)
     }
 
     @Test(
@@ -105,21 +99,20 @@ struct EndpointTests {
             "GET /v1", "GET /v2/kv/a", "GET /favicon.ico", "GET /v1/cluster", "GET /v1/cluster/x",
             "GET /v1/groups/a/b", "GET /healthz/x", "GET //v1/kv/a", "POST /v1/sessions/7",
         ])
-    func unknown(request: String) {
-        #expect(status(request) == 404)
+    func unknown(request: String) async {
+        #expect(await status(request) == 404)
     }
 
     @Test(
         "a method that the path doesn't have is a bad request",
         arguments: [
-            "POST /v1/kv", "POST /v1/kv/a", "PATCH /v1/kv/a", "GET /v1/kv/a/append",
+            "POST /v1/kv/a", "PATCH /v1/kv/a", "GET /v1/kv/a/append",
             "PUT /v1/groups",
             "POST /healthz", "GET /v1/groups/a/transfer", "POST /v1/cluster/info",
             "GET /v1/groups/a/snapshot",
-            "GET /v1/sessions", "DELETE /v1/sessions",
         ])
-    func wrongMethod(request: String) {
-        #expect(status(request) == 400)
+    func wrongMethod(request: String) async {
+        #expect(await status(request) == 400)
     }
 
     @Test(
@@ -128,9 +121,9 @@ struct EndpointTests {
             "..", ".", "a%2Fb", "a%00", "%20", "a%0Ab", "%F0%9F%92%A9", "%ff", "a%22b",
             String(repeating: "a", count: 129), "",
         ])
-    func hostileNames(name: String) {
-        #expect(status("GET /v1/groups/\(name)") == 400)
-        #expect(status("POST /v1/groups/\(name)/transfer") == 400)
+    func hostileNames(name: String) async {
+        #expect(await status("GET /v1/groups/\(name)") == 400)
+        #expect(await status("POST /v1/groups/\(name)/transfer") == 400)
     }
 }
 

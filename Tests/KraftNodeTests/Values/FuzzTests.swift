@@ -4,6 +4,7 @@ import KraftMultiRaft
 import KraftTestKit
 import Testing
 
+@testable import KraftKeyValueService
 @testable import KraftServer
 @testable import kraft_node
 
@@ -52,11 +53,9 @@ struct RequestFuzzTests {
             let path = mutator.text(RequestFuzzTests.paths)
             let query = mutator.text(RequestFuzzTests.queries)
             do throws(HTTPFault) {
-                let endpoint = try Endpoint(method: method, path: path[...])
-                try check(endpoint, method, path, mutator.seed)
-                let parameters = try QueryParameters(query[...], known: endpoint.parameterNames)
-                _ = try parameters.timeout()
-                _ = try KeyRequest(endpoint, parameters, body: [1])
+                let found = try TestRoutes.request(method, path[...], query: query[...], body: [1])
+                _ = try found.request.parameters.timeout()
+                try check(try TestRoutes.call(found)?.work, path, mutator.seed)
             } catch {
                 try check(error, mutator.seed)
             }
@@ -65,12 +64,12 @@ struct RequestFuzzTests {
 
     /// A key that was understood is the one that its canonical path names.
     private func check(
-        _ endpoint: Endpoint, _ method: String, _ path: String, _ seed: UInt64
+        _ work: KeyRequest?, _ path: String, _ seed: UInt64
     ) throws(HTTPFault) {
-        guard case .getKey(let key) = endpoint else { return }
-        let again = try Endpoint(
-            method: method, path: "/v1/kv/\(PercentCoding.encode(key.bytes))"[...])
-        #expect(again == endpoint, "\(path); \(FuzzRounds.reproduction(seed))")
+        guard let key = work?.key else { return }
+        let again = try TestRoutes.call(
+            try TestRoutes.request("GET", "/v1/kv/\(PercentCoding.encode(key.bytes))"[...]))
+        #expect(again?.work.key == key, "\(path); \(FuzzRounds.reproduction(seed))")
     }
 
     private func check(_ fault: HTTPFault, _ seed: UInt64) throws {

@@ -4,6 +4,7 @@ import KraftMultiRaft
 import Testing
 
 @testable import KraftHTTP
+@testable import KraftKeyValueService
 @testable import KraftServer
 
 @Suite("Answers")
@@ -104,7 +105,7 @@ struct HTTPValueTests {
             let text = "PUT /v1/kv/a HTTP/1.1\r\nHost: x\r\n\(field)\r\n"
             Array(text.utf8).withUnsafeBytes { stream.receive($0) }
             #expect(stream.next() == .head)
-            try RequestHead(stream.head).checkBodyLength(stream.head)
+            try RequestHead(stream.head, TestRoutes.table).checkBodyLength(stream.head)
         }
         let limit = KeyValueStore.valueSizeLimitBytes
         try check("Content-Length: \(limit)\r\n")
@@ -126,9 +127,9 @@ struct HTTPValueTests {
                 let text = "\(method) \(target) HTTP/1.1\r\nHost: x\r\n\r\n"
                 Array(text.utf8).withUnsafeBytes { stream.receive($0) }
                 #expect(stream.next() == .head)
-                guard let plain = Endpoint(plain: stream.head) else { continue }
+                guard let plain = TestRoutes.table.route(plain: stream.head) else { continue }
                 let path = target.prefix { $0 != "?" }
-                #expect(try Endpoint(method: method, path: path) == plain, "\(target)")
+                #expect(try TestRoutes.table.route(method, path) === plain, "\(target)")
             }
         }
     }
@@ -139,10 +140,10 @@ struct HTTPValueTests {
         let text = "HEAD /v1/kv/a?consistency=local HTTP/1.1\r\nHost: x\r\n\r\n"
         Array(text.utf8).withUnsafeBytes { stream.receive($0) }
         #expect(stream.next() == .head)
-        let request = try RequestHead(stream.head)
+        let call = try TestRoutes.call(stream.head)
         let key = try #require(KeyValueStore.Key("a"))
-        #expect(request.endpoint == .getKey(key))
-        #expect(PassedRequest(stream.head, request.parameters, body: []).method == "GET")
+        #expect(call?.work == .read(key, .local))
+        #expect(call?.request.method == "GET")
     }
 
     @Test("dates are written as HTTP wants them")
@@ -187,10 +188,9 @@ struct KeyRequestTests {
         _ method: String, _ target: String, body: [UInt8] = []
     ) throws -> KeyRequest? {
         let parts = target.split(separator: "?", maxSplits: 1)
-        let endpoint = try Endpoint(method: method, path: parts[0])
-        let parameters = try QueryParameters(
-            parts.count > 1 ? parts[1] : "", known: endpoint.parameterNames)
-        return try KeyRequest(endpoint, parameters, body: body)
+        let query = parts.count > 1 ? parts[1] : ""
+        return try TestRoutes.call(TestRoutes.request(method, parts[0], query: query, body: body))?
+            .work
     }
 
     @Test("become commands of the store")
@@ -350,16 +350,17 @@ struct StaleRouteTests {
         #expect(attempts == 1)
     }
 
-    @Test("teach the directory newer epochs only")
+    @Test("teach the table newer epochs only")
     func learning() throws {
-        let directory = RoutingDirectory(try .hash(groups: [group], hashing: .tags))
+        let table = KeyspaceTable(
+            "kv", first: try .hash(groups: [group], hashing: .tags), lockedReply: [], owner: nil)
         let all = KeyPart(allOf: .slots(1))
-        func learn(_ epoch: UInt64) -> Bool {
-            directory.learn([Claim(group: group, epoch: Epoch(epoch), part: all)])
+        func learn(_ epoch: UInt64) throws -> Bool {
+            try table.learn([Claim(group: group, epoch: Epoch(epoch), part: all)])
         }
-        #expect(!learn(1))
-        #expect(learn(4))
-        #expect(try directory.route([1]).epoch == Epoch(4))
-        #expect(!learn(2))
+        #expect(try !learn(1))
+        #expect(try learn(4))
+        #expect(table.route([1]).route.epoch == Epoch(4))
+        #expect(try !learn(2))
     }
 }

@@ -17,7 +17,7 @@ private func peer(
 }
 
 private let elsewhere = HTTPAnswer(
-    status: 503, headers: [.init(name: PassedRequest.elsewhereHeader, value: "true")], body: [])
+    status: 503, headers: [.init(name: ServerRequest.elsewhereHeader, value: "true")], body: [])
 private let fine = HTTPAnswer(status: 200, body: [1])
 
 /// Passes a request on to nodes 1, 2, …, which deliver so; the answer, or the fault, and who was
@@ -26,7 +26,7 @@ private func pass(
     _ deliveries: [PassingOn.Delivery], method: String = "PUT", status: Int = 503,
     deadline: ContinuousClock.Instant = .now + .seconds(5)
 ) async -> (outcome: Result<HTTPAnswer, HTTPFault>, asked: Int) {
-    let request = PassedRequest(method: method, path: "/x", parameters: QueryParameters())
+    let request = ServerRequest(method: method, path: "/x", parameters: QueryParameters())
     let candidates = deliveries.indices.map {
         NodeID(UInt32($0 + 1))
     }
@@ -124,7 +124,7 @@ struct PassingOnTests {
     func target() throws {
         let parameters = try QueryParameters(
             "if_version=7&timeout_ms=5000&consistency=a%2Fb", known: ["if_version", "consistency"])
-        let request = PassedRequest(method: "GET", path: "/v1/kv/a%2Fb", parameters: parameters)
+        let request = ServerRequest(method: "GET", path: "/v1/kv/a%2Fb", parameters: parameters)
         #expect(
             request.target(timeout: .milliseconds(1_234))
                 == "/v1/kv/a%2Fb?if_version=7&consistency=a%2Fb&timeout_ms=1234")
@@ -134,7 +134,7 @@ struct PassingOnTests {
     @Test("travel as HTTP, and so do their answers, of which the client gets what matters to it")
     func bytes() throws {
         let parameters = try QueryParameters("if_version=7", known: ["if_version"])
-        let request = PassedRequest(
+        let request = ServerRequest(
             method: "PUT", path: "/v1/kv/a%2Fb", parameters: parameters,
             headers: [.init(name: "Kraft-Session", value: "s")], body: [0, 255])
         let bytes = try #require(request.bytes(timeout: .seconds(1), from: 4))

@@ -3,24 +3,17 @@ import KraftMultiRaft
 import Testing
 
 @testable import KraftHTTP
+@testable import KraftKeyValueService
 @testable import KraftServer
 
 @Suite("No condition is ignored")
 struct PreconditionTests {
-    private func parse(_ line: String, _ fields: [String]) -> HTTPHead {
-        var stream = HTTPServerStream()
-        let text = "\(line) HTTP/1.1\r\n\(fields.map { $0 + "\r\n" }.joined())\r\n"
-        Array(text.utf8).withUnsafeBytes { stream.receive($0) }
-        #expect(stream.next() == .head)
-        return stream.head
-    }
-
     /// The status of a request when the key has this version, and the store judges the command.
     private func status(_ line: String, _ fields: [String], at version: UInt64) throws -> Int {
-        let head = try RequestHead(parse(line, fields))
+        let head = try #require(try TestRoutes.call(TestRoutes.head(line, fields)))
+        let isWrite = head.request.method != "GET"
         let (group, actual) = (try #require(GroupName("g")), LogIndex(version))
-        let request = try #require(
-            try KeyRequest(head.endpoint, head.parameters, body: [], condition: head.condition))
+        let request = head.work
         var holds = true
         switch request {
         case .write(.put(_, _, let wanted?, _)), .write(.delete(_, let wanted?)):
@@ -31,7 +24,7 @@ struct PreconditionTests {
         }
         var answer: HTTPAnswer
         do throws(HTTPFault) {
-            if head.endpoint.isWrite {
+            if isWrite {
                 let reply: KeyValueStore.Reply =
                     holds ? .written(version: LogIndex(99)) : .conflict(.version(actual: actual))
                 answer = try KeyRequest.answer(reply, group: group, index: LogIndex(99))
@@ -42,7 +35,7 @@ struct PreconditionTests {
             }
         } catch { answer = .fault(error) }
         let preconditions = try #require(head.preconditions)
-        return preconditions.applied(to: answer, isRead: !head.endpoint.isWrite).status
+        return preconditions.applied(to: answer, isRead: !isWrite).status
     }
 
     /// Headers, and the statuses of a write and of a read for the versions 0, 5 and 6.
@@ -90,37 +83,37 @@ struct PreconditionTests {
             ["If-None-Match: "], [#"If-Match: "5"#], [#"If-Match: "5" "6""#], ["If-Match: W/"],
             [#"If-None-Match: *, "5""#], ["If-Match: \(many)"], ["If-Match: *", "If-Match: *"],
         ]
-        let others = ["POST /v1/txn", "GET /v1/kv", "POST /v1/cluster/leave"]
+        let others = ["GET /v1/groups", "POST /v1/cluster/leave"]
         let requests =
             onKeys.flatMap { [("PUT /v1/kv/k", $0), ("GET /v1/kv/k", $0)] }
             + others.map { ($0, ["If-Match: *"]) }
         for (line, fields) in requests {
             let fault = #expect(throws: HTTPFault.self, "\(line) \(fields)") {
-                try RequestHead(parse(line, fields))
+                try TestRoutes.call(TestRoutes.head(line, fields))
             }
             #expect(fault?.status == 400)
             #expect(fault?.message.hasPrefix(fields[0].prefix { $0 != ":" }) == true)
         }
         let plain = ["Content-Length: 0", "Content-Type: a/b", "Iffy: 1", "I: 1", "Keep-Alive: 1"]
-        #expect(Endpoint(plain: parse("PUT /v1/kv/k", plain)) != nil)
+        #expect(TestRoutes.table.route(plain: TestRoutes.head("PUT /v1/kv/k", plain)) != nil)
     }
 
     @Test func `a session's header that stands twice is refused`() throws {
         let session = ["Kraft-Session: 0123456789abcdef-60000", "Kraft-Sequence: 1"]
         for again in session {
-            let head = parse("PUT /v1/kv/k", session + [again])
-            var request = try RequestHead(head)
-            #expect(throws: HTTPFault.self) { try request.readSession(head) }
+            let head = TestRoutes.head("PUT /v1/kv/k", session + [again])
+            #expect(throws: HTTPFault.self) { try TestRoutes.call(head) }
         }
     }
 
     @Test func `a node of format 3 is asked with if_version, and its answer gets a tag`() throws {
         for (field, version) in [(#"If-Match: "5""#, "5"), ("If-None-Match: *", "0")] {
-            let head = parse("PUT /v1/kv/k", [field])
-            let request = try RequestHead(head)
-            let passed = PassedRequest(head, request.parameters, body: [])
-            #expect(request.condition == nil && passed.parameters["if_version"] == version)
-            #expect(passed.headers.map { "\($0.name): \($0.value)" } == [field])
+            let head = TestRoutes.head("PUT /v1/kv/k", [field])
+            let call = try #require(try TestRoutes.call(head))
+            let passed = call.request
+            if case .guardedWrite = call.work { Issue.record("\(field) needs format 4") }
+            #expect(passed.parameters["if_version"] == version)
+            #expect(passed.forwardedHeaders.map { "\($0.name): \($0.value)" } == [field])
         }
         var answer = HTTPAnswer(body: Array(#"{"group":"g","index":9,"version":7}"#.utf8))
         answer.addMissingTag()

@@ -3,12 +3,13 @@ import KraftKeyValue
 import KraftMultiRaft
 import Testing
 
+@testable import KraftKeyValueService
 @testable import KraftServer
 
 @Suite("Scans and expiry over HTTP")
 struct ScanRequestTests {
     private func request(_ query: Substring) throws -> ScanRequest {
-        try ScanRequest(QueryParameters(query, known: Endpoint.scanKeys.parameterNames))
+        try ScanRequest(QueryParameters(query, known: ScanRequest.parameters))
     }
 
     @Test("a range is given by its ends, by a prefix, or by both")
@@ -167,9 +168,8 @@ struct ScanRequestTests {
     func timesToLive() throws {
         let key = try #require(KeyValueStore.Key("a"))
         func put(_ query: Substring) throws -> KeyRequest? {
-            let endpoint = Endpoint.putKey(key)
-            return try KeyRequest(
-                endpoint, QueryParameters(query, known: endpoint.parameterNames), body: [1])
+            try TestRoutes.call(TestRoutes.request("PUT", "/v1/kv/a", query: query, body: [1]))?
+                .work
         }
         #expect(
             try put("ttl_ms=5")

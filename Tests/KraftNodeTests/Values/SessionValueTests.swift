@@ -1,6 +1,7 @@
 import KraftMultiRaft
 import Testing
 
+@testable import KraftKeyValueService
 @testable import KraftServer
 
 @Suite("Sessions in HTTP")

@@ -39,7 +39,7 @@ import Testing
         let receiver = try #require(GroupName("kv-1"))
         func body(_ order: Action.Order) throws -> GiveBody {
             let path = try #require(order.request?.path)
-            #expect(try Endpoint(method: "POST", path: path[...]) == .giveKeys(giver))
+            #expect(path == "/v1/groups/kv-0/give")
             let json = try #require(order.request?.body)
             return try GiveBody(Array(json.text.utf8))
         }
@@ -53,7 +53,10 @@ import Testing
             #"{"borders":[]}"#, #"{"to":"a","borders":"m"}"#, #"{"to":"a","borders":["-"]}"#,
         ] { #expect(throws: HTTPFault.self) { try GiveBody(Array(text.utf8)) } }
         // Clients can't order it.
-        #expect(Endpoint.giveKeys(giver).isForNodes && !Endpoint.moveKeys(giver).isForNodes)
+        let routes = try ["give", "move"].map {
+            try TestRoutes.table.route("POST", "/v1/groups/a/\($0)")
+        }
+        #expect(routes.map { $0.options.contains(.nodesOnly) } == [true, false])
     }
 
     @Test func `a split's plan says what it waits for`() throws {

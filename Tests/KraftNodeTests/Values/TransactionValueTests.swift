@@ -2,6 +2,7 @@ import KraftKeyValue
 import KraftMultiRaft
 import Testing
 
+@testable import KraftKeyValueService
 @testable import KraftServer
 
 @Suite("Transactions: values of the node")

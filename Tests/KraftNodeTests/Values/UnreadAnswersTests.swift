@@ -1,5 +1,6 @@
 import Testing
 
+@testable import KraftKeyValueService
 @testable import KraftServer
 
 @Suite("Answers that Redis clients haven't read")
@@ -42,9 +43,9 @@ struct UnreadAnswersTests {
     func limits() {
         var unread = UnreadAnswers()
         #expect(unread.allowsMore(1 << 20) && !unread.allowsMore(4 << 20))
-        unread.change(from: 0, to: AdminServer.bodyBudgetBytes)
+        unread.change(from: 0, to: KraftServer.bodyBudgetBytes)
         #expect(!unread.allowsMore(1) && unread.allowsMore(0))
-        unread.change(from: AdminServer.bodyBudgetBytes, to: 5)
+        unread.change(from: KraftServer.bodyBudgetBytes, to: 5)
         #expect(unread.allowsMore(1))
     }
 }

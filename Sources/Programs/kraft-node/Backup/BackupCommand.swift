@@ -1,9 +1,9 @@
 import ArgumentParser
 import Foundation
-import KraftServer
 import KraftHTTPClient
 import KraftLoop
 import KraftMultiRaft
+import KraftServer
 
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

@@ -1,6 +1,6 @@
-import KraftServer
 import KraftKeyValue
 import KraftMultiRaft
+import KraftServer
 
 /// The keys of a backup, and which groups of a new cluster get them.
 struct BackupKeys {

@@ -1,8 +1,8 @@
 import ArgumentParser
 import Foundation
-import KraftServer
 import KraftHTTPClient
 import KraftMultiRaft
+import KraftServer
 
 /// Talks to the nodes of a cluster that a command needs. Finds them through the first one that
 /// answers.

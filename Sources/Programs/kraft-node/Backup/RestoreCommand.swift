@@ -1,8 +1,8 @@
 import ArgumentParser
 import Foundation
-import KraftServer
 import KraftKeyValue
 import KraftMultiRaft
+import KraftServer
 
 struct RestoreCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

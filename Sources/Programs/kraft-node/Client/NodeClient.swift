@@ -1,7 +1,7 @@
 import ArgumentParser
 import Foundation
-import KraftServer
 import KraftHTTPClient
+import KraftServer
 
 /// Talks HTTP to one node, for the subcommands.
 struct NodeClient {

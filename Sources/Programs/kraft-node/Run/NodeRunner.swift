@@ -1,8 +1,8 @@
 import Foundation
-import KraftServer
 import KraftDirectory
-import KraftKeyValue
+import KraftKeyValueService
 import KraftMultiRaft
+import KraftServer
 import Logging
 
 /// Runs one node process from start to end.
@@ -12,7 +12,7 @@ struct NodeRunner {
 
     /// Events that the process reacts to.
     private enum Event: Sendable {
-        case listening(AdminServer.Addresses)
+        case listening(http: String, redis: String?)
         case learned(BootstrapRouting, isManualByDefault: Bool)
         case asked(signal: Int32)
         case httpEnded(reason: String)
@@ -124,21 +124,21 @@ struct NodeRunner {
         _ post: AsyncStream<Event>.Continuation
     ) async throws(KraftError) -> KraftError? {
         let record = entry.record
-        let server = AdminServer(
-            node: settings.node, manager: manager,
-            router: try record.routing.map(NodeRunner.router),
-            listen: (settings.http.host, settings.http.port),
-            redis: settings.redis.map { ($0.host, $0.port) }, datacenter: settings.datacenter,
-            logger: logger)
-        return await withTaskGroup(of: Void.self) { tasks in
-            tasks.addTask {
-                do throws(KraftError) {
-                    try await server.run { post.yield(.listening($0)) }
-                    post.yield(.httpEnded(reason: "stopped"))
-                } catch {
-                    post.yield(.httpEnded(reason: error.message))
+        let store = KeyValueService(
+            manager, router: try record.routing.map(NodeRunner.router),
+            redis: settings.redis?.description)
+        let server = KraftServer(manager, http: settings.http.description, services: [store])
+        let serving = Task {
+            do {
+                try await server.run {
+                    post.yield(.listening(http: $0, redis: await store.redisAddress()))
                 }
+                post.yield(.httpEnded(reason: "stopped"))
+            } catch {
+                post.yield(.httpEnded(reason: (error as? KraftError)?.message ?? "\(error)"))
             }
+        }
+        return await withTaskGroup(of: Void.self) { tasks in
             tasks.addTask {
                 for await event in manager.events {
                     switch event {
@@ -162,8 +162,9 @@ struct NodeRunner {
                     if let learned = await learnRouting(manager) { post.yield(learned) }
                 }
             }
-            let failure = await waitForEnd(manager, server, record, events)
-            await server.stop()
+            let failure = await waitForEnd(manager, store, record, events)
+            serving.cancel()
+            await serving.value
             await manager.shutdown()
             tasks.cancelAll()
             return failure
@@ -179,25 +180,24 @@ struct NodeRunner {
     }
 
     private func waitForEnd(
-        _ manager: KraftMultiRaft, _ server: AdminServer, _ record: NodeRecord,
+        _ manager: KraftMultiRaft, _ store: KeyValueService, _ record: NodeRecord,
         _ events: AsyncStream<Event>
     ) async -> KraftError? {
         var record = record
         var http = settings.reachableHTTP()
         for await event in events {
             switch event {
-            case .listening(let addresses):
-                http = settings.reachableHTTP(bound: addresses.http)
-                if let http { server.setAddress(http) }
+            case .listening(let bound, let redis):
+                http = settings.reachableHTTP(bound: bound)
                 await tell(manager, http, record)
-                announce(addresses, peer: manager.boundAddress ?? settings.listen.description)
+                announce(bound, redis, peer: manager.boundAddress ?? settings.listen.description)
             case .learned(let routing, let isManualByDefault):
                 (record.routing, record.isManualByDefault) = (
                     routing, isManualByDefault && settings.placement != .automatic
                 )
                 do throws(KraftError) {
                     try file.write(record)
-                    server.settle(try NodeRunner.router(routing))
+                    try await store.settle(try NodeRunner.router(routing))
                 } catch {
                     return error
                 }
@@ -252,8 +252,8 @@ struct NodeRunner {
     }
 
     /// Prints the contract's line on standard output.
-    private func announce(_ addresses: AdminServer.Addresses, peer: String) {
-        let redis = addresses.redis.map { " redis=\($0)" } ?? ""
-        output("ready id=\(settings.node) http=\(addresses.http) peer=\(peer)\(redis)\n".utf8)
+    private func announce(_ http: String, _ redis: String?, peer: String) {
+        let redis = redis.map { " redis=\($0)" } ?? ""
+        output("ready id=\(settings.node) http=\(http) peer=\(peer)\(redis)\n".utf8)
     }
 }

@@ -1,5 +1,5 @@
-import KraftServer
 import KraftMultiRaft
+import KraftServer
 import Logging
 
 /// The validated settings of `kraft-node run`.

@@ -7,14 +7,29 @@ struct BackupHandler {
     private static let partSizeBytes = 256 << 10
 
     let manager: KraftMultiRaft
-    let directory: RoutingDirectory
     let book: AddressBook
     private let service: BackupService
 
-    init(manager: KraftMultiRaft, directory: RoutingDirectory, book: AddressBook) {
-        (self.manager, self.directory, self.book) = (manager, directory, book)
+    init(_ server: KraftServer) {
+        (manager, book) = (server.kraft, server.book)
         service = BackupService(
-            contains: { $0 != .directory }, firstPart: { directory.current?.part(of: $0) })
+            contains: { $0 != .directory },
+            firstPart: { [manager] in manager.router(of: $0)?.part(of: $0) })
+    }
+
+    var routes: [HTTPRoute] {
+        [
+            // About a hundred bytes for each group.
+            HTTPRoute("POST", "/v1/cluster/backup", bodyLimitBytes: 4 << 20) {
+                await step($0.body, timeout: $0.timeout)
+            },
+            HTTPRoute(
+                "GET", "/v1/groups/{group}/backup", longAnswer: { await backup($0, to: $1, $2) }),
+            HTTPRoute("POST", "/v1/groups/{group}/restore", options: .streamedBody) { request in
+                guard let parts = request.parts else { throw HTTPRoute.unforwardable }
+                return try await restore(request.group(), parts, timeout: request.timeout)
+            },
+        ]
     }
 
     /// This node's share in a backup or restore of all groups. Failures are part of the answer.
@@ -29,14 +44,18 @@ struct BackupHandler {
     /// Sends the bytes of a backup, described by the headers. The client can tell a truncated answer by
     /// its length, and by the missing end of the snapshot in it.
     func backup(
-        _ name: GroupName, timeout: Duration, to connection: HTTPConnection, _ port: HTTPPort
+        _ request: ServerRequest, to connection: HTTPConnection, _ port: HTTPPort
     ) async {
-        let backup: GroupBackup
-        do throws(KraftError) {
-            backup = try await manager.backup(of: name.string, timeout: max(.zero, timeout))
+        let (name, backup): (GroupName, GroupBackup)
+        do throws(HTTPFault) {
+            name = try request.group()
+            do throws(KraftError) {
+                backup = try await manager.backup(of: name.string, timeout: request.timeout)
+            } catch {
+                throw await fault(error, name)
+            }
         } catch {
-            let fault = await fault(error, name)
-            port.loop.execute { connection.ended(.fault(fault)) }
+            port.loop.execute { connection.ended(.fault(error)) }
             return
         }
         let headers = [
@@ -77,8 +96,10 @@ struct BackupHandler {
     func restore(
         _ name: GroupName, _ body: PartQueue, timeout: Duration
     ) async throws(HTTPFault) -> HTTPAnswer {
-        let router = directory.current
-        let body = RestoreBody(parts: body) { router?.route($0).group ?? name == name }
+        let router = manager.router(of: name)
+        // Only the key-value store has backups of format 2.
+        let isStore = manager.keyspaces.table(of: name)?.name == "kv"
+        let body = RestoreBody(parts: body) { !isStore || router?.route($0).group == name }
         do throws(KraftError) {
             let restored = try await manager.restore(
                 name.string, from: body, timeout: max(.zero, timeout))
@@ -94,7 +115,7 @@ struct BackupHandler {
     /// Streams aren't forwarded. The client is told where the leader is, or to try another node.
     private func fault(_ error: KraftError, _ name: GroupName) async -> HTTPFault {
         var fault = await HTTPFault.ofGroup(
-            error, name, isRouted: directory.owns(name), book)
+            error, name, isRouted: manager.isRouted(name), book)
         fault.elsewhere = nil
         return fault
     }

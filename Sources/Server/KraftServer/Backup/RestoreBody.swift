@@ -1,4 +1,3 @@
-import KraftKeyValue
 import KraftLoop
 import KraftMultiRaft
 

@@ -60,7 +60,7 @@ extension [String: JSONInput] {
         }
     }
 
-    func count(_ field: String) throws(HTTPFault) -> Int? {
+    package func count(_ field: String) throws(HTTPFault) -> Int? {
         guard let input = self[field], input != .null else { return nil }
         guard let count = input.integer, count >= 0 else {
             throw .badRequest("\(field): must be a whole number from 0 on")

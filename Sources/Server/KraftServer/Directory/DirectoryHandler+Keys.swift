@@ -1,5 +1,4 @@
 import KraftDirectory
-import KraftKeyValue
 import KraftMultiRaft
 
 /// Merges and moves that people order in a cluster with a directory. They are its plans, so they end

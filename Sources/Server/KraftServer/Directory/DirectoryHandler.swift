@@ -291,7 +291,7 @@ struct DirectoryHandler: Sendable {
     }
 
     /// Throws `unavailable` while the directory doesn't list what the cluster has: its first groups, or a node
-    /// that has just joined. `AdminServer` then repeats the request.
+    /// that has just joined. `Dispatcher` then repeats the request.
     private func checkListed(
         _ nodes: [NodeID], _ table: DirectoryTable
     ) async throws(HTTPFault) {

@@ -1,6 +1,5 @@
 import Foundation
 import KraftDirectory
-import KraftKeyValue
 import KraftLoop
 import KraftMultiRaft
 import Logging
@@ -14,9 +13,7 @@ final class DirectoryKeeper: Sendable {
     typealias Ask = RosterHandler.Ask
 
     private let manager: KraftMultiRaft
-    private let routing: RoutingDirectory
     private let relay: Relay
-    private let datacenter: String?
     private let logger: Logger
     private let state = Mutex(State())
 
@@ -49,12 +46,8 @@ final class DirectoryKeeper: Sendable {
     /// How many orders are carried out at the same time.
     private static let ordersAtOnce = 64
 
-    init(
-        manager: KraftMultiRaft, routing: RoutingDirectory, relay: Relay, datacenter: String?,
-        logger: Logger
-    ) {
-        (self.manager, self.routing, self.relay) = (manager, routing, relay)
-        (self.datacenter, self.logger) = (datacenter, logger)
+    init(manager: KraftMultiRaft, relay: Relay) {
+        (self.manager, self.relay, logger) = (manager, relay, manager.logger)
     }
 
     // MARK: Looking
@@ -172,16 +165,7 @@ final class DirectoryKeeper: Sendable {
         meters.splitSizeBytes = table.policy.splitSizeBytes
         meters.requestsPerSecond = state.withLock { $0.rates.look(counters, now: .now) }
         let led = status.groups.filter { $0.role == .leader }.map(\.name)
-        let sizes = await manager.onDriver { driver in
-            led.compactMap { name -> (GroupName, GroupMeters.Size)? in
-                let size = driver.slot(of: name).flatMap { slot in
-                    driver.withMachine(of: slot, KeyValueStore.self) { $0.answer(.size) }
-                }
-                guard case .size(let keyCount, let byteCount)? = size else { return nil }
-                return (name, GroupMeters.Size(keyCount: keyCount, byteCount: byteCount))
-            }
-        }
-        meters.sizes = Dictionary(sizes ?? []) { first, _ in first }
+        meters.sizes = await manager.sizes(of: led)
         return meters
     }
 
@@ -192,7 +176,7 @@ final class DirectoryKeeper: Sendable {
         var writer = ByteWriter()
         writer.write(table.version.rawValue)
         news.encode(into: &writer)
-        let request = PassedRequest(
+        let request = ServerRequest(
             method: "POST", path: "/v1/cluster/reports", parameters: QueryParameters(),
             body: writer.bytes)
         let answer = try? await relay.pass(
@@ -209,7 +193,9 @@ final class DirectoryKeeper: Sendable {
             return (changes, leaders, (try? reader.read(UInt8.self)) == 1)
         }
         guard let (changes, leaders, isInHaste) = told else { return }
-        if let leaders { routing.learn(leaders) }
+        if let leaders {
+            manager.keyspaces.learn(leaders: leaders.hints.map { ($0.group, $0.leader) })
+        }
         let news = state.withLock { state -> DirectoryTable? in
             state.isInHaste = isInHaste
             let old = state.table.version
@@ -218,7 +204,12 @@ final class DirectoryKeeper: Sendable {
             return state.table.version == old ? nil : state.table
         }
         // Groups that aren't on this node may have been split.
-        if let news { routing.learn(news) }
+        if let news { learn(news) }
+    }
+
+    private func learn(_ table: DirectoryTable) {
+        manager.learn(table.claims(of: DirectoryEntries.keyspace))
+        manager.keyspaces.forgetLeaders { table.group($0) == nil }
     }
 
     private static var notLeading: HTTPFault {
@@ -260,8 +251,8 @@ final class DirectoryKeeper: Sendable {
             let directory = try? await group.read((), timeout: DirectoryKeeper.patience)
         else { return }
         let nodes = nodes(status)
-        routing.learn(await manager.claims())
-        let router = routing.current
+        await manager.learnClaims()
+        let router = manager.keyspaces.table(named: "kv")?.router
         let errands = state.withLock { state -> Steward.Errands in
             let now = Instant.loopClock
             var office =
@@ -272,7 +263,7 @@ final class DirectoryKeeper: Sendable {
             // No copy of what it knows.
             state.office = nil
             if state.table.version != directory.table.version {
-                routing.learn(directory.table)
+                learn(directory.table)
             }
             (office.term, office.directory, state.table) = (term, directory, directory.table)
             office.steward.take(news.node, news.groups, at: now)
@@ -287,7 +278,8 @@ final class DirectoryKeeper: Sendable {
                 errands = office.steward.next(
                     directory, at: now, keepsPins: status.format >= FormatVersion(4))
             }
-            routing.learn(office.steward.leaders)
+            manager.keyspaces.learn(
+                leaders: office.steward.leaders.hints.map { ($0.group, $0.leader) })
             state.isInHaste = office.steward.isInHaste
             state.office = office
             return errands
@@ -304,7 +296,8 @@ final class DirectoryKeeper: Sendable {
         let reports = office?.steward.reports
         // Others learn this node's HTTP port when they connect.
         let own = DirectoryEntries.Node(
-            id: status.node, address: manager.address ?? "", http: "", datacenter: datacenter)
+            id: status.node, address: manager.address ?? "", http: "",
+            datacenter: NodeInfo(status.info).datacenter)
         return [own]
             + status.peers.map { peer in
                 let info = NodeInfo(peer.info)

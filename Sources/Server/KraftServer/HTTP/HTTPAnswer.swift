@@ -1,39 +1,50 @@
-/// An answer, independent of the server library's types.
-struct HTTPAnswer: Sendable, Equatable {
-    var status = 200
-    var headers: [Header] = []
-    var body: [UInt8]
+/// The answer to a request.
+public struct HTTPAnswer: Sendable, Equatable {
+    public var status = 200
+    public var headers: [Header] = []
+    public var body: [UInt8]
 
-    struct Header: Sendable, Equatable {
-        var name: String
-        var value: String
+    public struct Header: Sendable, Equatable {
+        public var name: String
+        public var value: String
+
+        public init(name: String, value: String) { (self.name, self.value) = (name, value) }
     }
 
-    static func json(_ json: JSON, status: Int = 200) -> HTTPAnswer {
+    public init(status: Int = 200, headers: [Header] = [], body: [UInt8]) {
+        (self.status, self.headers, self.body) = (status, headers, body)
+    }
+
+    /// What `make` returns, or the answer for its fault.
+    package init(_ make: () async throws(HTTPFault) -> HTTPAnswer) async {
+        do { self = try await make() } catch { self = .fault(error) }
+    }
+
+    public static func json(_ json: JSON, status: Int = 200) -> HTTPAnswer {
         HTTPAnswer(
             status: status, headers: [Header(name: "Content-Type", value: "application/json")],
             body: Array(json.text.utf8))
     }
 
-    static func text(_ text: String, contentType: String) -> HTTPAnswer {
+    public static func text(_ text: String, contentType: String) -> HTTPAnswer {
         HTTPAnswer(
             headers: [Header(name: "Content-Type", value: contentType)], body: Array(text.utf8))
     }
 
-    static func fault(_ fault: HTTPFault) -> HTTPAnswer {
+    public static func fault(_ fault: HTTPFault) -> HTTPAnswer {
         var answer = HTTPAnswer.json(fault.json, status: fault.status)
         if fault.status == 429 {
             answer.headers.append(
                 Header(name: "Retry-After", value: "\(HTTPFault.retryAfterSeconds)"))
         }
         if fault.elsewhere != nil {
-            answer.headers.append(Header(name: PassedRequest.elsewhereHeader, value: "true"))
+            answer.headers.append(Header(name: ServerRequest.elsewhereHeader, value: "true"))
         }
         return answer
     }
 
     /// The value of a header. Ignores the case of its name.
-    func header(_ name: String) -> String? {
+    public func header(_ name: String) -> String? {
         headers.first { $0.name.lowercased() == name.lowercased() }?.value
     }
 }

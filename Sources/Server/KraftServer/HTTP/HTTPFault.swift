@@ -2,22 +2,22 @@ import Foundation
 import KraftMultiRaft
 
 /// An error answer: its status, its code and the optional fields of the contract.
-struct HTTPFault: Error, Equatable {
-    var status: Int
-    var code: String
-    var message: String
+public struct HTTPFault: Error, Equatable {
+    public var status: Int
+    public var code: String
+    public var message: String
     /// The presumed leader, as `host:port`.
-    var leader: String?
-    var group: String?
+    public var leader: String?
+    public var group: String?
     /// For a failed `if_version`: the current version of the key; 0 if it has no value.
-    var version: LogIndex?
+    public var version: LogIndex?
     /// Set for a `conflict` that says nothing about the key's value.
-    var reason: Reason?
+    public var reason: Reason?
     /// Set if nothing was done here and another node may be able to serve the request.
-    var elsewhere: Elsewhere?
+    public var elsewhere: Elsewhere?
 
     /// What a client has to know that repeats its writes in a session.
-    enum Reason: String {
+    public enum Reason: String, Sendable {
         /// The session has ended. An earlier attempt may have taken effect.
         case sessionExpired = "session_expired"
         /// A transaction was in the way. The session remembers that, so the write needs a new number.
@@ -26,7 +26,7 @@ struct HTTPFault: Error, Equatable {
         case divided
     }
 
-    enum Elsewhere: Equatable {
+    public enum Elsewhere: Equatable, Sendable {
         /// Any node that holds the group.
         case anyHolder
         case node(NodeID)
@@ -35,38 +35,55 @@ struct HTTPFault: Error, Equatable {
     /// For `overloaded`: when to retry.
     static let retryAfterSeconds = 1
 
-    init(status: Int, code: String, message: String) {
+    public init(status: Int, code: String, message: String) {
         self.status = status
         self.code = code
         self.message = message
     }
 
-    static func badRequest(_ message: String) -> HTTPFault {
+    public static func badRequest(_ message: String) -> HTTPFault {
         HTTPFault(.badRequest, message)
     }
 
-    static func notFound(_ message: String) -> HTTPFault { HTTPFault(.notFound, message) }
+    public static func notFound(_ message: String) -> HTTPFault { HTTPFault(.notFound, message) }
 
-    static func tooLarge(_ message: String) -> HTTPFault { HTTPFault(.tooLarge, message) }
+    public static func tooLarge(_ message: String) -> HTTPFault { HTTPFault(.tooLarge, message) }
 
     static func notImplemented(_ what: String) -> HTTPFault {
         HTTPFault(.notImplemented, "\(what) isn't built yet")
     }
 
-    init(_ code: KraftError.Code, _ message: String) {
+    public init(_ code: KraftError.Code, _ message: String) {
         (status, self.code) = HTTPFault.status(of: code)
         self.message = message
     }
 
-    init(_ error: KraftError, address: (NodeID) -> String?) {
+    public init(_ error: KraftError, address: (NodeID) -> String?) {
         self.init(error.code, error.message)
         group = error.group?.string
         leader = error.leader.flatMap { $0.isNone ? nil : address($0) }
         if error.code == .sessionExpired { reason = .sessionExpired }
     }
 
+    public static func inGroup(
+        _ group: GroupName, _ code: KraftError.Code, _ message: String
+    ) -> HTTPFault {
+        var fault = HTTPFault(code, message)
+        fault.group = group.string
+        return fault
+    }
+
+    /// The answer to whatever a route's handler has thrown.
+    init(thrown error: any Error) {
+        switch error {
+        case let fault as HTTPFault: self = fault
+        case let error as KraftError: self.init(error) { _ in nil }
+        default: self.init(status: 500, code: "internal", message: String("\(error)".prefix(500)))
+        }
+    }
+
     /// The error in another node's answer.
-    init(passedOn answer: HTTPAnswer) {
+    package init(passedOn answer: HTTPAnswer) {
         self.init(status: answer.status, code: "unavailable", message: "status \(answer.status)")
         guard let input = try? JSONDecoder().decode(JSONInput.self, from: Data(answer.body)),
             case .object(let outer) = input, case .object(let error)? = outer["error"]

@@ -2,7 +2,7 @@ import Foundation
 
 /// A received JSON document. Accepts any well-formed one that isn't nested far too deeply, so that an
 /// error can name the field that is wrong.
-enum JSONInput: Decodable, Equatable {
+package enum JSONInput: Decodable, Equatable {
     case null
     case bool(Bool)
     case number(Double)
@@ -15,7 +15,7 @@ enum JSONInput: Decodable, Equatable {
     /// No request has as many levels. The time for a value grows with the square of its depth.
     private static let depthLimit = 8
 
-    init(from decoder: any Decoder) throws {
+    package init(from decoder: any Decoder) throws {
         guard decoder.codingPath.count <= JSONInput.depthLimit else {
             throw DecodingError.dataCorrupted(.init(codingPath: [], debugDescription: "too deep"))
         }
@@ -43,7 +43,7 @@ enum JSONInput: Decodable, Equatable {
     }
 
     /// Throws `bad_request` unless the body is JSON in UTF-8, and no field stands twice.
-    init(_ body: [UInt8]) throws(HTTPFault) {
+    package init(_ body: [UInt8]) throws(HTTPFault) {
         // The decoder would also accept UTF-16, in which the search for fields would be wrong.
         guard !body.contains(0) else { throw JSONInput.notUTF8 }
         guard let input = try? JSONDecoder().decode(JSONInput.self, from: Data(body)) else {
@@ -53,13 +53,14 @@ enum JSONInput: Decodable, Equatable {
         self = input
     }
 
-    static let notUTF8 = HTTPFault.badRequest("body: not valid JSON in UTF-8: it has a zero byte")
+    package static let notUTF8 = HTTPFault.badRequest(
+        "body: not valid JSON in UTF-8: it has a zero byte")
 
     /// From here on, neighbouring whole numbers are the same `Double`.
     private static let exactLimit = Double(1 << 53)
 
     /// A whole number, exactly as it was written.
-    var integer: Int64? {
+    package var integer: Int64? {
         switch self {
         case .number(let number) where number.magnitude < JSONInput.exactLimit:
             Int64(exactly: number)
@@ -70,20 +71,20 @@ enum JSONInput: Decodable, Equatable {
 
     /// The fields of a body that must be an object with no other fields. Otherwise a misspelt field
     /// would be silently ignored.
-    static func object(
+    package static func object(
         _ body: [UInt8], known: [String]
     ) throws(HTTPFault) -> [String: JSONInput] {
         try JSONInput(body).object("body", known: known)
     }
 
     /// The same for a body that may be missing.
-    static func optionalObject(
+    package static func optionalObject(
         _ body: [UInt8], known: [String]
     ) throws(HTTPFault) -> [String: JSONInput] {
         try body.isEmpty ? [:] : object(body, known: known)
     }
 
-    func object(_ name: String, known: [String]) throws(HTTPFault) -> [String: JSONInput] {
+    package func object(_ name: String, known: [String]) throws(HTTPFault) -> [String: JSONInput] {
         guard case .object(let fields) = self else {
             throw .badRequest("\(name): must be an object")
         }

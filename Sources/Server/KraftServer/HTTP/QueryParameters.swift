@@ -1,6 +1,6 @@
 /// The query parameters of a request. Unknown names, repeated names and broken escapes are errors:
 /// ignoring a misspelt condition would make a write unconditional.
-struct QueryParameters: Sendable, Equatable {
+public struct QueryParameters: Sendable, Equatable {
     private var values: [Parameter] = []
 
     private struct Parameter: Sendable, Equatable {
@@ -9,9 +9,9 @@ struct QueryParameters: Sendable, Equatable {
     }
 
     /// No parameters.
-    init() {}
+    public init() {}
 
-    static let timeoutDefaultMilliseconds = 5_000
+    public static let timeoutDefaultMilliseconds = 5_000
     static let timeoutLimitMilliseconds = 600_000
 
     /// - `query`: the part after the `?`, still encoded.
@@ -30,9 +30,9 @@ struct QueryParameters: Sendable, Equatable {
         }
     }
 
-    subscript(name: String) -> String? { values.first { $0.name == name }?.value }
+    public subscript(name: String) -> String? { values.first { $0.name == name }?.value }
 
-    mutating func set(_ name: String, to value: String) {
+    public mutating func set(_ name: String, to value: String) {
         values.removeAll { $0.name == name }
         values.append(Parameter(name: name, value: value))
     }
@@ -71,7 +71,7 @@ struct QueryParameters: Sendable, Equatable {
             .joined(separator: "&")
     }
 
-    func unsigned(_ name: String) throws(HTTPFault) -> UInt64? {
+    public func unsigned(_ name: String) throws(HTTPFault) -> UInt64? {
         guard let text = number(name) else { return nil }
         guard let value = UInt64(text) else {
             throw .badRequest("\(name): must be a whole number from 0 on")
@@ -79,7 +79,7 @@ struct QueryParameters: Sendable, Equatable {
         return value
     }
 
-    func signed(_ name: String) throws(HTTPFault) -> Int64? {
+    public func signed(_ name: String) throws(HTTPFault) -> Int64? {
         guard let text = number(name) else { return nil }
         guard let value = Int64(text) else {
             throw .badRequest("\(name): must be a signed 64-bit decimal number")

@@ -7,7 +7,6 @@ import KraftMultiRaft
 struct Departure: Sendable {
     let node: NodeID
     let manager: KraftMultiRaft
-    let directory: RoutingDirectory
     let ask: RosterHandler.Ask
 
     /// The limit of groups handled at the same time.
@@ -74,7 +73,9 @@ struct Departure: Sendable {
     ) async -> [(name: GroupName, look: Look?)] {
         var names = await manager.status().groups.map(\.name)
         let local = Set(names)
-        names += directory.current?.owners.map(\.group).filter { !local.contains($0) } ?? []
+        names += manager.keyspaces.tables.flatMap(\.router.owners).map(\.group).filter {
+            !local.contains($0)
+        }
         return await Departure.parallel(names) { name in
             guard case .stands(let look) = await self.look(at: name, until: deadline) else {
                 return nil

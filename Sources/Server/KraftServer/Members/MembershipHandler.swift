@@ -4,7 +4,6 @@ import KraftMultiRaft
 /// such changes.
 struct MembershipHandler: Sendable {
     let manager: KraftMultiRaft
-    let directory: RoutingDirectory
     let book: AddressBook
     /// The changes that were cancelled through this node. The log only tells that they were given up.
     private let cancelled = RecentIDs<ChangeID>(limit: 1_024)
@@ -134,14 +133,14 @@ struct MembershipHandler: Sendable {
 
     /// A group that isn't here may be on other nodes.
     private func fault(_ error: KraftError, of name: GroupName) async -> HTTPFault {
-        await .ofGroup(error, name, isRouted: directory.owns(name), book)
+        await .ofGroup(error, name, isRouted: manager.isRouted(name), book)
     }
 }
 
 extension HTTPFault {
     /// The answer to an error of a request about a group. A group in the routing is never
     /// `not_found`, because it must exist somewhere. If this node doesn't hold it, others may.
-    static func ofGroup(
+    package static func ofGroup(
         _ error: KraftError, _ name: GroupName, isRouted: Bool, _ book: AddressBook
     ) async -> HTTPFault {
         var error = error

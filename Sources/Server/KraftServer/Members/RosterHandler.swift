@@ -3,7 +3,6 @@ import KraftMultiRaft
 /// Adds nodes to the cluster and removes them.
 struct RosterHandler: Sendable {
     let manager: KraftMultiRaft
-    let directory: RoutingDirectory
     let book: AddressBook
 
     let relay: Relay
@@ -40,7 +39,7 @@ struct RosterHandler: Sendable {
         let status = await manager.status()
         if node == manager.node {
             if status.hasLeft { return left }
-            try await Departure(node: node, manager: manager, directory: directory, ask: ask)
+            try await Departure(node: node, manager: manager, ask: ask)
                 .run(until: deadline)
             if isForwarded { return left }
             // The other nodes must learn that this one leaves. Afterwards they ignore it.
@@ -54,7 +53,7 @@ struct RosterHandler: Sendable {
             }
             if peer.hasLeft { return left }
             if try await !leavesByItself(peer, deadline: deadline) {
-                try await Departure(node: node, manager: manager, directory: directory, ask: ask)
+                try await Departure(node: node, manager: manager, ask: ask)
                     .run(until: deadline)
             }
         }
@@ -81,7 +80,7 @@ struct RosterHandler: Sendable {
         _ peer: PeerStatus, deadline: ContinuousClock.Instant
     ) async throws(HTTPFault) -> Bool {
         guard peer.isAlive, NodeInfo(peer.info).http != nil else { return false }
-        let request = PassedRequest(
+        let request = ServerRequest(
             method: "POST", path: "/v1/cluster/leave", parameters: QueryParameters(),
             body: Array(JSON.object([.init(name: "node_id", value: .node(peer.node))]).text.utf8))
         var fault = HTTPFault(.unavailable, "node \(peer.node) can't be asked")

@@ -2,7 +2,7 @@ import KraftMultiRaft
 
 /// Decides which nodes a request is forwarded to, and what the outcome means. `Relay` carries it
 /// out.
-enum PassingOn {
+package enum PassingOn {
     /// The outcome of one attempt.
     enum Delivery: Sendable, Equatable {
         case answered(HTTPAnswer)
@@ -16,7 +16,7 @@ enum PassingOn {
 
     /// The nodes to ask, the most likely first: `hint`, then those that report having groups. Nodes
     /// that aren't alive are asked only if no others are left.
-    static func candidates(_ peers: [PeerStatus], hint: NodeID?) -> [NodeID] {
+    package static func candidates(_ peers: [PeerStatus], hint: NodeID?) -> [NodeID] {
         let known = peers.filter { !$0.hasLeft && NodeInfo($0.info).http != nil }
         let alive = known.filter(\.isAlive)
         let usable = alive.isEmpty ? known : alive
@@ -43,7 +43,7 @@ enum PassingOn {
     /// out a write without confirming it. In that last case, a read goes to the next candidate
     /// instead.
     static func pass(
-        _ request: PassedRequest, on candidates: [NodeID], instead fault: HTTPFault,
+        _ request: ServerRequest, on candidates: [NodeID], instead fault: HTTPFault,
         deadline: ContinuousClock.Instant,
         deliver: (NodeID, Duration) async -> Delivery
     ) async throws(HTTPFault) -> (node: NodeID, answer: HTTPAnswer) {
@@ -56,7 +56,7 @@ enum PassingOn {
             }
             switch await deliver(candidate, remaining) {
             case .answered(let answer):
-                if answer.header(PassedRequest.elsewhereHeader) == nil {
+                if answer.header(ServerRequest.elsewhereHeader) == nil {
                     return (candidate, answer)
                 }
             case .notSent(let reason):

@@ -131,7 +131,7 @@ extension PassingOn.Delivery {
                     else { continue }
                     kept.append(.init(name: name, value: reader.head.value(at: place)))
                 }
-                kept.append(.init(name: PassedRequest.forwardedHeader, value: "\(node)"))
+                kept.append(.init(name: ServerRequest.forwardedHeader, value: "\(node)"))
                 self = .answered(
                     HTTPAnswer(status: reader.head.status, headers: kept, body: body))
                 return

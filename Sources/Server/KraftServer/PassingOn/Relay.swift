@@ -2,12 +2,11 @@ import KraftMultiRaft
 import Synchronization
 
 /// Forwards requests to other nodes, over the existing connections between peers.
-final class Relay: Sendable {
+package final class Relay: Sendable {
     /// The limit of forwarded requests in flight. Beyond it requests are `overloaded`.
     static let underWayLimit = 1_024
 
     private let manager: KraftMultiRaft
-    private let routing: RoutingDirectory
     private let state = Mutex(State())
 
     private struct State {
@@ -17,9 +16,7 @@ final class Relay: Sendable {
         var holders: [GroupName: NodeID] = [:]
     }
 
-    init(manager: KraftMultiRaft, routing: RoutingDirectory) {
-        (self.manager, self.routing) = (manager, routing)
-    }
+    init(manager: KraftMultiRaft) { self.manager = manager }
 
     /// Sets the port through which other nodes are asked; nil at the end.
     func attach(_ port: HTTPPort?) { state.withLock { $0.port = port } }
@@ -27,8 +24,8 @@ final class Relay: Sendable {
     /// Forwards a request that this node would answer with `fault`.
     ///
     /// - `group`: the group that the request is about, if it is in the routing.
-    func pass(
-        _ request: PassedRequest, group: GroupName?, instead fault: HTTPFault,
+    package func pass(
+        _ request: ServerRequest, group: GroupName?, instead fault: HTTPFault,
         deadline: ContinuousClock.Instant
     ) async throws(HTTPFault) -> HTTPAnswer {
         guard reserve(1) else {
@@ -36,7 +33,7 @@ final class Relay: Sendable {
         }
         defer { release(1) }
         let hint = group.flatMap { group in
-            routing.leader(of: group) ?? state.withLock { $0.holders[group] }
+            manager.keyspaces.leader(of: group) ?? state.withLock { $0.holders[group] }
         }
         var candidates = PassingOn.candidates(await manager.peers(), hint: hint)
         if case .node(let node)? = fault.elsewhere {
@@ -49,8 +46,12 @@ final class Relay: Sendable {
         return answer
     }
 
-    /// Asks all living nodes at once. Returns the answers of those that succeed within `patience`.
-    func ask(all request: PassedRequest, patience: Duration) async -> [HTTPAnswer] {
+    /// What the other living nodes know by themselves, as far as they say it within a second.
+    func askOthers(
+        _ path: String, _ parameters: QueryParameters = QueryParameters(), timeout: Duration
+    ) async -> [HTTPAnswer] {
+        let request = ServerRequest(method: "GET", path: path, parameters: parameters)
+        let patience = min(timeout / 2, .seconds(1))
         let nodes = PassingOn.everybody(await manager.peers())
         guard reserve(nodes.count) else { return [] }
         defer { release(nodes.count) }
@@ -81,7 +82,7 @@ final class Relay: Sendable {
     private func release(_ count: Int) { state.withLock { $0.underWay -= count } }
 
     private func deliver(
-        _ request: PassedRequest, to node: NodeID, within timeout: Duration
+        _ request: ServerRequest, to node: NodeID, within timeout: Duration
     ) async -> PassingOn.Delivery {
         guard let port = state.withLock({ $0.port }) else {
             return .notSent(reason: "this node is shutting down")

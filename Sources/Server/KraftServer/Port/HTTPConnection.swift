@@ -1,12 +1,11 @@
 import KraftHTTP
-import KraftKeyValue
 import KraftLoop
 import KraftMultiRaft
 
 /// One client of the HTTP port, or one request that another node has forwarded.
 ///
-/// Simple requests on keys are carried out on the loop. All others run in a task, and their answers
-/// are passed back to `ended`.
+/// Some routes answer on the loop. All other requests run in a task, and their answers are passed back to
+/// `ended`.
 ///
 /// `@unchecked Sendable`: loop-confined; tasks only pass it back to the loop.
 final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
@@ -21,13 +20,6 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// While more received bytes than this wait to be parsed, reading pauses.
     static let inputLimitBytes = 64 << 10
 
-    /// A request that is being carried out on the loop.
-    private struct Job {
-        var group: GroupName
-        /// Nil for writes.
-        var key: KeyValueStore.Key?
-    }
-
     private let port: HTTPPort
     private let client: Client
     /// The connection's position in the port's table. Reserved until the current request has ended,
@@ -36,7 +28,8 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// Unchecked, because accesses can't overlap: it calls nobody.
     @exclusivity(unchecked) private var stream = HTTPServerStream()
     private var request: RequestHead?
-    private var job: Job?
+    /// Received bytes are being handled, so an answer needn't set that in motion.
+    private var isAdvancing = false
     private var reservedBytes = 0
     /// The body of a request that is passed to its task while it arrives.
     private var parts: PartQueue?
@@ -113,7 +106,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     /// Handles the received bytes as far as possible now.
     func advance() {
-        isHeld = false
+        guard !isAdvancing else { return }
+        (isHeld, isAdvancing) = (false, true)
+        defer { isAdvancing = false }
         while !isClosed {
             guard queuedBytes < HTTPConnection.outputLimitBytes else {
                 isHeld = true
@@ -127,7 +122,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             case .head: begin()
             case .request: if reserve() { complete() }
             case .tooLarge:
-                let limit = request?.endpoint.bodySizeLimitBytes ?? 0
+                let limit = request?.route.bodyLimitBytes ?? 0
                 write(.fault(.tooLarge("body: over \(limit) bytes")))
             case .part: hasRoomForParts = parts?.push(stream.takeBody()) ?? true
             case .malformed:
@@ -154,24 +149,19 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     private func begin() {
         do throws(HTTPFault) {
-            var request = try RequestHead(stream.head)
-            if port.isStopping, request.endpoint != .liveness, request.endpoint != .metrics {
+            let request = try RequestHead(stream.head, port.routes)
+            let route = request.route
+            if port.isStopping, !route.options.contains(.whileStopping) {
                 throw HTTPFault(.unavailable, "the node is shutting down")
             }
-            if request.endpoint.isForNodes, case .socket = client {
-                throw .notFound("no such path")
-            }
-            try request.readSession(stream.head)
-            if request.endpoint.isStreamed, case .node = client {
-                throw .badRequest("streams can't be forwarded")
+            switch client {
+            case .socket: if route.options.contains(.nodesOnly) { throw .notFound("no such path") }
+            case .node: if route.isStreamed { throw HTTPRoute.unforwardable }
             }
             self.request = request
-            if case .restoreGroup(let name) = request.endpoint {
-                stream.streamBody()
-                return restore(name, request)
-            }
+            if route.options.contains(.streamedBody) { return streamBody() }
             try request.checkBodyLength(stream.head)
-            stream.collectBody(limit: request.endpoint.bodySizeLimitBytes)
+            stream.collectBody(limit: route.bodyLimitBytes)
         } catch {
             write(.fault(error))
         }
@@ -196,120 +186,78 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             _ = parts.push(stream.takeBody())
             return parts.finish()
         }
-        if case .backupGroup(let name) = request.endpoint { return back(up: name, request) }
-        do throws(HTTPFault) {
-            if try startOnLoop(request) { return }
-        } catch {
-            return write(.fault(error))
+        if let send = request.route.longAnswer {
+            Task { [port, whole] in await send(whole, self, port) }
+            return
         }
-        runTask()
+        do {
+            if try request.route.onLoop?(LoopRequest(connection: self)) != true { runTask() }
+        } catch {
+            write(.fault(HTTPFault(thrown: error)))
+        }
     }
 
     // MARK: Requests on the loop
 
-    /// Starts a request on the loop. Returns false if it has to run in a task.
-    private func startOnLoop(_ request: RequestHead) throws(HTTPFault) -> Bool {
-        guard request.session == nil, request.endpoint.isOnKey,
-            let work = try KeyRequest(
-                request.endpoint, request.parameters, body: stream.body,
-                condition: request.condition)
-        else { return false }
-        guard let start = port.start(work, at: place, timeout: request.timeout) else {
-            return false
-        }
-        var key: KeyValueStore.Key?
-        if case .read(let wanted, _) = work { key = wanted }
-        job = Job(group: start.group, key: key)
-        if start.isReady { readReady(start.slot, isLocal: true) }
-        return true
+    private var current: RequestHead {
+        guard let request else { preconditionFailure("the request has been answered already") }
+        return request
     }
 
-    func completed(_ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer) {
-        guard let job else { return }
-        self.job = nil
+    var body: [UInt8] { stream.body }
+    var timeout: Duration { current.timeout }
+
+    var whole: ServerRequest {
+        var whole = ServerRequest(stream.head, current, body: stream.body)
+        let elapsed = Duration.nanoseconds(port.loop.now - min(port.loop.now, receivingSince))
+        whole.deadline += max(.zero, timeout - elapsed)
+        whole.parts = parts
+        return whole
+    }
+
+    func withPlainPart<Result>(_ body: (UnsafeRawBufferPointer) -> Result?) -> Result? {
+        guard let request, request.isPlain else { return nil }
+        return stream.head.withTarget { path in
+            var first: Range<Int>?
+            _ = request.route.pattern.matches(path) { first = first ?? $0 }
+            return first.flatMap { body(UnsafeRawBufferPointer(rebasing: path[$0])) }
+        }
+    }
+
+    func answer(_ answer: HTTPAnswer) {
         guard !isClosed else { return release() }
-        switch outcome {
-        // Nothing took effect. A task waits until the key is free.
-        case .done where KeyValueStore.isLocked(reply: reply): return runTask()
-        case .done(let index, _, _):
-            if let version = port.writeWritten(reply, job.group, index) {
-                // The most frequent answer.
-                stream.beginAnswer(200)
-                stream.addField(
-                    "Content-Type: application/json\r\nETag: \"", version.rawValue, "\"\r\n")
-                stream.endHead(bodyCount: port.scratch.count, port.commonFields)
-                stream.addBody(port.scratch)
-                endAnswer()
-            } else {
-                write(HTTPAnswer(reply, group: job.group, index: index))
-            }
-        case .refused(.staleRoute, _), .refused(.groupNotFound, _):
-            // Nothing took effect. A task finds the new route, or a node that has the group.
-            return runTask()
-        default:
-            guard let error = KraftError(outcome, group: job.group) else { return }
-            write(.fault(port.fault(error, job.group, isRead: job.key != nil)))
-        }
-        advance()
+        write(answer)
+        goOn()
     }
 
-    /// - `isLocal`: the value may be older than transactions that are already committed.
-    func readReady(_ slot: GroupSlot, isLocal: Bool = false) {
-        guard let job, let key = job.key else { return }
-        self.job = nil
+    func answer(body: [UInt8], headers: (LoopRequest.Headers) -> Void) {
         guard !isClosed else { return release() }
-        let query = isLocal ? KeyValueStore.Query.getPast(key, locksAfter: .zero) : .get(key)
-        guard let answer = port.driver.answer(query, of: slot, KeyValueStore.self) else {
-            // The state is being restored. A task reports that or finds another node.
-            return runTask()
-        }
-        // A task waits until the key is free.
-        if case .locked = answer { return runTask() }
-        let index = port.driver.appliedIndex(of: slot)
-        if case .value(let value, let version) = answer, request?.preconditions == nil {
-            return write(value, version: version, group: job.group, index: index)
-        }
-        do throws(HTTPFault) {
-            write(try KeyRequest.answer(answer, group: job.group, index: index))
-        } catch {
-            write(.fault(error))
-        }
-    }
-
-    /// The most frequent answer to a read: what `KeyRequest.answer` gives, without its strings.
-    private func write(_ value: [UInt8], version: LogIndex, group: GroupName, index: LogIndex) {
         stream.beginAnswer(200)
-        stream.addField("Content-Type", "application/octet-stream")
-        stream.addField("Kraft-Group", group.string)
-        stream.addField("Kraft-Index: ", index.rawValue, "\r\n")
-        stream.addField("Kraft-Version: ", version.rawValue, "\r\n")
-        stream.addField("ETag: \"", version.rawValue, "\"\r\n")
-        stream.endHead(bodyCount: value.count, port.commonFields)
-        stream.addBody(value)
+        headers(LoopRequest.Headers(connection: self))
+        stream.endHead(bodyCount: body.count, port.commonFields)
+        stream.addBody(body)
         endAnswer()
+        goOn()
     }
 
-    /// The node shuts down, so the job will never be completed.
-    func abandon() {
-        guard let job else { return }
-        self.job = nil
-        guard !isClosed else { return release() }
-        let error = KraftError(
-            .outcomeUnknown, "the node shut down while the request was in progress",
-            group: job.group)
-        write(.fault(port.fault(error, job.group, isRead: job.key != nil)))
+    func addField(_ name: String, _ value: String) { stream.addField(name, value) }
+
+    func addField(_ start: StaticString, _ number: UInt64, _ end: StaticString) {
+        stream.addField(start, number, end)
+    }
+
+    /// Handles the next request. Once the node has ended, no turn may follow that would send the answer.
+    private func goOn() {
+        advance()
+        if port.hasEnded, !isAdvancing { port.turnEnds() }
     }
 
     // MARK: Requests in tasks
 
-    private func runTask() {
-        guard let request else { preconditionFailure("a task without a request") }
-        var passed = PassedRequest(stream.head, request.parameters, body: stream.body)
-        passed.condition = request.condition
-        let elapsed = Duration.nanoseconds(port.loop.now - min(port.loop.now, receivingSince))
-        let deadline = ContinuousClock.now + max(.zero, request.timeout - elapsed)
-        Task { [port, passed] in
-            let answer = await port.server.answer(request, passed, deadline: deadline)
+    func runTask() {
+        guard !isClosed else { return release() }
+        Task { [port, whole, route = current.route] in
+            let answer = await port.dispatcher.answer(whole, by: route)
             port.loop.execute { self.ended(answer) }
         }
     }
@@ -323,28 +271,21 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         port.turnEnds()
     }
 
-    private func restore(_ name: GroupName, _ request: RequestHead) {
-        let parts = PartQueue { [port] in
+    private func streamBody() {
+        stream.streamBody()
+        parts = PartQueue { [port] in
             port.loop.execute {
                 self.hasRoomForParts = true
                 self.lastActive = port.loop.now
                 self.advance()
             }
         }
-        self.parts = parts
-        Task { [port] in
-            let answer = await port.server.restore(name, parts, timeout: request.timeout)
-            port.loop.execute { self.ended(answer) }
-        }
+        runTask()
     }
 
     // MARK: Out
 
     private func write(_ answer: HTTPAnswer) {
-        var answer = answer
-        if let preconditions = request?.preconditions {
-            answer = preconditions.applied(to: answer, isRead: request?.endpoint.isWrite == false)
-        }
         stream.beginAnswer(answer.status)
         for header in answer.headers { stream.addField(header.name, header.value) }
         if answer.status == 304 {
@@ -405,7 +346,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         let then = whenDrained
         whenDrained = nil
         then?(false)
-        if request == nil || !isBusy && job == nil { release() }
+        if request == nil || !isBusy { release() }
     }
 
     // MARK: Long answers
@@ -437,10 +378,6 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         endAnswer()
         advance()
         port.turnEnds()
-    }
-
-    private func back(up name: GroupName, _ request: RequestHead) {
-        Task { [port] in await port.server.sendBackup(of: name, request.timeout, to: self, port) }
     }
 
     // MARK: Time

@@ -1,5 +1,4 @@
 import KraftHTTP
-import KraftKeyValue
 import KraftLoop
 import KraftMultiRaft
 
@@ -19,8 +18,9 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
 
     let driver: NodeDriver
     let loop: EventLoop
-    let server: AdminServer
-    private var tokenStart: RequestToken = 0
+    let dispatcher: Dispatcher
+    @exclusivity(unchecked) private var table: RouteTable
+    private let whenEnded: () -> Void
     private var listener: TCPListener?
     /// Unchecked, like `touched`: accesses can't overlap, and each request makes several.
     @exclusivity(unchecked) private var connections: [HTTPConnection?] = []
@@ -28,32 +28,36 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) private var touched: [HTTPConnection] = []
     private var sweeper: LoopTimer?
     private var fields: AnswerFields
-    private var command = ByteWriter(capacity: 512)
-    private var hasEnded = false
+    private(set) var hasEnded = false
 
-    var budget = BodyBudget(limitBytes: AdminServer.bodyBudgetBytes)
-    /// Holds the body of the answer that is being written.
-    private(set) var scratch: [UInt8] = []
+    var budget = BodyBudget(limitBytes: KraftServer.bodyBudgetBytes)
     private(set) var isStopping = false
     let peers: PeerRequests
 
     /// Throws if it can't listen on the address.
     init(
-        _ driver: NodeDriver, _ server: AdminServer, node: NodeID, listen address: NetworkAddress
+        _ driver: NodeDriver, _ server: KraftServer, listen address: NetworkAddress,
+        whenEnded: @escaping () -> Void
     ) throws(LoopError) {
-        (self.driver, self.server, loop) = (driver, server, driver.loop)
-        fields = AnswerFields(node: node)
+        (self.driver, loop, self.whenEnded) = (driver, driver.loop, whenEnded)
+        (dispatcher, table) = (server.dispatcher, server.dispatcher.table)
+        fields = AnswerFields(node: server.kraft.node)
         peers = PeerRequests(driver)
         var limits = TCPListener.Limits()
-        limits.connections = AdminServer.connectionLimit
+        limits.connections = KraftServer.connectionLimit
         limits.letsWait = true
         listener = try TCPListener(loop, address, limits: limits) { [unowned self] socket in
             accept(socket)
         }
-        tokenStart = driver.add(self)
+        _ = driver.add(self)
     }
 
     var boundPort: UInt16 { listener?.bound.port ?? 0 }
+
+    var routes: RouteTable {
+        if table.isIncomplete { table = dispatcher.table }
+        return table
+    }
 
     /// The headers that every answer has.
     var commonFields: [UInt8] { fields.lines(now: loop.now) }
@@ -107,7 +111,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
                 && now - min(now, connection.lastActive) > HTTPPort.idleLimitWhenFullNanoseconds
         }
         let longest = idle.sorted { $0.lastActive < $1.lastActive }
-        for connection in longest.prefix(AdminServer.connectionLimit / 4) { connection.close() }
+        for connection in longest.prefix(KraftServer.connectionLimit / 4) { connection.close() }
     }
 
     func touch(_ connection: HTTPConnection) {
@@ -116,80 +120,11 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         touched.append(connection)
     }
 
-    // MARK: Requests on keys
-
-    /// Starts a request on a key. Its end is reported to `HTTPConnection`. For a read that may run
-    /// now, this only finds the group. Nil if the request needs a task, because its group is
-    /// elsewhere or can't be used now.
-    func start(
-        _ request: KeyRequest, at place: Int, timeout: Duration
-    ) -> (group: GroupName, slot: GroupSlot, isReady: Bool)? {
-        guard driver.acceptsRequests, let route = try? server.directory.route(request.key.bytes),
-            let slot = driver.slot(of: route.group, holding: KeyValueStore.self)
-        else { return nil }
-        let token = tokenStart | UInt64(place)
-        let deadline = driver.now + Nanoseconds(timeout)
-        switch request {
-        case .read(_, .local):
-            return driver.serves(route.epoch, slot) ? (route.group, slot, true) : nil
-        case .read(_, let consistency):
-            driver.read(
-                slot, consistency.freshness, route: route.epoch, token: token, deadline: deadline)
-            return (route.group, slot, false)
-        case .write(let write):
-            command.removeAll()
-            write.encode(into: &command)
-        case .guardedWrite(let write):
-            guard driver.objectionToGuards == nil else { return nil }
-            command.removeAll()
-            write.encode(into: &command)
-        }
-        command.bytes.withUnsafeBytes {
-            driver.propose(slot, $0, route: route.epoch, token: token, deadline: deadline)
-        }
-        return (route.group, slot, false)
-    }
-
-    /// Writes the answer to a put into `scratch`. Returns the key's version; nil for any other reply.
-    func writeWritten(
-        _ reply: UnsafeRawBufferPointer, _ group: GroupName, _ index: LogIndex
-    ) -> LogIndex? {
-        var reader = ByteReader(reply)
-        guard let found = try? KeyValueStore.Reply(from: &reader),
-            case .written(let version) = found
-        else { return nil }
-        scratch.removeAll(keepingCapacity: true)
-        scratch.append(contentsOf: #"{"group":""#.utf8)
-        scratch.append(contentsOf: group.string.utf8)
-        scratch.append(contentsOf: #"","index":"#.utf8)
-        scratch.append(decimal: index.rawValue)
-        scratch.append(contentsOf: #","version":"#.utf8)
-        scratch.append(decimal: version.rawValue)
-        scratch.append(UInt8(ascii: "}"))
-        return version
-    }
-
-    func fault(_ error: KraftError, _ group: GroupName, isRead: Bool) -> HTTPFault {
-        HTTPFault.ofKey(error, group: group, isRead: isRead) { [driver, server] node in
-            node == server.node
-                ? server.address : AddressBook.address(of: node, among: driver.peers)
-        }
-    }
-
     // MARK: LoopServer
 
-    func completed(
-        _ token: RequestToken, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
-    ) {
-        guard !hasEnded else { return }
-        connections[Int(token)]?.completed(outcome, reply: reply)
-    }
-
-    func readReady(_ token: RequestToken, _ slot: GroupSlot) {
-        guard !hasEnded, let connection = connections[Int(token)] else { return }
-        connection.readReady(slot)
-        connection.advance()
-    }
+    // The port itself asks nothing of the groups.
+    func completed(_: RequestToken, _: Completion.Outcome, reply: UnsafeRawBufferPointer) {}
+    func readReady(_: RequestToken, _: GroupSlot) {}
 
     func received(_ message: [UInt8], from node: NodeID) {
         guard let request = peers.received(message, from: node) else { return }
@@ -214,7 +149,6 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     }
 
     func abandoned() {
-        for connection in connections { connection?.abandon() }
         hasEnded = true
         peers.abandon()
         turnEnds()
@@ -232,6 +166,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     func end(then: @escaping () -> Void) {
         stop()
         turnEnds()
+        whenEnded()
         let limit = loop.now + HTTPPort.endPatienceNanoseconds
         var isOver = false
         var timer: LoopTimer?

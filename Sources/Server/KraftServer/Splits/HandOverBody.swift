@@ -1,5 +1,4 @@
 import Foundation
-import KraftKeyValue
 import KraftMultiRaft
 
 /// The body of a merge: `{"with": name}`, the group whose keys are taken over.
@@ -14,8 +13,8 @@ struct MergeBody: Equatable {
 /// The body of a move: `{"start": key, "end": key, "to": name}`. Without `start` or `end`, or if they are
 /// empty, the group's first or last key.
 struct MoveBody: Equatable {
-    var start: KeyValueStore.Key?
-    var end: KeyValueStore.Key?
+    var start: KeyBytes?
+    var end: KeyBytes?
     var receiver: GroupName
 
     init(_ body: [UInt8]) throws(HTTPFault) {
@@ -65,11 +64,11 @@ extension [String: JSONInput] {
         return name
     }
 
-    fileprivate func key(_ field: String) throws(HTTPFault) -> KeyValueStore.Key? {
+    fileprivate func key(_ field: String) throws(HTTPFault) -> KeyBytes? {
         guard let input = self[field], input != .null, input != .string("") else { return nil }
-        guard case .string(let text) = input, let key = KeyValueStore.Key(text) else {
+        guard case .string(let text) = input, let key = KeyBytes(text) else {
             throw .badRequest(
-                "\(field): must be a key of 1 to \(KeyValueStore.keySizeLimitBytes) bytes")
+                "\(field): must be a key of 1 to \(KeyBytes.sizeLimitBytes) bytes")
         }
         return key
     }

@@ -1,11 +1,10 @@
 import KraftDirectory
-import KraftKeyValue
 import KraftMultiRaft
 
 /// The body of a split: empty, or `{"at": key, "name": name}`, both optional.
 struct SplitBody: Equatable {
     /// The first key of the new group. Nil: the median.
-    var key: KeyValueStore.Key?
+    var key: KeyBytes?
     /// The new group's name.
     var name: GroupName?
 
@@ -13,9 +12,9 @@ struct SplitBody: Equatable {
         guard !body.isEmpty else { return }
         let fields = try JSONInput.object(body, known: ["at", "name"])
         if let input = fields["at"], input != .null {
-            guard case .string(let text) = input, let key = KeyValueStore.Key(text) else {
+            guard case .string(let text) = input, let key = KeyBytes(text) else {
                 throw .badRequest(
-                    "at: must be a key of 1 to \(KeyValueStore.keySizeLimitBytes) bytes")
+                    "at: must be a key of 1 to \(KeyBytes.sizeLimitBytes) bytes")
             }
             self.key = key
         }

@@ -1,4 +1,3 @@
-import KraftKeyValue
 import KraftMultiRaft
 
 /// Merges groups, and moves keys between them. In a cluster with a directory, only that orders it (`give`).
@@ -81,7 +80,7 @@ extension SplitHandler {
             }
             return try await manager.move(part, from: giver.string, to: receiver.string)
         } catch {
-            throw await .ofGroup(error, group, isRouted: directory.owns(group), book)
+            throw await .ofGroup(error, group, isRouted: manager.isRouted(group), book)
         }
     }
 

@@ -1,10 +1,8 @@
-import KraftKeyValue
 import KraftMultiRaft
 
 /// Splits groups, and tells how far that is.
 struct SplitHandler: Sendable {
     let manager: KraftMultiRaft
-    let directory: RoutingDirectory
     let book: AddressBook
     let moves = MovePlans()
     private let recentSplits = RecentIDs<SplitID>(limit: PlanList.endedLimit)
@@ -20,13 +18,13 @@ struct SplitHandler: Sendable {
             try await manager.split(
                 parent.string, off: part, into: child.string, at: claim.epoch,
                 timeout: max(.zero, deadline - .now))
-            directory.learn(await manager.claims())
+            await manager.learnClaims()
             let id = SplitID(parent: parent, child: child)
             recentSplits.add(id)
             return .json(
                 ["plan": .string(id.description), "group": .string(child.string)], status: 202)
         } catch {
-            throw await .ofGroup(error, parent, isRouted: directory.owns(parent), book)
+            throw await .ofGroup(error, parent, isRouted: manager.isRouted(parent), book)
         }
     }
 
@@ -38,7 +36,7 @@ struct SplitHandler: Sendable {
         if let owned = status.owned {
             return Claim(group: name, epoch: status.epoch, part: owned)
         }
-        guard let part = directory.current?.part(of: name) else {
+        guard let part = manager.router(of: name)?.part(of: name) else {
             throw KraftError(.conflict, "the group has no keys that could be divided", group: name)
         }
         try await manager.own(
@@ -60,8 +58,8 @@ struct SplitHandler: Sendable {
             }
             do throws(KraftError) {
                 // The read waits for the log, and is refused if the group's keys have changed.
-                _ = try await manager.group(name.string, of: KeyValueStore.self).read(
-                    .size, route: status.epoch, timeout: max(.milliseconds(1), deadline - .now))
+                try await manager.catchUp(
+                    with: name, timeout: max(.milliseconds(1), deadline - .now))
                 return try await manager.status(of: name.string)
             } catch {
                 guard error.code == .staleRoute, deadline > .now else { throw error }
@@ -72,7 +70,7 @@ struct SplitHandler: Sendable {
 
     /// What the new group gets: everything from a key's position on.
     private func part(
-        of claim: Claim, at key: KeyValueStore.Key?
+        of claim: Claim, at key: KeyBytes?
     ) async throws(KraftError) -> KeyPart {
         let placement = claim.part.placement
         let start: [UInt8]
@@ -99,9 +97,11 @@ struct SplitHandler: Sendable {
     }
 
     /// Why a group can't be split at a key that it doesn't own.
-    private func objection(to key: KeyValueStore.Key, of claim: Claim) -> String {
+    private func objection(to key: KeyBytes, of claim: Claim) -> String {
         // Keys that are on their way have a route at epoch 0.
-        let route = (try? directory.route(key.bytes)).flatMap { $0.epoch > Epoch(0) ? $0 : nil }
+        let route = (manager.router(of: claim.group)?.route(key.bytes)).flatMap {
+            $0.epoch > Epoch(0) ? $0 : nil
+        }
         let words = "at: the key belongs to \(route.map { "\($0.group)" } ?? "another group")"
         guard claim.part.placement != .key else { return words }
         return words + "; groups have hashes here, not ranges of keys: leave it out, and each "
@@ -154,7 +154,7 @@ struct SplitHandler: Sendable {
             let parent = try? await manager.status(of: id.parent.string)
             return .json(SplitHandler.view(id, child: child, parent: parent).json)
         } catch {
-            throw await .ofGroup(error, id.child, isRouted: directory.owns(id.child), book)
+            throw await .ofGroup(error, id.child, isRouted: manager.isRouted(id.child), book)
         }
     }
 }

@@ -75,7 +75,7 @@ struct GroupView {
 
 extension JSON {
     /// A node's id; null if there is none.
-    static func node(_ node: NodeID) -> JSON {
+    public static func node(_ node: NodeID) -> JSON {
         node.isNone ? .null : .unsigned(UInt64(node.rawValue))
     }
 }

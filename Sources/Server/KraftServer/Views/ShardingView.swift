@@ -8,6 +8,9 @@ struct ShardingView {
     var groups: [GroupName: Shard]
     /// The leader of a group that nobody has told about, if known.
     var leader: (GroupName) -> NodeID? = { _ in nil }
+    /// The name of the keyspace, and those of all keyspaces on this node.
+    var name = ""
+    var names: [String] = []
 
     struct Shard {
         var leader: NodeID
@@ -45,7 +48,7 @@ struct ShardingView {
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase
         for answer in answers {
-            let node = answer.header(PassedRequest.forwardedHeader)
+            let node = answer.header(ServerRequest.forwardedHeader)
             let rows = (try? decoder.decode(Answer.self, from: Data(answer.body)))?.groups ?? []
             // A node lists no replicas of groups that it doesn't have.
             for row in rows where !row.replicas.isEmpty {
@@ -65,6 +68,8 @@ struct ShardingView {
             "epoch": .unsigned(router.version.rawValue),
             "groups": .array(router.shares.map { entry($0, parts[$0.group]) }),
             "imbalance": .number(imbalance),
+            "keyspace": .string(name),
+            "keyspaces": .array(names.map(JSON.string)),
         ]
     }
 

@@ -1,4 +1,5 @@
 import KraftMultiRaft
+import KraftServer
 
 /// Identifies a session to HTTP clients: 16 hex digits of its id, a hyphen, and its time to live in
 /// milliseconds. Opaque to clients. Because it includes the time to live, every node that sees a
@@ -62,6 +63,11 @@ struct SessionUse: Hashable, Sendable {
     var tag: SessionTag {
         token.birth.map { SessionTag(brief: token.id, born: $0, number: sequence) }
             ?? SessionTag(session: token.id, sequence: sequence)
+    }
+
+    static func read(_ request: ServerRequest) throws(HTTPFault) -> SessionUse? {
+        try read(
+            session: request.header("kraft-session"), sequence: request.header("kraft-sequence"))
     }
 
     /// Read from the headers `Kraft-Session` and `Kraft-Sequence`; nil if both are missing.

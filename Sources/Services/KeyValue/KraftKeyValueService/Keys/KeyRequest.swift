@@ -1,7 +1,8 @@
 import KraftKeyValue
 import KraftMultiRaft
+import KraftServer
 
-/// What a request about a key asks of the store, read from endpoint, parameters and body.
+/// What a request about a key asks of the store, read from route, parameters and body.
 enum KeyRequest: Equatable {
     case read(KeyValueStore.Key, ReadConsistency)
     case write(KeyValueStore.Command)
@@ -15,28 +16,21 @@ enum KeyRequest: Equatable {
         }
     }
 
-    /// Nil for endpoints that aren't about a key.
-    ///
-    /// - `condition`: see `RequestHead.condition`.
-    init?(
-        _ endpoint: Endpoint, _ parameters: QueryParameters, body: [UInt8],
+    /// - `condition`: what a write asks of its key's version, unless `if_version` says it all.
+    init(
+        _ action: KeyAction, _ key: KeyValueStore.Key, _ parameters: QueryParameters, body: [UInt8],
         condition: VersionCondition? = nil
     ) throws(HTTPFault) {
-        switch endpoint {
-        case .getKey(let key):
-            self = .read(key, try KeyRequest.consistency(parameters))
-        case .putKey(let key):
+        switch action {
+        case .get: self = .read(key, try KeyRequest.consistency(parameters))
+        case .put:
             self = .write(
                 .put(
                     key, value: body, ifVersion: try KeyRequest.version(parameters),
                     expiry: try KeyRequest.expiry(parameters)))
-        case .deleteKey(let key):
-            self = .write(.delete(key, ifVersion: try KeyRequest.version(parameters)))
-        case .appendKey(let key):
-            self = .write(.append(key, value: body))
-        case .incrementKey(let key):
-            self = .write(.increment(key, by: try parameters.signed("by") ?? 1))
-        default: return nil
+        case .delete: self = .write(.delete(key, ifVersion: try KeyRequest.version(parameters)))
+        case .append: self = .write(.append(key, value: body))
+        case .increment: self = .write(.increment(key, by: try parameters.signed("by") ?? 1))
         }
         if let condition, case .write(let command) = self {
             self = .guardedWrite(GuardedCommand(command, if: condition))
@@ -175,14 +169,6 @@ extension HTTPAnswer {
 }
 
 extension HTTPFault {
-    static func inGroup(
-        _ group: GroupName, _ code: KraftError.Code, _ message: String
-    ) -> HTTPFault {
-        var fault = HTTPFault(code, message)
-        fault.group = group.string
-        return fault
-    }
-
     /// The answer to an error of a request about a key. A group that isn't here is `unavailable`,
     /// because another node may hold it; `not_found` is reserved for a key without a value. The
     /// outcome of a read is never unknown, because it has no effect.

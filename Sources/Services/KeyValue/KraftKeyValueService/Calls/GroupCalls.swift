@@ -2,6 +2,7 @@ import KraftKeyValue
 import KraftLoop
 import KraftMultiRaft
 import KraftRedis
+import KraftServer
 
 /// Carries out calls of the Redis port and of scans on whichever node has the group. Other nodes
 /// are asked over the connection between the peers, and every node serves such calls.

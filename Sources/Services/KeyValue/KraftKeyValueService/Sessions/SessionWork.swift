@@ -1,4 +1,5 @@
 import KraftMultiRaft
+import KraftServer
 
 /// What one node asks another to do with sessions in a group that it doesn't have itself:
 /// `{"open": token}`, `{"touch": [id, …]}` or `{"close": id}`.

@@ -1,6 +1,7 @@
 import Foundation
 import KraftKeyValue
 import KraftMultiRaft
+import KraftServer
 
 /// The body of `POST /v1/txn`: conditions and writes, each on one key.
 struct TransactionBody {

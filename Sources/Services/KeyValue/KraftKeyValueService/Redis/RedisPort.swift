@@ -3,6 +3,7 @@ import KraftLoop
 import KraftMultiRaft
 import KraftRedis
 import KraftRouting
+import KraftServer
 
 /// The Redis port, on the node's own loop. All commands that arrive in one turn of the loop are
 /// proposed together, and each connection gets its answers with one system call.
@@ -26,7 +27,7 @@ final class RedisPort: LoopServer, @unchecked Sendable {
     /// How stale the state may be that a client with `READONLY` scans.
     private static let stalenessLimit = Nanoseconds(.seconds(3_600))
     /// Further clients are told that there are too many. The rest of the connections is for that.
-    private static let clientLimit = AdminServer.connectionLimit * 15 / 16
+    private static let clientLimit = KraftServer.connectionLimit * 15 / 16
     /// The lower bits of a token hold the number of the connection's call.
     private static let callBits: UInt64 = 16
 
@@ -53,7 +54,7 @@ final class RedisPort: LoopServer, @unchecked Sendable {
     private(set) var isStopping = false
     /// For what clients have queued for their transactions, and for long commands that aren't complete.
     /// The clients may be idle for hours.
-    var memory = BodyBudget(limitBytes: AdminServer.bodyBudgetBytes)
+    var memory = BodyBudget(limitBytes: KraftServer.bodyBudgetBytes)
     @exclusivity(unchecked) var unread = UnreadAnswers()
     let delays: Delays
     /// The number of connections so far.
@@ -69,7 +70,7 @@ final class RedisPort: LoopServer, @unchecked Sendable {
         (self.others, self.transactions) = (others, transactions)
         (delays, openedAt) = (Delays(driver.loop), driver.loop.now)
         var limits = TCPListener.Limits()
-        limits.connections = AdminServer.connectionLimit
+        limits.connections = KraftServer.connectionLimit
         limits.letsWait = true
         listener = try TCPListener(loop, address, limits: limits) { [unowned self] socket in
             accept(socket)
@@ -102,7 +103,7 @@ final class RedisPort: LoopServer, @unchecked Sendable {
     /// While more received bytes of a client than this wait to be handled, reading pauses. With many
     /// clients, each has less.
     var inputLimitBytes: Int {
-        min(1 << 20, max(64 << 10, AdminServer.bodyBudgetBytes / max(1, connectionCount)))
+        min(1 << 20, max(64 << 10, KraftServer.bodyBudgetBytes / max(1, connectionCount)))
     }
 
     func remove(_ connection: RedisConnection) {

@@ -1,5 +1,6 @@
 import KraftKeyValue
 import KraftMultiRaft
+import KraftServer
 import Synchronization
 
 /// Opens sessions in all groups of the routing. When a session is used in one group, the keeper
@@ -135,7 +136,7 @@ final class SessionKeeper: Sendable {
     private func passOn(
         _ work: SessionWork, to name: GroupName, timeout: Duration, instead error: KraftError
     ) async throws(KraftError) {
-        let request = PassedRequest(
+        let request = ServerRequest(
             method: "POST", path: "/v1/groups/\(PercentCoding.encode(name.string.utf8))/sessions",
             parameters: QueryParameters(), body: Array(work.json.text.utf8))
         var fault = HTTPFault.inGroup(name, .unavailable, error.message)

@@ -1,5 +1,6 @@
 import KraftKeyValue
 import KraftMultiRaft
+import KraftServer
 
 /// Carries out requests about keys: finds the group, proposes or reads, and answers.
 struct KeyHandler: Sendable {

@@ -1,9 +1,11 @@
+import KraftServer
+
 /// The answers that all clients of a port haven't read yet.
 struct UnreadAnswers {
     /// A client that has more of its own gets no further ones.
     private static let clientLimitBytes = 4 << 20
     /// If all clients together have more, only those that have read everything get further ones.
-    private static let limitBytes = AdminServer.bodyBudgetBytes
+    private static let limitBytes = KraftServer.bodyBudgetBytes
 
     private var byteCount = 0
 

@@ -1,6 +1,6 @@
-import KraftHTTP
 import KraftKeyValue
 import KraftMultiRaft
+import KraftServer
 
 /// `If-Match` and `If-None-Match` of a request about a key (RFC 9110, section 13). A key's entity tag
 /// is its version in quotes.
@@ -13,15 +13,15 @@ struct Preconditions: Sendable, Equatable {
 
     /// Nil if the request has neither. Throws `bad_request` for all other preconditions, and for a
     /// partial write: ignoring these would overwrite what the client wants to keep.
-    init?(_ head: HTTPHead) throws(HTTPFault) {
-        for place in 0..<head.fieldCount where head.isCondition(at: place) {
-            let name = head.name(at: place)
+    init?(_ headers: [HTTPAnswer.Header]) throws(HTTPFault) {
+        for header in headers where !header.name.lowercased().hasPrefix("kraft-") {
+            let name = header.name
             switch name.lowercased() {
             case "if-match" where ifMatch == nil:
-                let tags = try Tags(head.value(at: place), of: name)
+                let tags = try Tags(header.value, of: name)
                 ifMatch = tags.isAny ? .noneOf([.zero]) : .oneOf(tags.strong)
             case "if-none-match" where ifNoneMatch == nil:
-                let tags = try Tags(head.value(at: place), of: name)
+                let tags = try Tags(header.value, of: name)
                 ifNoneMatch = tags.isAny ? .oneOf([.zero]) : .noneOf(tags.strong + tags.weak)
             case "if-match", "if-none-match":
                 throw .badRequest("\(name): given twice; list all tags in one header")

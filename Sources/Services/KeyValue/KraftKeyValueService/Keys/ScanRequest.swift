@@ -1,9 +1,11 @@
 import Foundation
 import KraftKeyValue
 import KraftMultiRaft
+import KraftServer
 
 /// The parameters of `GET /v1/kv`, which returns a part of the keys of all groups, in byte order.
 struct ScanRequest: Equatable {
+    static let parameters = ["start", "end", "prefix", "limit", "encoding"]
     static let limitDefault = 1_000
     static let limitRange: ClosedRange<UInt64> = 1...10_000
 

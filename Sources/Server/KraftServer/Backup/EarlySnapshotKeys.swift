@@ -1,16 +1,16 @@
-import KraftMachines
+import KraftMultiRaft
 
-/// Finds the keys in the pieces of a snapshot of layout 1, without keeping them: see
-/// `StoreSnapshot`. Finds none in other layouts, and stops at bytes that no store has written.
-package struct EarlySnapshotKeys {
+/// Finds the keys in the pieces of the key-value store's snapshots of format 2, without keeping them.
+/// Finds none in other layouts, and stops at bytes that no store has written.
+struct EarlySnapshotKeys {
     /// How much of a value is still to come; nil before the first piece.
     private var skipped: Int?
-    package private(set) var hasEnded = false
+    private(set) var hasEnded = false
 
-    package init() {}
+    init() {}
 
     /// - `visit`: gets each key. Its bytes are valid only during the call.
-    package mutating func take(
+    mutating func take(
         _ piece: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) -> Void
     ) {
         guard !hasEnded else { return }

@@ -1,0 +1,56 @@
+import Logging
+
+/// What a server in front of the node needs.
+extension KraftMultiRaft {
+    /// The logger of the configuration.
+    public var logger: Logger { configuration.logger }
+
+    /// Throws what `start` throws, and `unavailable` if nobody starts the node.
+    package func waitUntilStarted() async throws(KraftError) { _ = try await started() }
+
+    /// Waits until this node has applied all that the group has acknowledged so far.
+    package func catchUp(with group: GroupName, timeout: Duration) async throws(KraftError) {
+        _ = try await runtime(of: group).barrier(group, timeout: timeout)
+    }
+
+    /// How large this node's replicas are. Leaves out those without data, or whose machines can't tell.
+    package func stateSizes(of groups: [GroupName]) async -> [GroupName: StateSize] {
+        var sizes: [GroupName: StateSize] = [:]
+        for runtime in running?.runtimes ?? [] {
+            let found = await runtime.run { driver in
+                groups.compactMap { name in
+                    guard let slot = driver.engine.slot(of: name), driver.engine.holdsData(slot)
+                    else { return nil }
+                    return driver.readyBox(of: slot)?.size.map { (name, $0) }
+                } as [(GroupName, StateSize)]
+            }
+            sizes.merge(found ?? []) { first, _ in first }
+        }
+        return sizes
+    }
+
+    /// Takes over what groups say about their keys. Returns false if nothing is new.
+    @discardableResult
+    package func learn(_ claims: [Claim]) -> Bool {
+        let tables = keyspaces.tables
+        // A keyspace whose groups may have any name gets those that fit no other.
+        let others = claims.filter { claim in
+            !tables.contains { $0.division != nil && $0.contains(claim.group) }
+        }
+        return tables.count { (try? $0.learn($0.division == nil ? others : claims)) == true } > 0
+    }
+
+    /// Sets parts of the node's info, which is taken for a list like `a=1;b=2`. Nil removes a part.
+    /// Throws `configuration` if the result is longer than 256 bytes.
+    package func amendInfo(_ parts: KeyValuePairs<String, String?>) async throws(KraftError) {
+        try await runtime(adapter: nil).result(of: DoneCall(group: nil)) { driver, call in
+            var all = driver.engine.info.split(separator: ";").map(String.init)
+            for (name, value) in parts {
+                let place = all.firstIndex { $0.hasPrefix("\(name)=") }
+                let new = value.map { ["\(name)=\($0)"] } ?? []
+                all.replaceSubrange(place.map { $0..<$0 + 1 } ?? all.count..<all.count, with: new)
+            }
+            call.end { () throws(KraftError) in try driver.setInfo(all.joined(separator: ";")) }
+        }
+    }
+}

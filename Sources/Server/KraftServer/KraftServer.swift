@@ -1,0 +1,150 @@
+import KraftLoop
+import KraftMultiRaft
+import Logging
+import ServiceLifecycle
+import Synchronization
+
+/// The HTTP port of a node: its groups, the cluster, backups, health and metrics, and the routes of services.
+///
+/// <!-- snippet: let kraft: KraftMultiRaft -->
+/// ```swift
+/// try await KraftServer(kraft, http: "127.0.0.1:8001").run()
+/// ```
+///
+/// The server neither starts the node nor shuts it down. In a `ServiceGroup`, list it after the node. It adds
+/// `http=host:port` to the node's `info`, so that other nodes pass requests on to it.
+public final class KraftServer: Service, Sendable {
+    /// The limit of open connections of a port. Further ones wait in the kernel's queue.
+    public static let connectionLimit = OpenFiles.connectionLimit(most: 4_096, ports: 2)
+    /// The limit of bytes in the bodies of all requests in flight. Beyond it requests are
+    /// `overloaded`.
+    public static let bodyBudgetBytes = 256 << 20
+
+    /// The node that is served.
+    public let kraft: KraftMultiRaft
+    package let book: AddressBook
+    package let relay: Relay
+    let dispatcher: Dispatcher
+    private let http: String
+    private let services: [any KraftService]
+    private let hasRun = Atomic(false)
+
+    /// - `http`: where to listen, as `host:port`. Port 0 picks a free one.
+    /// - `services`: they are started in this order. If two routes fit a request, the earlier one gets it.
+    public init(_ kraft: KraftMultiRaft, http: String, services: [any KraftService] = []) {
+        (self.kraft, self.http, self.services) = (kraft, http, services)
+        book = AddressBook(manager: kraft)
+        relay = Relay(manager: kraft)
+        dispatcher = Dispatcher(kraft: kraft, relay: relay, book: book)
+    }
+
+    /// Serves until graceful shutdown, cancellation, or the end of the node. Can be called once.
+    ///
+    /// Throws `configuration` if it can't listen, and what the node's start or a service throws.
+    public func run() async throws { try await run { _ in } }
+
+    /// Like ``run()``, and calls `onListening` with the port's address once it is open.
+    public func run(onListening: @Sendable (String) async -> Void) async throws {
+        guard !hasRun.exchange(true, ordering: .relaxed) else {
+            throw KraftError(.conflict, "a server runs only once")
+        }
+        try await kraft.waitUntilStarted()
+        let arrangement = ArrangementRoutes(self)
+        let cluster = ClusterHandler(self, services, arrangement.keeper)
+        dispatcher.begin(
+            with: cluster.routes + arrangement.routes + BackupHandler(self).routes,
+            serviceCount: services.count)
+        defer { dispatcher.end() }
+        // Services may wait for the cluster. If that waits to be founded, only the port can end the wait.
+        let listensFirst = await kraft.awaitsInitialization
+        if !listensFirst {
+            for service in services { dispatcher.add(try await service.start(on: self)) }
+        }
+        await cluster.begin()
+        let (ends, ender) = AsyncThrowingStream<Never, any Error>.makeStream()
+        let (port, address) = try await open(http) { [self] driver, address throws(LoopError) in
+            let port = try HTTPPort(driver, self, listen: address) { ender.finish() }
+            return (port, port.boundPort)
+        }
+        relay.attach(port)
+        defer { relay.attach(nil) }
+        // Not children of this task: they go on while the services drain.
+        let work = Task {
+            do { try await serve(arrangement, startsServices: listensFirst) } catch {
+                ender.finish(throwing: error)
+            }
+        }
+        await announce(address)
+        await onListening(address)
+        var failure: (any Error)?
+        await withGracefulShutdownHandler {
+            do { for try await _ in ends {} } catch { failure = error }
+        } onGracefulShutdown: {
+            ender.finish()
+        }
+        port.loop.execute { port.stop() }
+        await Task { for service in services { await service.drain() } }.value
+        work.cancel()
+        if let failure { throw failure }
+    }
+
+    private func serve(_ arrangement: ArrangementRoutes, startsServices: Bool) async throws {
+        let (failures, fail) = AsyncThrowingStream<Never, any Error>.makeStream()
+        try await withThrowingTaskGroup { tasks in
+            tasks.addTask { await arrangement.run() }
+            for service in services {
+                if startsServices { dispatcher.add(try await service.start(on: self)) }
+                tasks.addTask {
+                    do { try await service.run() } catch { fail.finish(throwing: error) }
+                }
+            }
+            for try await _ in failures {}
+        }
+    }
+
+    /// Tells the other nodes where this port is. They can't use an address like `0.0.0.0`, so then the host is
+    /// that of the peer port.
+    private func announce(_ bound: String) async {
+        book.own = bound
+        guard var address = NetworkAddress(bound) else { return }
+        if address.host == "0.0.0.0" || address.host == "::" {
+            guard let peer = kraft.address.flatMap({ NetworkAddress($0) }) else { return }
+            address.host = peer.host
+        }
+        book.own = address.description
+        do throws(KraftError) { try await kraft.amendInfo(["http": address.description]) } catch {
+            // Then other nodes can't pass requests on to this one. Everything else works.
+            kraft.logger.warning(
+                "other nodes don't learn this node's HTTP port", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// Opens a port on the node's loop. Returns it with its address.
+    package func open<Port: Sendable>(
+        _ listen: String,
+        _ make: @escaping @Sendable (NodeDriver, NetworkAddress) throws(LoopError) -> (Port, UInt16)
+    ) async throws(KraftError) -> (port: Port, address: String) {
+        guard let wanted = NetworkAddress(listen) else {
+            throw KraftError(.configuration, "listen on '\(listen)': expected host:port")
+        }
+        guard let address = wanted.resolved() else {
+            throw KraftError(.configuration, "listen on \(wanted): unknown host")
+        }
+        let opened = await kraft.onDriver { driver in
+            Result { () throws(LoopError) in try make(driver, address) }
+        }
+        switch opened {
+        case .success((let port, let bound))?:
+            return (port, NetworkAddress(host: wanted.host, port: bound).description)
+        case .failure(let error)?: throw KraftError(.configuration, error.description)
+        case nil: throw KraftError(.unavailable, "the node is not running")
+        }
+    }
+
+    /// Answers a request with `here`. If that throws a fault with `elsewhere`, another node answers.
+    package func passingOn(
+        _ request: ServerRequest, _ here: () async throws -> HTTPAnswer
+    ) async throws(HTTPFault) -> HTTPAnswer {
+        try await dispatcher.passingOn(request, here)
+    }
+}

@@ -1,0 +1,31 @@
+/// Something that a ``KraftServer`` offers to its clients, such as a store of keys or a queue.
+///
+/// ```swift
+/// struct Greeting: KraftService {
+///     func start(on server: KraftServer) -> [HTTPRoute] {
+///         [HTTPRoute("GET", "/hello") { _ in .json(["node": .node(server.kraft.node)]) }]
+///     }
+/// }
+/// ```
+public protocol KraftService: Sendable {
+    /// Opens the service's keyspaces, and its own ports if it has any. Returns its routes.
+    ///
+    /// Called once, after the node has started. An error ends the server.
+    func start(on server: KraftServer) async throws -> [HTTPRoute]
+
+    /// Does the service's own work after `start`, until the task is cancelled. An error ends the server.
+    func run() async throws
+
+    /// Why the service can't serve requests yet; nil if it can. `/readyz` reports it.
+    func obstacle() async -> String?
+
+    /// Finishes what is under way, in a second or two. The HTTP port takes no more requests, and the node
+    /// still runs.
+    func drain() async
+}
+
+extension KraftService {
+    public func run() async throws {}
+    public func obstacle() async -> String? { nil }
+    public func drain() async {}
+}

@@ -1,0 +1,101 @@
+import KraftDirectory
+import KraftMultiRaft
+import Synchronization
+
+/// Has the routes, and answers requests in tasks: here, or through another node.
+final class Dispatcher: Sendable {
+    /// The time between two attempts.
+    static let pause = Duration.milliseconds(100)
+
+    private let kraft: KraftMultiRaft
+    private let relay: Relay
+    private let book: AddressBook
+    private let state = Mutex(State())
+
+    private struct State {
+        var services: [HTTPRoute] = []
+        var own: [HTTPRoute] = []
+        var missingCount = 0
+    }
+
+    init(kraft: KraftMultiRaft, relay: Relay, book: AddressBook) {
+        (self.kraft, self.relay, self.book) = (kraft, relay, book)
+    }
+
+    // MARK: Routes
+
+    /// The routes of services come first, because they are asked for most.
+    var table: RouteTable {
+        state.withLock {
+            RouteTable(routes: $0.services + $0.own, isIncomplete: $0.missingCount > 0)
+        }
+    }
+
+    func begin(with routes: [HTTPRoute], serviceCount: Int) {
+        state.withLock { $0 = State(own: routes, missingCount: serviceCount) }
+    }
+
+    /// A service has started.
+    func add(_ routes: [HTTPRoute]) {
+        state.withLock { state in
+            guard state.missingCount > 0 else { return }
+            state.services += routes
+            state.missingCount -= 1
+        }
+    }
+
+    /// The routes refer to the server, which refers to them.
+    func end() { state.withLock { $0 = State() } }
+
+    private var isRunning: Bool { state.withLock { !$0.own.isEmpty } }
+
+    // MARK: Answers
+
+    /// As requests about keys wait for a leader, those that need the directory wait until it can answer them.
+    func answer(_ request: ServerRequest, by route: HTTPRoute) async -> HTTPAnswer {
+        while true {
+            let answer = await HTTPAnswer { () async throws(HTTPFault) in
+                try await passingOn(request) { try await route.answer(request) }
+            }
+            // Nothing took effect, so the request can be repeated. Only the node that was asked first does that.
+            guard answer.status == 503, !request.isForwarded, !route.isStreamed,
+                HTTPFault(passedOn: answer).group == GroupName.directory.string,
+                request.timeout > Dispatcher.pause, isRunning
+            else { return answer }
+            try? await Task.sleep(for: Dispatcher.pause)
+        }
+    }
+
+    /// Answers with `here`, or asks another node if this one doesn't have the data.
+    func passingOn(
+        _ request: ServerRequest, _ here: () async throws -> HTTPAnswer
+    ) async throws(HTTPFault) -> HTTPAnswer {
+        let fault: HTTPFault
+        do {
+            return try await here()
+        } catch let error as KraftError {
+            throw await book.fault(error)
+        } catch {
+            fault = HTTPFault(thrown: error)
+        }
+        guard fault.elsewhere != nil, !request.isForwarded else { throw fault }
+        let group = (fault.group.flatMap { GroupName($0) }).flatMap { name in
+            fault.elsewhere == .anyHolder && (kraft.isRouted(name) || name == .directory)
+                ? name : nil
+        }
+        return try await relay.pass(
+            request, group: group, instead: fault, deadline: request.deadline)
+    }
+
+    /// Sends a request from this node to its own interface.
+    @Sendable func ask(
+        _ method: String, _ path: String, _ body: JSON?, _ deadline: ContinuousClock.Instant
+    ) async throws(HTTPFault) -> HTTPAnswer {
+        guard isRunning else { throw HTTPFault(.unavailable, "the node is shutting down") }
+        var request = ServerRequest(
+            method: method, path: path, body: body.map { Array($0.text.utf8) } ?? [])
+        let route = try table.route(method, path[...])
+        (request.pattern, request.deadline) = (route.pattern, deadline)
+        return try await passingOn(request) { try await route.answer(request) }
+    }
+}

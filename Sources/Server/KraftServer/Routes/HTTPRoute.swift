@@ -1,0 +1,123 @@
+import KraftHTTP
+
+/// A method and a path, and how requests for them are answered.
+public final class HTTPRoute: Sendable {
+    /// What sets a route apart from most.
+    public struct Options: OptionSet, Sendable {
+        public let rawValue: UInt8
+        public init(rawValue: UInt8) { self.rawValue = rawValue }
+
+        /// The handler looks at `If-…` and `Content-Range` itself. Other routes refuse such requests, since to
+        /// ignore a condition could overwrite what the client wants to keep.
+        public static let conditions = Options(rawValue: 1)
+        /// Only other nodes of the cluster may ask. Clients are told that there is no such path.
+        public static let nodesOnly = Options(rawValue: 2)
+        /// It is also answered while the server stops.
+        static let whileStopping = Options(rawValue: 4)
+        /// The handler gets the body while it arrives, as `ServerRequest.parts`.
+        static let streamedBody = Options(rawValue: 8)
+    }
+
+    typealias LongAnswer = @Sendable (ServerRequest, HTTPConnection, HTTPPort) async -> Void
+
+    let method: String
+    /// Nil for rare methods, and for all.
+    let commonMethod: HTTPHead.Method?
+    let pattern: PathPattern
+    let parameters: [String]
+    let bodyLimitBytes: Int
+    let options: Options
+    let onLoop: (@Sendable (LoopRequest) throws -> Bool)?
+    let answer: @Sendable (ServerRequest) async throws -> HTTPAnswer
+    /// Sends an answer that is too large to keep in memory, in place of `answer`.
+    let longAnswer: LongAnswer?
+
+    /// - `method`: a route for `GET` also answers `HEAD`. One for `*` answers all methods, on paths that no other
+    ///   route has.
+    /// - `path`: such as `/accounts/{name}/deposits`. A name in braces stands for one segment, and `{rest...}` for
+    ///   all the rest. Traps unless it begins with a slash.
+    /// - `parameters`: those that the query may have, beside `timeout_ms`. Others are refused.
+    /// - `bodyLimitBytes`: a longer body is refused.
+    /// - `onLoop`: is asked first, on the node's loop, and must not block. It returns true if it takes the request,
+    ///   and false to leave it to `answer`.
+    /// - `answer`: runs in a task. An ``HTTPFault`` or a `KraftError` that it throws gets its status, and any other
+    ///   error 500.
+    public convenience init(
+        _ method: String, _ path: String, parameters: [String] = [],
+        bodyLimitBytes: Int = 64 << 10, options: Options = [],
+        onLoop: (@Sendable (LoopRequest) throws -> Bool)? = nil,
+        answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer
+    ) {
+        self.init(method, path, parameters, bodyLimitBytes, options, onLoop, answer, nil)
+    }
+
+    convenience init(_ method: String, _ path: String, longAnswer: @escaping LongAnswer) {
+        self.init(
+            method, path, [], 64 << 10, [], nil, { _ in throw HTTPRoute.unforwardable }, longAnswer)
+    }
+
+    private init(
+        _ method: String, _ path: String, _ parameters: [String], _ bodyLimitBytes: Int,
+        _ options: Options, _ onLoop: (@Sendable (LoopRequest) throws -> Bool)?,
+        _ answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer,
+        _ longAnswer: LongAnswer?
+    ) {
+        (self.method, pattern, self.parameters) = (method, PathPattern(path), parameters)
+        commonMethod = ["GET": .get, "PUT": .put, "POST": .post, "DELETE": .delete][method]
+        (self.bodyLimitBytes, self.options) = (bodyLimitBytes, options)
+        (self.onLoop, self.answer, self.longAnswer) = (onLoop, answer, longAnswer)
+    }
+
+    /// Whether the request's body or the answer is too large to keep in memory.
+    var isStreamed: Bool { longAnswer != nil || options.contains(.streamedBody) }
+
+    static let unforwardable = HTTPFault.badRequest("streams can't be forwarded")
+}
+
+/// The path of a route. Matching allocates nothing.
+struct PathPattern: Sendable {
+    // No path has these bytes.
+    private static var segment: UInt8 { 0 }
+    private static var rest: UInt8 { 1 }
+
+    /// The path, with one of the bytes above for each name in braces.
+    private let bytes: [UInt8]
+
+    init(_ path: String) {
+        precondition(path.hasPrefix("/"), "the path of a route begins with a slash: \(path)")
+        let segments = path.split(separator: "/", omittingEmptySubsequences: false).map { text in
+            guard text.hasPrefix("{"), text.hasSuffix("}") else { return Array(text.utf8) }
+            return [text.hasSuffix("...}") ? PathPattern.rest : PathPattern.segment]
+        }
+        bytes = Array(segments.joined(separator: [UInt8(ascii: "/")]))
+    }
+
+    /// - `visit`: gets the place of what stands for each name, even if the path turns out not to match.
+    @inline(__always)
+    func matches(_ path: UnsafeRawBufferPointer, visit: (Range<Int>) -> Void = { _ in }) -> Bool {
+        var place = 0
+        for byte in bytes {
+            if byte > PathPattern.rest {
+                guard place < path.count, path[place] == byte else { return false }
+                place += 1
+                continue
+            }
+            let start = place
+            if byte == PathPattern.rest { place = path.count }
+            while place < path.count, path[place] != UInt8(ascii: "/") { place += 1 }
+            visit(start..<place)
+        }
+        return place == path.count
+    }
+
+    /// What stands for each name in a path that matches, still encoded.
+    func parts(of path: String) -> [String] {
+        var (path, parts) = (path, [String]())
+        path.withUTF8 { path in
+            _ = matches(UnsafeRawBufferPointer(path)) {
+                parts.append(String(decoding: path[$0], as: UTF8.self))
+            }
+        }
+        return parts
+    }
+}

@@ -1,0 +1,49 @@
+import KraftHTTP
+
+/// A request that a route answers on the node's loop, which saves a task and two thread switches.
+///
+/// Use it only on the loop. A handler that takes it must call one of `answer` and `runTask` exactly once: at
+/// once, or in a later callback. After that it is invalid.
+public struct LoopRequest {
+    let connection: HTTPConnection
+
+    /// A small number that no other open request of the port has: an index for the handler's own table.
+    public var place: Int { connection.place }
+
+    public var body: [UInt8] { connection.body }
+
+    /// How long the request may take.
+    public var timeout: Duration { connection.timeout }
+
+    /// All about the request. This makes strings, which costs about as much as the rest of a simple request.
+    public var whole: ServerRequest { connection.whole }
+
+    /// Calls `body` with what stands in the path for the route's first name in braces. Returns nil without a call
+    /// if there is more to the request: an escape in its path, parameters, conditions, or headers that begin with
+    /// `Kraft-`.
+    public func withPlainPart<Result>(_ body: (UnsafeRawBufferPointer) -> Result?) -> Result? {
+        connection.withPlainPart(body)
+    }
+
+    public func answer(_ answer: HTTPAnswer) { connection.answer(answer) }
+
+    /// Answers with status 200, and makes no strings for the headers.
+    public func answer(body: [UInt8], headers: (Headers) -> Void) {
+        connection.answer(body: body, headers: headers)
+    }
+
+    /// Leaves the request to the route's async handler. Nothing may have taken effect.
+    public func runTask() { connection.runTask() }
+
+    /// Adds headers to an answer. Valid only during the call that gets it.
+    public struct Headers {
+        let connection: HTTPConnection
+
+        public func add(_ name: String, _ value: String) { connection.addField(name, value) }
+
+        /// Adds text with a number in it. It consists of whole lines, each with `\r\n` at its end.
+        public func add(_ start: StaticString, _ number: UInt64, _ end: StaticString) {
+            connection.addField(start, number, end)
+        }
+    }
+}

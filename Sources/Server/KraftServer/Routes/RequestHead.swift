@@ -1,0 +1,38 @@
+import KraftHTTP
+
+/// What a request's head asks for, parsed before its body arrives.
+struct RequestHead: Sendable {
+    let route: HTTPRoute
+    private(set) var parameters = QueryParameters()
+    private(set) var timeout = Duration.milliseconds(QueryParameters.timeoutDefaultMilliseconds)
+    /// The target is a path that needs no decoding, and there is no condition and none of Kraft's own headers.
+    let isPlain: Bool
+
+    init(_ head: HTTPHead, _ table: RouteTable) throws(HTTPFault) {
+        if let route = table.route(plain: head) {
+            (self.route, isPlain) = (route, true)
+            return
+        }
+        let parts = head.target.split(
+            separator: "?", maxSplits: 1, omittingEmptySubsequences: false)
+        (route, isPlain) = (try table.route(head.effectiveMethod, parts.first ?? ""), false)
+        parameters = try QueryParameters(parts.count > 1 ? parts[1] : "", known: route.parameters)
+        timeout = try parameters.timeout()
+        guard !route.options.contains(.conditions) else { return }
+        for place in 0..<head.fieldCount where head.isCondition(at: place) {
+            throw .badRequest("\(head.name(at: place).prefix(40)): not supported on this path")
+        }
+    }
+
+    /// Refuses a body that is too long before it is read.
+    func checkBodyLength(_ head: HTTPHead) throws(HTTPFault) {
+        guard (head.contentLength ?? 0) <= route.bodyLimitBytes else {
+            throw .tooLarge("body: over \(route.bodyLimitBytes) bytes")
+        }
+    }
+}
+
+extension HTTPHead {
+    /// HEAD is handled like GET. `HTTPServerStream` leaves out the body of the answer.
+    var effectiveMethod: String { method == .head ? "GET" : methodName }
+}

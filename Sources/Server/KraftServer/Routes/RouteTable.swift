@@ -1,0 +1,70 @@
+import KraftHTTP
+
+/// Finds the route of a request. If several fit, the first one gets it.
+struct RouteTable: Sendable {
+    /// What the interface reserves. A service may take these paths.
+    private static let unbuilt = [
+        ("", "/", "the admin page"), ("POST", "/v1/groups", "creating groups"),
+        ("DELETE", "/v1/groups/{group}", "removing groups"),
+        ("", "/v1/groups/{group}/explain", "explain of a group"),
+        ("", "/v1/queues", "the queue"), ("", "/v1/queues/{rest...}", "the queue"),
+        ("", "/v1/vectors", "vector search"), ("", "/v1/vectors/{rest...}", "vector search"),
+    ].map { (method: $0.0, pattern: PathPattern($0.1), what: $0.2) }
+
+    static let starting = HTTPFault(.unavailable, "the node's services are starting")
+
+    var routes: [HTTPRoute] = []
+    /// Services will add more routes.
+    var isIncomplete = false
+
+    /// Finds the most frequent requests without making any string: those whose path needs no decoding, without
+    /// parameters, conditions or Kraft's own headers. Nil for all others.
+    func route(plain head: HTTPHead) -> HTTPRoute? {
+        guard let method = head.method, !head.hasCondition(orNameStartingWith: "kraft-") else {
+            return nil
+        }
+        return head.withTarget { path in
+            for byte in path {
+                guard (0x21...0x7E).contains(byte), byte != UInt8(ascii: "%"),
+                    byte != UInt8(ascii: "?")
+                else { return nil }
+            }
+            return routes.first { $0.commonMethod == method && $0.pattern.matches(path) }
+        }
+    }
+
+    /// - `path`: still percent-encoded, without the query.
+    ///
+    /// Throws `not_found` for unknown paths, `not_implemented` for reserved ones, `bad_request` for a method that
+    /// the path doesn't have, and `unavailable` in place of these while routes are missing.
+    func route(_ method: String, _ path: Substring) throws(HTTPFault) -> HTTPRoute {
+        guard path.first == "/" else { throw .badRequest("path: must start with '/'") }
+        var path = path
+        return try path.withUTF8 { route(method, UnsafeRawBufferPointer($0)) }.get()
+    }
+
+    private func route(
+        _ method: String, _ path: UnsafeRawBufferPointer
+    ) -> Result<HTTPRoute, HTTPFault> {
+        if let found = routes.first(where: { $0.method == method && $0.pattern.matches(path) }) {
+            return .success(found)
+        }
+        guard !isIncomplete else {
+            var fault = RouteTable.starting
+            fault.elsewhere = .anyHolder
+            return .failure(fault)
+        }
+        let fitting = routes.filter { $0.pattern.matches(path) }
+        let methods = fitting.map(\.method).filter { $0 != "*" }
+        if methods.isEmpty, let any = fitting.first { return .success(any) }
+        let reserved = RouteTable.unbuilt.first {
+            ($0.method == method || $0.method.isEmpty && methods.isEmpty)
+                && $0.pattern.matches(path)
+        }
+        if let reserved { return .failure(.notImplemented(reserved.what)) }
+        guard !methods.isEmpty else { return .failure(.notFound("no such path")) }
+        let allowed = methods.joined(separator: ", ")
+        return .failure(
+            .badRequest("method: \(method.prefix(20)) isn't one of this path's: \(allowed)"))
+    }
+}

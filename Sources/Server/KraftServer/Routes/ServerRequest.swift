@@ -1,0 +1,108 @@
+import KraftHTTP
+import KraftLoop
+import KraftMultiRaft
+
+/// A request whose body is complete, as a route's handler gets it.
+public struct ServerRequest: Sendable {
+    /// `GET` also for `HEAD`.
+    public var method: String
+    /// Still percent-encoded, without the query.
+    public var path: String
+    public var parameters: QueryParameters
+    /// Those of the headers that go along to another node: conditions, and those that begin with `Kraft-`.
+    public var forwardedHeaders: [HTTPAnswer.Header] = []
+    public var body: [UInt8] = []
+    /// When the client's `timeout_ms` ends.
+    public var deadline = ContinuousClock.now
+    /// Another node has passed the request on. It isn't passed on again.
+    public private(set) var isForwarded = false
+    /// Nil for a request that this node has made itself.
+    private(set) var head: HTTPHead?
+    var pattern: PathPattern?
+    /// The body of a route with `streamedBody`.
+    var parts: PartQueue?
+
+    /// A request with this header isn't forwarded again. In a request, it names the node that
+    /// forwarded it. In a response, it names the node that answered.
+    static let forwardedHeader = "Kraft-Forwarded"
+    /// In the answer to a forwarded request: nothing was done, so ask another node.
+    static let elsewhereHeader = "Kraft-Elsewhere"
+
+    init(_ head: HTTPHead, _ request: RequestHead, body: [UInt8]) {
+        method = head.effectiveMethod
+        path = String(head.target.prefix { $0 != "?" })
+        (parameters, pattern) = (request.parameters, request.route.pattern)
+        (self.head, self.body) = (head, body)
+        for place in 0..<head.fieldCount
+        where head.hasName(at: place, startingWith: "kraft-") || head.isCondition(at: place) {
+            let name = head.name(at: place)
+            if name.lowercased() == "kraft-forwarded" {
+                isForwarded = true
+            } else {
+                forwardedHeaders.append(
+                    .init(name: name, value: head.value(at: place)))
+            }
+        }
+    }
+
+    /// A request for another node.
+    package init(
+        method: String, path: String, parameters: QueryParameters = QueryParameters(),
+        headers: [HTTPAnswer.Header] = [], body: [UInt8] = []
+    ) {
+        (self.method, self.path, self.parameters) = (method, path, parameters)
+        (forwardedHeaders, self.body) = (headers, body)
+    }
+
+    /// The time until the deadline.
+    public var timeout: Duration { max(.zero, deadline - .now) }
+
+    /// The value of a header, by its name in lower case. The values of several are joined by commas.
+    public func header(_ name: StaticString) -> String? { head?[name] }
+
+    /// What stands in the path for a name in braces, decoded. Nil if its encoding is broken.
+    ///
+    /// - `position`: 0 for the first name of the route. Traps if there is no such name.
+    public func bytes(at position: Int) -> [UInt8]? {
+        PercentCoding.decode((pattern?.parts(of: path) ?? [])[position])
+    }
+
+    /// Like ``bytes(at:)``, as text. Throws `bad_request` unless it is percent-encoded UTF-8.
+    public func text(at position: Int) throws(HTTPFault) -> String {
+        guard let text = bytes(at: position).flatMap({ String(validating: $0, as: UTF8.self) })
+        else { throw .badRequest("path: not percent-encoded UTF-8") }
+        return text
+    }
+
+    /// The group that the first name in braces stands for. Throws `bad_request` if no group can have that name.
+    public func group() throws(HTTPFault) -> GroupName {
+        guard let name = (try? text(at: 0)).flatMap({ GroupName($0) }) else {
+            throw .badRequest(
+                "name: a group's name is 1 to 128 of A-Z a-z 0-9 . _ : - and neither . nor ..")
+        }
+        return name
+    }
+
+    /// Throws `bad_request` unless the body is empty or an object without fields.
+    func checkNoFields() throws(HTTPFault) { _ = try JSONInput.optionalObject(body, known: []) }
+
+    // MARK: Passing on
+
+    /// The request as HTTP. Nil if it can't be represented.
+    func bytes(timeout: Duration, from node: NodeID) -> [UInt8]? {
+        let fields = forwardedHeaders.map { (name: $0.name, value: $0.value) }
+        let head = HTTPRequestHead.bytes(
+            method, target(timeout: timeout), host: "kraft",
+            fields: fields + [(name: ServerRequest.forwardedHeader, value: "\(node)")],
+            bodyCount: body.count)
+        return head.map { $0 + body }
+    }
+
+    /// Whether the request can safely be repeated, even if an earlier answer was lost.
+    var isRead: Bool { method == "GET" }
+
+    /// Path and query, with the remaining time as the timeout.
+    func target(timeout: Duration) -> String {
+        "\(path)?\(parameters.text(timeout: timeout))"
+    }
+}

@@ -1,0 +1,145 @@
+import KraftKeyValue
+import KraftMultiRaft
+import KraftServer
+
+/// The store's routes: keys, scans, transactions and sessions.
+struct KeyRoutes: Sendable {
+    let server: KraftServer
+    let directory: RoutingDirectory
+    let sessions: SessionKeeper
+    let calls: GroupCalls
+    let transactions: Transactions
+    let loop: KeyLoop
+
+    private var manager: KraftMultiRaft { server.kraft }
+    private var keys: KeyHandler {
+        KeyHandler(manager: manager, directory: directory, book: server.book, sessions: sessions)
+    }
+
+    var routes: [HTTPRoute] {
+        KeyAction.allCases.map { action in
+            action.route {
+                try loop.take($0, action)
+            } answer: {
+                try await answer(KeyCall(action, $0))
+            }
+        } + [
+            KeyAction.strayRoute,
+            HTTPRoute("GET", "/v1/kv", parameters: ScanRequest.parameters) {
+                try await scan(ScanRequest($0.parameters), $0.deadline)
+            },
+            // Text in JSON is longer than what it stands for.
+            HTTPRoute(
+                "POST", "/v1/txn", parameters: ["encoding"],
+                bodyLimitBytes: 2 * Transaction.sizeLimitBytes
+            ) {
+                let session = try SessionUse.read($0)
+                return try await transact(
+                    TransactionBody($0.body, $0.parameters), session, $0.timeout)
+            },
+            HTTPRoute("POST", "/v1/sessions", parameters: ["ttl_ms", "brief"]) {
+                try await openSession($0.parameters, $0.body, $0.deadline)
+            },
+            // What other nodes ask about sessions in groups that they don't have.
+            HTTPRoute("POST", "/v1/groups/{group}/sessions", options: .nodesOnly) {
+                try await changeSessions($0.group(), SessionWork($0.body), $0.timeout)
+            },
+        ]
+    }
+
+    private func answer(_ call: KeyCall) async -> HTTPAnswer {
+        var answer = await HTTPAnswer { () async throws(HTTPFault) in
+            try await server.passingOn(call.request) {
+                try await keys.handle(
+                    call.work, session: call.session, deadline: call.request.deadline)
+            }
+        }
+        // A deleted key has no tag.
+        if call.request.method != "DELETE" { answer.addMissingTag() }
+        return call.preconditions?.applied(to: answer, isRead: call.request.method == "GET")
+            ?? answer
+    }
+
+    private func changeSessions(
+        _ name: GroupName, _ work: SessionWork, _ timeout: Duration
+    ) async throws(HTTPFault) -> HTTPAnswer {
+        do throws(KraftError) {
+            try await manager.group(name.string, of: KeyValueStore.self)
+                .carryOut(work, timeout: timeout)
+            return .json([:])
+        } catch {
+            throw await .ofGroup(error, name, isRouted: true, server.book)
+        }
+    }
+
+    private func scan(
+        _ request: ScanRequest, _ deadline: ContinuousClock.Instant
+    ) async throws(HTTPFault) -> HTTPAnswer {
+        while true {
+            manager.learn(await manager.claims())
+            guard let router = directory.current else { throw notRouted }
+            do throws(HTTPFault) {
+                let holders = router.holders.map { router.owners[$0] }
+                return try await request.carryOut(holders, calls, deadline: deadline)
+            } catch {
+                // If a group was split meanwhile, the scan starts again.
+                guard directory.current?.version != router.version, deadline > .now else {
+                    throw error
+                }
+            }
+        }
+    }
+
+    private func transact(
+        _ body: TransactionBody, _ session: SessionUse?, _ timeout: Duration
+    ) async throws(HTTPFault) -> HTTPAnswer {
+        guard directory.current != nil else { throw notRouted }
+        guard let session else {
+            let outcome = await transactions.carryOut(body.transaction, in: nil, timeout: timeout)
+            return try body.answer(outcome, id: .random(in: .min ... .max))
+        }
+        let tag = session.tag
+        let outcome = await transactions.carryOut(body.transaction, in: tag, timeout: timeout)
+        switch outcome {
+        case .committed, .refused: sessions.used(session.token)
+        // There may be no such session. Then it must not take the place of one that is kept alive.
+        case .failed: break
+        }
+        // Every answer to the same transaction has the same id.
+        return try body.answer(outcome, id: tag.session.rawValue &+ tag.sequence)
+    }
+
+    /// Another node can answer.
+    private var notRouted: HTTPFault {
+        var fault = HTTPFault(.unavailable, "this node has not learned the routing yet")
+        fault.elsewhere = .anyHolder
+        return fault
+    }
+
+    private func openSession(
+        _ parameters: QueryParameters, _ body: [UInt8], _ deadline: ContinuousClock.Instant
+    ) async throws(HTTPFault) -> HTTPAnswer {
+        let field = try JSONInput.optionalObject(body, known: ["ttl_ms"]).count("ttl_ms")
+        if let field, let other = try parameters.unsigned("ttl_ms"), other != field {
+            throw .badRequest("ttl_ms: given twice, as a parameter and as a field")
+        }
+        guard directory.current != nil else { throw notRouted }
+        let range = SessionToken.ttlRange
+        let ttl =
+            try parameters.unsigned("ttl_ms") ?? field.map { UInt64($0) }
+            ?? SessionToken.ttlDefaultMilliseconds
+        guard range.contains(ttl) else {
+            throw .badRequest("ttl_ms: must be from \(range.lowerBound) to \(range.upperBound)")
+        }
+        guard let prefersBrief = Bool(parameters["brief"] ?? "false") else {
+            throw .badRequest("brief: must be true or false")
+        }
+        do throws(KraftError) {
+            let token = try await sessions.begin(
+                ttlMilliseconds: ttl, prefersBrief: prefersBrief, deadline: deadline)
+            return .json(token.json, status: 201)
+        } catch {
+            throw await keys.book.fault(error)
+        }
+    }
+}

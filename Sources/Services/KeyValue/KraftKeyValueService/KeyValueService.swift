@@ -1,0 +1,75 @@
+import KraftKeyValue
+import KraftLoop
+import KraftMultiRaft
+import KraftServer
+import Synchronization
+
+/// The key-value store as a service: its routes under `/v1`, and its Redis port.
+public final class KeyValueService: KraftService {
+    /// The name of the store's keyspace.
+    static let keyspace = "kv"
+
+    private let kraft: KraftMultiRaft
+    private let router: Router?
+    private let redis: String?
+    private let directory: RoutingDirectory
+    private let running = Mutex<(routes: KeyRoutes, redis: String?)?>(nil)
+    private let started = AsyncStream<Never>.makeStream()
+
+    /// - `router`: maps keys to groups whose state machine is a `KeyValueStore`. Nil if this node doesn't know the
+    ///   routing yet: until `settle`, it asks other nodes.
+    /// - `redis`: where the Redis port listens, as `host:port`; nil if there is none.
+    public init(_ kraft: KraftMultiRaft, router: Router?, redis: String? = nil) {
+        (self.kraft, self.router, self.redis) = (kraft, router, redis)
+        directory = RoutingDirectory(kraft)
+    }
+
+    /// Sets the cluster's routing, if this node didn't know it when it started.
+    public func settle(_ router: Router) async throws(KraftError) {
+        directory.settle(
+            try await kraft.adoptKeyspace(
+                KeyValueService.keyspace, first: router, of: KeyValueStore.self
+            ).table)
+    }
+
+    /// Waits until the service has started. Nil if it has no Redis port.
+    public func redisAddress() async -> String? {
+        for await _ in started.stream {}
+        return running.withLock { $0?.redis }
+    }
+
+    public func start(on server: KraftServer) async throws -> [HTTPRoute] {
+        defer { started.continuation.finish() }
+        if let router { try await settle(router) }
+        let made = await kraft.onDriver { [kraft, directory] driver in
+            let calls = GroupCalls(driver, kraft, directory)
+            return KeyRoutes(
+                server: server, directory: directory,
+                sessions: SessionKeeper(manager: kraft, directory: directory, relay: server.relay),
+                calls: calls,
+                transactions: Transactions(driver, node: kraft.node, calls, directory),
+                loop: KeyLoop(driver, server, directory))
+        }
+        guard let made else { throw KraftError(.unavailable, "the node is not running") }
+        var address: String?
+        if let redis {
+            address = try await server.open(redis) { driver, address throws(LoopError) in
+                let port = try RedisPort(
+                    driver, node: server.kraft.node, made.directory, made.calls, made.transactions,
+                    listen: address)
+                return (port, port.boundPort)
+            }.address
+        }
+        running.withLock { $0 = (made, address) }
+        return made.routes
+    }
+
+    public func run() async { await running.withLock { $0?.routes.sessions }?.run() }
+
+    public func obstacle() -> String? {
+        directory.current == nil ? "this node has not joined the cluster yet" : nil
+    }
+
+    /// Waits up to 1.5 seconds for transactions that are under way.
+    public func drain() async { await running.withLock { $0?.routes.transactions }?.drain() }
+}

@@ -1,0 +1,68 @@
+import KraftKeyValue
+import KraftMultiRaft
+import KraftServer
+
+/// What can be done with one key. Each has a route.
+enum KeyAction: CaseIterable {
+    case get, put, delete, append, increment
+
+    func route(
+        onLoop: @escaping @Sendable (LoopRequest) throws -> Bool,
+        answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer
+    ) -> HTTPRoute {
+        let (method, suffix, parameters): (String, String, [String]) =
+            switch self {
+            case .get: ("GET", "", ["consistency", "max_staleness_ms"])
+            case .put: ("PUT", "", ["ttl_ms", "if_version"])
+            case .delete: ("DELETE", "", ["if_version"])
+            case .append: ("POST", "/append", [])
+            case .increment: ("POST", "/increment", ["by"])
+            }
+        let hasValue = self == .put || self == .append
+        return HTTPRoute(
+            method, "/v1/kv/{key}" + suffix, parameters: parameters,
+            bodyLimitBytes: hasValue ? KeyValueStore.valueSizeLimitBytes : 64 << 10,
+            options: .conditions, onLoop: onLoop, answer: answer)
+    }
+
+    static let strayRoute = HTTPRoute("*", "/v1/kv/{key}/{rest...}") { _ in
+        throw HTTPFault.badRequest("key: a '/' in a key is written %2F")
+    }
+}
+
+/// A request about one key, with all that its headers ask.
+struct KeyCall {
+    /// What goes to another node, if this one can't answer.
+    private(set) var request: ServerRequest
+    let work: KeyRequest
+    /// The session of a write.
+    let session: SessionUse?
+    /// They decide on the status of the answer.
+    let preconditions: Preconditions?
+
+    init(_ action: KeyAction, _ request: ServerRequest) throws(HTTPFault) {
+        guard let bytes = request.bytes(at: 0) else {
+            throw .badRequest("key: not percent-encoded")
+        }
+        guard let key = KeyValueStore.Key(bytes) else {
+            throw .badRequest("key: must be 1 to \(KeyValueStore.keySizeLimitBytes) bytes")
+        }
+        self.request = request
+        preconditions = try Preconditions(request.forwardedHeaders)
+        session = action == .get ? nil : try SessionUse.read(request)
+        var condition: VersionCondition?
+        if action != .get, var all = preconditions?.condition {
+            if let version = try request.parameters.unsigned("if_version") {
+                all = all.and(.oneOf([LogIndex(version)]))
+            }
+            // Nodes of format 3 ignore the headers and can't apply a `GuardedCommand`, but know this.
+            if let version = all.ifVersion, action == .put || action == .delete {
+                self.request.parameters.set("if_version", to: "\(version.rawValue)")
+            } else if !all.isAlwaysTrue {
+                condition = all
+            }
+        }
+        work = try KeyRequest(
+            action, key, self.request.parameters, body: request.body, condition: condition)
+    }
+}
