@@ -15,7 +15,8 @@ struct KraftBench: AsyncParsableCommand {
             WritesCommand.self, ReadsCommand.self, IdleCommand.self, StartUpCommand.self,
             FailOverCommand.self, GrowthCommand.self, SweepCommand.self, LoopsCommand.self,
             NeighbourCommand.self, AwayCommand.self, RoutedCommand.self, SplitsCommand.self,
-            TransactionsCommand.self, PlacementCommand.self, TargetsCommand.self, NodeCommand.self,
+            TransactionsCommand.self, KeyspacesCommand.self, PlacementCommand.self,
+            TargetsCommand.self, NodeCommand.self,
         ],
         defaultSubcommand: WritesCommand.self)
 }

@@ -36,6 +36,12 @@ enum Order: Codable, Sendable {
     case own(groups: [String])
     /// An order about the groups of a keyspace.
     case keyspace(KeyspaceOrder)
+    /// Opens the groups of `LedgerLoad`. Answer: `done`.
+    case openLedgers
+    /// Writes each key of the load once. Answer: `drained`.
+    case fillLedger(LedgerLoad)
+    /// Like `begin`.
+    case beginLedger(LedgerLoad)
     /// Takes over the leadership of these groups. Answer: `done`.
     case lead(groups: [String])
     /// Starts clients, which work until `drain`. Several sets can run at once. Answer: `done`.

@@ -49,6 +49,33 @@ final class AsyncClients: Sendable {
         }
     }
 
+    /// Starts tasks that make any call again and again. It gets the sequence of its first command.
+    func start(
+        _ count: Int, on group: String, commandCount: UInt64,
+        _ call: @escaping @Sendable (UInt64) async throws(KraftError) -> Void
+    ) {
+        for number in 0..<count {
+            let shard = shards[number % AsyncClients.shardCount]
+            let task = Task { [self] in
+                var (tally, sequence) = (ClientTally(group: group), UInt64(number) << 40)
+                while isIssuing.load(ordering: .relaxed) {
+                    let (start, sequences) = (monotonicClock(), sequence..<sequence + commandCount)
+                    do throws(KraftError) {
+                        try await call(sequence)
+                        let took = monotonicClock() - start
+                        shard.latencies.withLock { $0.record(took) }
+                        for sequence in sequences { tally.acknowledged.add(sequence) }
+                    } catch {
+                        for _ in sequences { tally.count(error) }
+                    }
+                    sequence += commandCount
+                }
+                return tally
+            }
+            tasks.withLock { $0.append(task) }
+        }
+    }
+
     /// The latencies since the last call with `isStart`.
     func latencies(isStart: Bool) -> Latencies {
         var all = Latencies()

@@ -34,6 +34,7 @@ final class NodeHost: Sendable {
     private let adapters: [String?]
     private let watch = LeaderWatch()
     private let keyspace: KeyspaceHost
+    private let ledgers: LedgerHost
 
     init(_ setup: NodeSetup) throws {
         node = NodeID(setup.node)
@@ -56,6 +57,7 @@ final class NodeHost: Sendable {
         configuration.logger = logger
         kraft = try KraftMultiRaft(configuration)
         keyspace = KeyspaceHost(kraft)
+        ledgers = LedgerHost(kraft)
     }
 
     func start() async throws { try await kraft.start() }
@@ -69,6 +71,14 @@ final class NodeHost: Sendable {
             for name in names { try await kraft.own(KeyPart(allOf: .key), by: name) }
             return .done
         case .keyspace(let order): return try await keyspace.carryOut(order)
+        case .openLedgers:
+            try await ledgers.open()
+            return .done
+        case .fillLedger(let load): return .drained([try await ledgers.fill(load)])
+        case .beginLedger(let load):
+            let made = Clients(kind: .tasks(try ledgers.begin(load)), isMeasured: true)
+            clients.withLock { $0.append(made) }
+            return .done
         case .lead(let names): return try await lead(names)
         case .begin(let workload): return try await begin(workload)
         case .mark(let isStart): return .mark(try await mark(isStart: isStart))
@@ -277,6 +287,10 @@ final class NodeHost: Sendable {
     private func look(_ names: [String]) async throws -> [ReplicaTally] {
         var tallies: [ReplicaTally] = []
         for name in names {
+            if LedgerLoad.groups.contains(name) {
+                tallies.append(try await ledgers.look(name))
+                continue
+            }
             let group = try kraft.group(name, of: CountingMachine.self)
             do throws(KraftError) {
                 tallies.append(try await look(name, group))

@@ -21,7 +21,7 @@ struct RoutedReport: Presentable {
         Page(title: "kraft-bench: routed", [.table(head: head, rows: lines), .pairs(rest)])
     }
 
-    private static var figures: [Figure<RoutedRun.Result>] {
+    static var figures: [Figure<RoutedRun.Result>] {
         [
             .init("writes/s", \.writesPerSecond, Report.count),
             .init("CPU per write", \.cpuMicrosecondsPerWrite, Report.microseconds),
