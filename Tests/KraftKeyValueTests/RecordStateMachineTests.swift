@@ -115,7 +115,7 @@ struct RecordStateMachineTests {
         func addresses(_ held: TransactionalMachine<Accounts>) -> [UnsafeRawPointer?] {
             let pages = held.machine.records.table.pages
             return [pages.withUnsafeBytes(\.baseAddress)]
-                + pages.map { $0.heads.withUnsafeBytes(\.baseAddress) }
+                + pages.map { $0.records.withUnsafeBytes(\.baseAddress) }
         }
         func fresh() -> TransactionalMachine<Accounts> {
             var accounts = Accounts()

@@ -17,77 +17,86 @@ struct RecordSum: Sendable {
     }
 }
 
-/// A record's key, with the size and the hash of the whole record.
-struct RecordHead: Sendable {
+/// A key and a value, whose type only the subclass knows. So pages aren't generic. Generic code that
+/// isn't specialized, as in transactions, would take several times as long.
+///
+/// `@unchecked Sendable`: it never changes, and neither does its only subclass.
+class StoredRecord: @unchecked Sendable {
     let key: [UInt8]
     let byteCount: Int
     private let digest: UInt64
 
     /// Replicas are compared by the hash, also across versions of Kraft. So it must stay the same.
-    init(_ key: [UInt8], _ value: some BinaryCodable) {
-        var writer = ByteWriter(capacity: 32)
-        value.encode(into: &writer)
+    fileprivate init(_ key: [UInt8], encoded: [UInt8]) {
         let seed = key.withUnsafeBytes { StableHash.xxh3($0, seed: 0) }
         self.key = key
-        byteCount = key.count + writer.count
-        digest = writer.bytes.withUnsafeBytes { StableHash.xxh3($0, seed: seed) }
+        byteCount = key.count + encoded.count
+        digest = encoded.withUnsafeBytes { StableHash.xxh3($0, seed: seed) }
     }
 
-    var sum: RecordSum { RecordSum(count: 1, byteCount: byteCount, digest: digest) }
+    final var sum: RecordSum { RecordSum(count: 1, byteCount: byteCount, digest: digest) }
+
+    func encodeValue(into writer: inout ByteWriter) { preconditionFailure("abstract") }
+}
+
+final class TypedRecord<Value: BinaryCodable>: StoredRecord, @unchecked Sendable {
+    let value: Value
+
+    init(_ key: [UInt8], _ value: Value) {
+        var writer = ByteWriter(capacity: 32)
+        value.encode(into: &writer)
+        self.value = value
+        super.init(key, encoded: writer.bytes)
+    }
+
+    override func encodeValue(into writer: inout ByteWriter) { value.encode(into: &writer) }
 }
 
 /// Neighbouring records, which are copied together.
-///
-/// The keys have an array of their own, so that a search is fast without being specialized.
-struct RecordPage<Value: Sendable>: Sendable {
+struct RecordPage: Sendable {
     /// The most records in a page.
-    static var limit: Int { 128 }
+    static let limit = 128
 
     /// Ascending by key.
-    private(set) var heads: [RecordHead] = []
-    /// One for each head.
-    private(set) var values: [Value] = []
+    private(set) var records: [StoredRecord] = []
     private(set) var sum = RecordSum()
 
     var count: Int { sum.count }
     /// The page must not be empty.
-    var lastKey: [UInt8] { heads[count - 1].key }
+    var lastKey: [UInt8] { records[count - 1].key }
 
-    mutating func insert(_ head: RecordHead, _ value: Value, at place: Int) {
-        heads.insert(head, at: place)
-        values.insert(value, at: place)
-        sum += head.sum
+    mutating func insert(_ record: StoredRecord, at place: Int) {
+        records.insert(record, at: place)
+        sum += record.sum
     }
 
-    /// Returns the old head.
-    mutating func replace(at place: Int, with head: RecordHead, _ value: Value) -> RecordHead {
-        let old = heads[place]
-        (heads[place], values[place]) = (head, value)
+    /// Returns the old record.
+    mutating func replace(at place: Int, with record: StoredRecord) -> StoredRecord {
+        let old = records[place]
+        records[place] = record
         sum -= old.sum
-        sum += head.sum
+        sum += record.sum
         return old
     }
 
-    mutating func remove(at place: Int) -> (head: RecordHead, value: Value) {
-        sum -= heads[place].sum
-        return (heads.remove(at: place), values.remove(at: place))
+    mutating func remove(at place: Int) -> StoredRecord {
+        sum -= records[place].sum
+        return records.remove(at: place)
     }
 
     /// Takes out the records from this place on.
     mutating func cut(at place: Int) -> RecordPage {
         var upper = RecordPage()
-        (upper.heads, upper.values) = (Array(heads[place...]), Array(values[place...]))
-        for head in upper.heads { upper.sum += head.sum }
-        heads.removeLast(upper.count)
-        values.removeLast(upper.count)
+        upper.records = Array(records[place...])
+        for record in upper.records { upper.sum += record.sum }
+        records.removeLast(upper.count)
         sum -= upper.sum
         return upper
     }
 
     /// Adds records whose keys all come later.
     mutating func append(_ upper: RecordPage) {
-        heads += upper.heads
-        values += upper.values
+        records += upper.records
         sum += upper.sum
     }
 }

@@ -6,11 +6,9 @@ typealias RecordSpot = (page: Int, place: Int)
 /// Records in the order of their keys, in pages. It keeps their sum up to date.
 ///
 /// Equal records may be divided into pages differently, so no result may depend on that.
-struct RecordPages<Value: Sendable>: Sendable {
-    typealias Page = RecordPage<Value>
-
+struct RecordPages: Sendable {
     /// Ascending; none is empty.
-    private(set) var pages: [Page] = []
+    private(set) var pages: [RecordPage] = []
     private(set) var sum = RecordSum()
 
     var end: RecordSpot { (pages.count, 0) }
@@ -25,54 +23,57 @@ struct RecordPages<Value: Sendable>: Sendable {
     func first(notBefore isBefore: ([UInt8]) -> Bool) -> RecordSpot {
         let page = countOfLeading(pages.count) { isBefore(pages[$0].lastKey) }
         guard page < pages.count else { return end }
-        let heads = pages[page].heads
-        return (page, countOfLeading(heads.count) { isBefore(heads[$0].key) })
+        let records = pages[page].records
+        return (page, countOfLeading(records.count) { isBefore(records[$0].key) })
     }
 
     /// Where a key is, or where it would be inserted.
     func spot(of key: [UInt8]) -> RecordSpot { first { $0.lexicographicallyPrecedes(key) } }
 
-    func find(_ key: [UInt8]) -> RecordSpot? {
+    private func find(_ key: [UInt8]) -> RecordSpot? {
         let spot = spot(of: key)
         return self.key(at: spot) == key ? spot : nil
     }
 
+    subscript(spot: RecordSpot) -> StoredRecord { pages[spot.page].records[spot.place] }
+    subscript(key: [UInt8]) -> StoredRecord? { find(key).map { self[$0] } }
+
     /// Nil at the end.
     private func key(at spot: RecordSpot) -> [UInt8]? {
-        spot.page < pages.count ? pages[spot.page].heads[spot.place].key : nil
+        spot.page < pages.count ? self[spot].key : nil
     }
 
     // MARK: Single records
 
     /// Adds a record, or replaces the one with its key.
-    mutating func put(_ head: RecordHead, _ value: Value) {
-        var (page, place) = spot(of: head.key)
-        guard let next = key(at: (page, place)) else { return append(head, value) }
-        sum += head.sum
-        guard next != head.key else {
-            sum -= pages[page].replace(at: place, with: head, value).sum
+    mutating func put(_ record: StoredRecord) {
+        var (page, place) = spot(of: record.key)
+        guard let next = key(at: (page, place)) else { return append(record) }
+        sum += record.sum
+        guard next != record.key else {
+            sum -= pages[page].replace(at: place, with: record).sum
             return
         }
-        if pages[page].count == Page.limit {
-            let half = Page.limit / 2
+        if pages[page].count == RecordPage.limit {
+            let half = RecordPage.limit / 2
             _ = beginPage(at: (page, half))
             if place > half { (page, place) = (page + 1, place - half) }
         }
-        pages[page].insert(head, value, at: place)
+        pages[page].insert(record, at: place)
     }
 
     /// Adds a record whose key comes after all others. Such records fill their pages.
-    mutating func append(_ head: RecordHead, _ value: Value) {
-        if pages.last?.count ?? Page.limit == Page.limit { pages.append(Page()) }
+    mutating func append(_ record: StoredRecord) {
+        if pages.last?.count ?? RecordPage.limit == RecordPage.limit { pages.append(RecordPage()) }
         let (page, place) = (pages.count - 1, pages[pages.count - 1].count)
-        pages[page].insert(head, value, at: place)
-        sum += head.sum
+        pages[page].insert(record, at: place)
+        sum += record.sum
     }
 
-    mutating func remove(_ key: [UInt8]) -> (head: RecordHead, value: Value)? {
+    mutating func remove(_ key: [UInt8]) -> StoredRecord? {
         guard let (page, place) = find(key) else { return nil }
         let record = pages[page].remove(at: place)
-        sum -= record.head.sum
+        sum -= record.sum
         if pages[page].count == 0 { pages.remove(at: page) } else { join(at: page + 1) }
         join(at: page)
         return record
@@ -86,14 +87,8 @@ struct RecordPages<Value: Sendable>: Sendable {
         guard !part.isEmpty else { return other }
         guard part.placement == .key else {
             var rest = RecordPages()
-            for page in pages {
-                for (head, value) in zip(page.heads, page.values) {
-                    if part.contains(head.key) {
-                        other.append(head, value)
-                    } else {
-                        rest.append(head, value)
-                    }
-                }
+            for record in pages.lazy.flatMap(\.records) {
+                if part.contains(record.key) { other.append(record) } else { rest.append(record) }
             }
             self = rest
             return other
@@ -114,13 +109,13 @@ struct RecordPages<Value: Sendable>: Sendable {
     mutating func absorb(_ other: RecordPages) {
         var rest = other.pages[...]
         while let page = rest.first {
-            let spot = spot(of: page.heads[0].key)
+            let spot = spot(of: page.records[0].key)
             let next = key(at: spot)
             let run = rest.prefix { page in next.map(page.lastKey.lexicographicallyPrecedes) ?? true
             }
             // A transaction's few records must not move the list of pages.
-            if run.isEmpty || other.sum.count < Page.limit {
-                for (head, value) in zip(page.heads, page.values) { put(head, value) }
+            if run.isEmpty || other.sum.count < RecordPage.limit {
+                for record in page.records { put(record) }
                 rest.removeFirst()
             } else {
                 insert(run, at: spot)
@@ -129,7 +124,7 @@ struct RecordPages<Value: Sendable>: Sendable {
         }
     }
 
-    private mutating func insert(_ run: ArraySlice<Page>, at spot: RecordSpot) {
+    private mutating func insert(_ run: ArraySlice<RecordPage>, at spot: RecordSpot) {
         let page = beginPage(at: spot)
         pages.insert(contentsOf: run, at: page)
         for page in run { sum += page.sum }
@@ -149,7 +144,7 @@ struct RecordPages<Value: Sendable>: Sendable {
     /// that comes and goes doesn't divide and join pages each time.
     private mutating func join(at page: Int) {
         guard page > 0, page < pages.count,
-            pages[page - 1].count + pages[page].count <= Page.limit / 2
+            pages[page - 1].count + pages[page].count <= RecordPage.limit / 2
         else { return }
         let upper = pages.remove(at: page)
         pages[page - 1].append(upper)
@@ -165,10 +160,10 @@ struct RecordPages<Value: Sendable>: Sendable {
                     passed += page.sum.byteCount
                     continue
                 }
-                for head in page.heads {
-                    passed += head.byteCount
+                for record in page.records {
+                    passed += record.byteCount
                     guard passed >= step else { continue }
-                    head.key.withUnsafeBytes { add($0, passed) }
+                    record.key.withUnsafeBytes { add($0, passed) }
                     passed = 0
                 }
             }

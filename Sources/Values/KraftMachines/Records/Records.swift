@@ -29,7 +29,7 @@ extension [UInt8]: RecordKey {
 /// let fruit = stock[prefix: "fruit/"].reduce(0) { $0 + $1.value }
 /// ```
 public struct Records<Value: BinaryCodable>: Sendable {
-    var table = RecordPages<Value>()
+    var table = RecordPages()
 
     public init() {}
 
@@ -41,10 +41,10 @@ public struct Records<Value: BinaryCodable>: Sendable {
 
     /// The value of a key. Assign nil to remove the record.
     public subscript(key: some RecordKey) -> Value? {
-        get { table.find(key.keyBytes).map { table.pages[$0.page].values[$0.place] } }
+        get { table[key.keyBytes].map { value(of: $0) } }
         set {
             if let newValue {
-                table.put(RecordHead(key.keyBytes, newValue), newValue)
+                table.put(TypedRecord(key.keyBytes, newValue))
             } else {
                 _ = table.remove(key.keyBytes)
             }
@@ -55,6 +55,11 @@ public struct Records<Value: BinaryCodable>: Sendable {
     public subscript(key: some RecordKey, default fallback: @autoclosure () -> Value) -> Value {
         get { self[key] ?? fallback() }
         set { self[key] = .some(newValue) }
+    }
+
+    private func value(of record: StoredRecord) -> Value {
+        // Only this type puts records into its table.
+        unsafeDowncast(record, to: TypedRecord<Value>.self).value
     }
 
     // MARK: Ranges
@@ -93,7 +98,7 @@ public struct Records<Value: BinaryCodable>: Sendable {
     public mutating func split(off keys: [[UInt8]]) -> Records {
         var other = Records()
         for key in keys {
-            if let (head, value) = table.remove(key) { other.table.put(head, value) }
+            if let record = table.remove(key) { other.table.put(record) }
         }
         return other
     }
@@ -125,8 +130,8 @@ extension Records: BidirectionalCollection {
     public var endIndex: Index { Index(table.end) }
 
     public subscript(index: Index) -> (key: [UInt8], value: Value) {
-        let page = table.pages[index.page]
-        return (page.heads[index.place].key, page.values[index.place])
+        let record = table[(index.page, index.place)]
+        return (record.key, value(of: record))
     }
 
     public func index(after index: Index) -> Index {

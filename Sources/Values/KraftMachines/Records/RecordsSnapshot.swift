@@ -6,17 +6,16 @@ private let pieceSizeBytes = 64 << 10
 
 /// The content of `Records` at one moment. It is encoded while the pieces are written.
 public struct RecordsSnapshot: StateSnapshot {
-    // It isn't generic, or the compiler couldn't infer a machine's `Snapshot`.
-    private let fill: @Sendable (inout RecordSpot, inout ByteWriter) -> Void
+    private let table: RecordPages
     private var next: RecordSpot = (0, 0)
     private var unsent = ByteWriter()
     /// How many bytes of `unsent` are in pieces.
     private var sentCount = 0
 
-    fileprivate init(_ records: Records<some BinaryCodable>) {
-        fill = { records.encode(from: &$0, into: &$1) }
+    fileprivate init(_ table: RecordPages) {
+        self.table = table
         unsent.write(snapshotVersion)
-        unsent.write(UInt64(records.count))
+        unsent.write(UInt64(table.sum.count))
     }
 
     public mutating func writePiece(into writer: inout ByteWriter) -> Bool {
@@ -24,7 +23,14 @@ public struct RecordsSnapshot: StateSnapshot {
             unsent.removeAll()
             sentCount = 0
         }
-        fill(&next, &unsent)
+        var encoded = ByteWriter()
+        while unsent.count < pieceSizeBytes, next != table.end {
+            encoded.removeAll()
+            table[next].encodeValue(into: &encoded)
+            unsent.writeBlob(table[next].key)
+            unsent.writeBlob(encoded.bytes)
+            next = table.spot(after: next)
+        }
         let piece = unsent.bytes[sentCount...].prefix(2 * pieceSizeBytes)
         writer.write(raw: piece)
         sentCount += piece.count
@@ -34,20 +40,7 @@ public struct RecordsSnapshot: StateSnapshot {
 
 extension Records {
     /// Returns all records for a snapshot, in constant time.
-    public func snapshot() -> RecordsSnapshot { RecordsSnapshot(self) }
-
-    /// Writes records until there is enough for a piece, and moves `next` behind them.
-    fileprivate func encode(from next: inout RecordSpot, into writer: inout ByteWriter) {
-        var encoded = ByteWriter()
-        while writer.count < pieceSizeBytes, next.page < table.pages.count {
-            let page = table.pages[next.page]
-            encoded.removeAll()
-            page.values[next.place].encode(into: &encoded)
-            writer.writeBlob(page.heads[next.place].key)
-            writer.writeBlob(encoded.bytes)
-            next = table.spot(after: next)
-        }
-    }
+    public func snapshot() -> RecordsSnapshot { RecordsSnapshot(table) }
 
     /// Reads the pieces of one `RecordsSnapshot`, and leaves those that follow.
     ///
@@ -89,7 +82,7 @@ extension Records {
                 table.pages.last?.lastKey.lexicographicallyPrecedes(key) ?? true
             else { throw ByteReader.Malformed() }
             // The value is encoded again, since another version of the program may have written it.
-            table.append(RecordHead(Array(key), value), value)
+            table.append(TypedRecord(Array(key), value))
         }
     }
 }
