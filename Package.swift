@@ -118,12 +118,12 @@ let package = Package(
         module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"], busy),
         module("Sources/Services/KeyValue/KraftKeyValueService", ["KraftServer", "KraftRedis"]),
 
-        // The demo's writes, and what must be there after them.
-        module("Sources/Programs/KraftLoad", ["KraftLoop", "KraftRedis"], busy),
+        // Clusters of real processes, and load on them: for the demo, benchmarks and tests.
+        module("Sources/Programs/KraftHarness", ["KraftHTTPClient"], busy),
         program(
             "Sources/Programs/kraft-node",
             [
-                "KraftKeyValueService", "KraftLoad", "KraftHTTPClient", "CKraftVersion",
+                "KraftKeyValueService", "KraftHarness", "KraftHTTPClient", "CKraftVersion",
                 argumentParser,
                 .product(name: "Yams", package: "Yams", condition: .when(traits: ["Tools"])),
             ]),
@@ -131,22 +131,20 @@ let package = Package(
         // The simulator: the same engine on simulated network, disk and clock.
         module("Sources/Testing/KraftTestKit", ["KraftEngine"]),
 
-        // What the programs that look for bugs have in common.
-        module("Tests/BugHunting/KraftConsole", []),
         // Runs of the simulator that need more than the engine. Users' tests don't.
         module("Tests/BugHunting/KraftSwarm", ["KraftTestKit", "KraftDirectory", "KraftKeyValue"]),
-        program("Tests/BugHunting/kraft-sim", ["KraftSwarm", "KraftConsole"]),
+        program("Tests/BugHunting/kraft-sim", ["KraftSwarm", "KraftHarness"]),
         // All states that a few replicas can reach, with the same core.
-        program("Tests/BugHunting/kraft-explore", ["RaftCore", "KraftConsole"]),
+        program("Tests/BugHunting/kraft-explore", ["RaftCore", "KraftHarness"]),
         // Real nodes under fire, and their history checked.
         program(
             "Tests/BugHunting/kraft-chaos",
-            ["KraftTestKit", "KraftConsole", "KraftHTTPClient", argumentParser]),
+            ["KraftTestKit", "KraftHarness", argumentParser]),
 
         .executableTarget(
             name: "kraft-bench",
             dependencies: [
-                "KraftMultiRaft", "KraftKeyValue", "KraftDirectory", "KraftLoop",
+                "KraftMultiRaft", "KraftKeyValue", "KraftDirectory", "KraftHarness",
                 argumentParser,
                 .product(
                     name: "Histogram", package: "hdrhistogram-swift",
@@ -203,7 +201,7 @@ let package = Package(
             name: "KraftNodeTests",
             dependencies: [
                 "kraft-node", "kraft-chaos", "KraftServer", "KraftClient", "KraftDirectory",
-                "KraftHTTP", "KraftHTTPClient", "KraftLoad", "KraftMultiRaft",
+                "KraftHTTP", "KraftHTTPClient", "KraftHarness", "KraftMultiRaft",
                 "KraftTestKit",
             ], swiftSettings: waiting),
     ]

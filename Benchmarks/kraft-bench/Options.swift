@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import KraftHarness
 
 /// Where the benchmark's clients run.
 enum ClientKind: String, ExpressibleByArgument, Codable, Sendable, CaseIterable {
@@ -86,9 +87,7 @@ struct CommonOptions: ParsableArguments {
     /// The folder in which the data folder is created.
     func dataParent() -> String {
         if let dataDir { return URL(fileURLWithPath: dataDir).path }
-        let executable = try? FileManager.default.destinationOfSymbolicLink(
-            atPath: "/proc/self/exe")
-        let folder = ((executable ?? "./") as NSString).deletingLastPathComponent
+        let folder = (NodeProcess.ownExecutable as NSString).deletingLastPathComponent
         return access(folder, W_OK) == 0 ? folder : FileManager.default.currentDirectoryPath
     }
 

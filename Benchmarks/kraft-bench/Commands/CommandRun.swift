@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import KraftHarness
 
 /// Runs any measuring command, and leaves nothing behind, however it ends.
 enum CommandRun {
@@ -8,10 +9,11 @@ enum CommandRun {
         _ common: CommonOptions, html: String? = nil,
         _ body: (_ folder: String, _ remains: Remains) async throws -> Result
     ) async throws {
-        let remains = Remains()
         do {
-            let folder = try remains.makeFolder(in: common.dataParent())
-            let report = try await body(folder, remains)
+            let remains = try Remains("kraft-bench", in: common.dataParent())
+            remains.endOnSignals()
+            defer { remains.end() }
+            let report = try await body(remains.folder, remains)
             remains.end()
             print(try common.json ? Report.json(report) : report.table())
             if let html {
@@ -21,7 +23,6 @@ enum CommandRun {
         } catch let code as ExitCode {
             throw code
         } catch {
-            remains.end()
             complain("\(error)")
             throw BenchFailure.exitCode
         }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import KraftHarness
 
 /// Measures what a keyspace costs, and whether transactions slow down as its keys grow in number.
 struct KeyspacesCommand: AsyncParsableCommand {

@@ -1,5 +1,5 @@
 import Foundation
-import KraftLoop
+import KraftHarness
 
 /// Measures the cost of a round trip on the machine's own network: 64 bytes over TCP on loopback
 /// and back, one after the other, between two threads.
@@ -50,40 +50,19 @@ struct LoopbackProbe {
 
     /// Returns both ends of a connection.
     private static func connect() throws -> (Int32, Int32) {
-        let listener = socket(AF_INET, Platform.streamSocketType, 0)
-        guard listener >= 0 else { throw BenchFailure("no socket for a probe") }
+        guard let listener = Loopback.listen(on: 0) else {
+            throw BenchFailure("no socket for a probe")
+        }
         defer { close(listener) }
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_addr = in_addr(s_addr: UInt32(0x7F00_0001).bigEndian)
-        var size = socklen_t(MemoryLayout<sockaddr_in>.size)
-        let client = socket(AF_INET, Platform.streamSocketType, 0)
-        let isConnected = withUnsafeMutablePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { address in
-                // Port 0 picks a free one.
-                bind(listener, address, size) == 0 && listen(listener, 1) == 0
-                    && getsockname(listener, address, &size) == 0
-                    && Foundation.connect(client, address, size) == 0
-            }
+        let port = Loopback.port(of: listener)
+        guard let client = Loopback.connect(to: port, patienceSeconds: patienceSeconds) else {
+            throw BenchFailure("could not connect a probe")
         }
-        guard isConnected else {
-            close(client)
-            throw BenchFailure("could not connect a probe: \(String(cString: strerror(errno)))")
-        }
-        let server = accept(listener, nil, nil)
-        guard server >= 0 else {
+        var waiting = pollfd(fd: listener, events: Int16(POLLIN), revents: 0)
+        _ = poll(&waiting, 1, Int32(patienceSeconds) * 1_000)
+        guard let server = Loopback.accept(listener, patienceSeconds: patienceSeconds) else {
             close(client)
             throw BenchFailure("could not accept a probe")
-        }
-        for end in [client, server] {
-            var one: Int32 = 1
-            setsockopt(
-                end, Int32(IPPROTO_TCP), TCP_NODELAY, &one, socklen_t(MemoryLayout<Int32>.size))
-            var patience = timeval(tv_sec: patienceSeconds, tv_usec: 0)
-            for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
-                setsockopt(
-                    end, SOL_SOCKET, option, &patience, socklen_t(MemoryLayout<timeval>.size))
-            }
         }
         return (client, server)
     }

@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 
 /// Runs three nodes under a load. Node 3 stops, misses very many entries, and comes back.
 struct AwayRun {

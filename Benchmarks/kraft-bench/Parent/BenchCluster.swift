@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 
 /// Nodes on loopback, each in its own process.
 struct BenchCluster: Sendable {

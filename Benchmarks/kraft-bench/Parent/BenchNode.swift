@@ -1,44 +1,45 @@
 import Foundation
+import KraftHarness
+import Synchronization
 
 /// The parent's handle to one node's process.
 final class BenchNode: Sendable {
     private static let patience: Duration = .seconds(300)
 
     let id: UInt32
-    private let process: Int32
-    private let orders: FileHandle
-    private let answers: FileHandle
-    private let mailbox = Mailbox()
+    private let process: NodeProcess
+    private let (answers, mailbox) = AsyncThrowingStream<Answer, any Error>.makeStream()
 
     /// Starts this executable as a node.
     init(_ setup: NodeSetup, _ remains: Remains) throws {
         id = setup.node
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: BenchNode.executable)
-        let argument = try JSONEncoder().encode(setup)
-        process.arguments = ["node", String(decoding: argument, as: UTF8.self)]
-        let (input, output) = (Pipe(), Pipe())
-        process.standardInput = input
-        process.standardOutput = output
-        orders = input.fileHandleForWriting
-        answers = output.fileHandleForReading
-        try remains.start(process)
-        self.process = process.processIdentifier
-        listen()
+        let argument = String(decoding: try JSONEncoder().encode(setup), as: UTF8.self)
+        let held = Mutex(Data())
+        process = try remains.start { [mailbox] in
+            try NodeProcess(["node", argument], of: NodeProcess.ownExecutable, errors: .inherited) {
+                part in
+                guard let part else { return mailbox.finish() }
+                held.withLock { held in
+                    held += part
+                    guard part.last == UInt8(ascii: "\n") else { return }
+                    for line in exchange(&held, with: Data()).split(separator: UInt8(ascii: "\n")) {
+                        if let answer = try? JSONDecoder().decode(Answer.self, from: line) {
+                            mailbox.yield(answer)
+                        }
+                    }
+                }
+            }
+        }
     }
 
-    static let executable =
-        (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe"))
-        ?? CommandLine.arguments[0]
-
-    func kill() { Foundation.kill(process, SIGKILL) }
+    func kill() { process.send(signal: SIGKILL) }
 
     /// Sends an order and waits for its answer. Throws the error that the node reports.
     func ask(_ order: Order) async throws -> Answer {
         var line = try JSONEncoder().encode(order)
         line.append(UInt8(ascii: "\n"))
         do {
-            try orders.write(contentsOf: line)
+            try process.input.fileHandleForWriting.write(contentsOf: line)
         } catch {
             throw BenchFailure("node \(id) is gone")
         }
@@ -48,36 +49,13 @@ final class BenchNode: Sendable {
     func nextAnswer() async throws -> Answer {
         let patience = Task { [mailbox, id] in
             try await Task.sleep(for: BenchNode.patience)
-            mailbox.end(BenchFailure("node \(id) did not answer in time"))
+            mailbox.finish(throwing: BenchFailure("node \(id) did not answer in time"))
         }
         defer { patience.cancel() }
-        let answer = try await mailbox.take()
+        guard let answer = try await answers.first(where: { _ in true }) else {
+            throw BenchFailure("the process of node \(id) ended")
+        }
         if case .failed(let reason) = answer { throw BenchFailure("node \(id): \(reason)") }
         return answer
-    }
-
-    /// Reads answers on its own thread until there are no more.
-    private func listen() {
-        Thread.detachNewThread { [answers, mailbox, id] in
-            var line: [UInt8] = []
-            var part = [UInt8](repeating: 0, count: 1 << 16)
-            while true {
-                // Not with `FileHandle`, which waits until the whole buffer is full.
-                let count = read(answers.fileDescriptor, &part, part.count)
-                if count < 0, errno == EINTR { continue }
-                guard count > 0 else { break }
-                for byte in part[..<count] {
-                    guard byte == UInt8(ascii: "\n") else {
-                        line.append(byte)
-                        continue
-                    }
-                    if let answer = try? JSONDecoder().decode(Answer.self, from: Data(line)) {
-                        mailbox.put(answer)
-                    }
-                    line.removeAll(keepingCapacity: true)
-                }
-            }
-            mailbox.end(BenchFailure("the process of node \(id) ended"))
-        }
     }
 }

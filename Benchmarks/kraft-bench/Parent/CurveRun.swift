@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 
 /// Runs of writes that differ in one parameter.
 struct CurvePlan: Sendable {

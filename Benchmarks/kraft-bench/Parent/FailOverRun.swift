@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 
 /// Kills a node that leads a third of the groups, and measures how long they have no leader.
 struct FailOverRun {

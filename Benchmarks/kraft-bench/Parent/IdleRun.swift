@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 
 /// One measurement of idle groups.
 struct IdleRun {

@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 
 /// The settings of a run that measures whether lightly loaded groups notice a saturated one.
 struct NeighbourSettings: Codable, Sendable {

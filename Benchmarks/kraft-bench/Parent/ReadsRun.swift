@@ -1,3 +1,5 @@
+import KraftHarness
+
 /// One measurement of reads, from groups that were written to before.
 struct ReadsRun {
     /// Shorter than the election timeout.

@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 
 /// Measures the same load on plain groups and on groups of a keyspace, in turn, on the same nodes.
 struct RoutedRun {

@@ -1,67 +1,31 @@
 import Foundation
+import KraftHTTPClient
+import KraftHarness
 
 /// Three `kraft-node` processes with durable logs, as operators start them.
 struct ServerNodes: Sendable {
-    private static let count = 3
-    private static let patience: Duration = .seconds(30)
+    private static let ids = [1, 2, 3]
 
     /// Of the Redis interface, by node.
     let redisPorts: [UInt16]
-    private let httpPorts: [UInt16]
+    private let nodes: LocalCluster
     private let processes: [Int32]
-    /// A node ends when its pipe closes, whatever happens to this process.
-    private let lifelines: [Pipe]
 
     /// Returns when all nodes are ready.
-    static func start(
-        groups: Int, in folder: String, _ remains: Remains
-    ) async throws -> ServerNodes {
-        let executable =
-            (BenchNode.executable as NSString).deletingLastPathComponent + "/kraft-node"
-        guard FileManager.default.isExecutableFile(atPath: executable) else {
-            throw BenchFailure("there is no \(executable): build kraft-node, too")
-        }
-        let ports = FreePorts.find(3 * count)
-        let peers = (0..<count).map { "\($0 + 1)=127.0.0.1:\(ports[$0])" }.joined(separator: ",")
-        var (processes, lifelines) = ([Int32](), [Pipe]())
-        for place in 0..<count {
-            let (process, lifeline) = (Process(), Pipe())
-            process.executableURL = URL(fileURLWithPath: executable)
-            process.arguments = [
-                "run", "--id", "\(place + 1)", "--data-dir", "\(folder)/node-\(place + 1)",
-                "--listen", "127.0.0.1:\(ports[place])",
-                "--http", "127.0.0.1:\(ports[count + place])",
-                "--redis", "127.0.0.1:\(ports[2 * count + place])", "--cluster-id", "bench",
-                "--peers", peers, "--groups", "\(groups)", "--router", "range",
-                "--placement", "manual", "--log-level", "warning", "--die-with-stdin",
-            ]
-            process.standardInput = lifeline
-            process.standardOutput = FileHandle.nullDevice
-            try remains.start(process)
-            processes.append(process.processIdentifier)
-            lifelines.append(lifeline)
-        }
-        let nodes = ServerNodes(
-            redisPorts: Array(ports.suffix(count)), httpPorts: Array(ports[count..<2 * count]),
-            processes: processes, lifelines: lifelines)
-        try await nodes.wait("the nodes to be ready") {
-            nodes.httpPorts.allSatisfy { nodes.get("/readyz", from: $0) != nil }
-        }
-        return nodes
+    init(groups: Int, _ remains: Remains) async throws {
+        let nodes = LocalCluster(
+            "bench", nodes: ServerNodes.ids.count, groups: groups,
+            flags: ["--router", "range", "--placement", "manual", "--log-level", "warning"],
+            fixesPorts: true, errors: .inherited, remains)
+        processes = try ServerNodes.ids.map { try nodes.launch($0).process.processIdentifier }
+        redisPorts = try ServerNodes.ids.map { try nodes.port("redis", of: $0) }
+        try await nodes.waitUntilReady()
+        self.nodes = nodes
     }
 
-    private func wait(_ what: String, _ condition: () throws -> Bool) async throws {
-        let deadline = ContinuousClock.now + ServerNodes.patience
-        while try !condition() {
-            guard ContinuousClock.now < deadline else {
-                throw BenchFailure("waited in vain for \(what)")
-            }
-            try await Task.sleep(for: .milliseconds(50))
-        }
-    }
-
-    private func get(_ path: String, from port: UInt16) -> Data? {
-        try? PortConnection(port: port).get(path)
+    private func get(_ path: String, from id: Int) async -> Data? {
+        let answer = try? await nodes.send(.get, path, to: id)
+        return answer.flatMap { $0.status == 200 ? Data($0.body) : nil }
     }
 
     /// The CPU time that all nodes have used. 0 on systems other than Linux.
@@ -86,8 +50,8 @@ struct ServerNodes: Sendable {
     }
 
     /// Some keys of each group.
-    func keys(_ count: Int) throws -> [[String]] {
-        guard let body = get("/v1/cluster/sharding", from: httpPorts[0]) else {
+    func keys(_ count: Int) async throws -> [[String]] {
+        guard let body = await get("/v1/cluster/sharding", from: 1) else {
             throw BenchFailure("a node doesn't tell which keys its groups own")
         }
         return try JSONDecoder().decode(Sharding.self, from: body).groups.map { share in
@@ -104,11 +68,12 @@ struct ServerNodes: Sendable {
 
     /// Waits until each group has the same content on all nodes.
     func awaitEqualReplicas() async throws {
-        try await wait("equal replicas") {
-            let groups = try httpPorts.map { port in
-                let body = get("/v1/groups", from: port) ?? Data("[]".utf8)
-                return try JSONDecoder().decode([Group].self, from: body)
-                    .sorted { $0.name < $1.name }
+        try await waitFor("equal replicas") {
+            var groups: [[Group]] = []
+            for id in ServerNodes.ids {
+                let body = await get("/v1/groups", from: id) ?? Data("[]".utf8)
+                groups.append(
+                    try JSONDecoder().decode([Group].self, from: body).sorted { $0.name < $1.name })
             }
             return !groups[0].isEmpty && groups.allSatisfy { $0 == groups[0] }
         }

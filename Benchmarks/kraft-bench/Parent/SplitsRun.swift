@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 
 /// Fills a large group, then splits it and moves a part of its keys, while clients write.
 struct SplitsRun {

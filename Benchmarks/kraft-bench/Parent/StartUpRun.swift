@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 
 /// Creates many groups in one go, leaves them idle, then restarts a node.
 struct StartUpRun {

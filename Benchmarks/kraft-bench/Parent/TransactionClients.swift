@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 import Synchronization
 
 /// Clients that increment keys through the nodes' Redis ports, each on a thread of its own.
@@ -22,14 +23,7 @@ final class TransactionClients: Sendable {
 
     func start(_ count: Int, ports: [UInt16]) {
         let made = (0..<count).map { number in
-            Task { [self] in
-                await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
-                    Thread.detachNewThread { [self] in
-                        work(port: ports[number % ports.count])
-                        continuation.resume()
-                    }
-                }
-            }
+            Task { await onThread { self.work(port: ports[number % ports.count]) } }
         }
         threads.withLock { $0 = made }
     }
@@ -46,22 +40,25 @@ final class TransactionClients: Sendable {
 
     private func work(port: UInt16) {
         do {
-            let connection = try PortConnection(port: port)
+            let connection = try RedisConnection(port: port)
             var random = SystemRandomNumberGenerator()
             while isIssuing.load(ordering: .relaxed) {
                 let keys = draw.next(&random)
                 let begun = monotonicClock()
-                let outcome =
-                    try isPlain ? connection.increment(keys[0]) : connection.incrementAll(keys)
+                let commands = keys.map { ["INCR", $0] }
+                guard
+                    let reply = isPlain
+                        ? connection.ask(commands).first : connection.transact(commands)
+                else { throw BenchFailure("a node doesn't answer") }
                 let ended = monotonicClock()
                 tally.withLock { tally in
                     let count = UInt64(keys.count)
-                    switch outcome {
-                    case .done:
+                    switch reply {
+                    case .refused, .missing: tally.check.refused += count
+                    case .outcomeUnknown: tally.check.unknown += count
+                    default:
                         tally.latencies.record(ended - begun)
                         tally.check.acknowledged += count
-                    case .refused: tally.check.refused += count
-                    case .unknown: tally.check.unknown += count
                     }
                 }
             }

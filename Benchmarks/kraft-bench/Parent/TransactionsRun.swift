@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 
 /// Measures transactions over different numbers of groups, and plain writes, in turn, on the same nodes.
 struct TransactionsRun {
@@ -31,9 +32,8 @@ struct TransactionsRun {
         progress("starting the nodes")
         var limits = LimitsProbe()
         try await limits.run(in: folder, seconds: settings.seconds / 4)
-        let nodes = try await ServerNodes.start(
-            groups: settings.groups.max() ?? 1, in: folder, remains)
-        let keys = try nodes.keys(max(settings.spread, settings.hot))
+        let nodes = try await ServerNodes(groups: settings.groups.max() ?? 1, remains)
+        let keys = try await nodes.keys(max(settings.spread, settings.hot))
         let loads = [false, true].flatMap { isHot in
             ([0] + settings.groups).map { Load(groups: $0, isHot: isHot) }
         }
@@ -89,12 +89,15 @@ struct TransactionsRun {
     private func check(
         _ nodes: ServerNodes, _ keys: [[String]], _ check: inout ResultCheck
     ) async throws {
-        let connection = try PortConnection(port: nodes.redisPorts[0])
+        let connection = try RedisConnection(port: nodes.redisPorts[0])
         let all = keys.flatMap { $0 }
         var sum = 0
         for start in stride(from: 0, to: all.count, by: TransactionsRun.readBatch) {
             let end = min(all.count, start + TransactionsRun.readBatch)
-            sum += try connection.sum(Array(all[start..<end]))
+            guard case .list(let values)? = connection.ask([["MGET"] + all[start..<end]]).first,
+                values.count == end - start
+            else { throw BenchFailure("keys can't be read") }
+            for case .number(let number) in values { sum += number }
         }
         let told = Int(check.acknowledged)
         if !(told...told + Int(check.unknown)).contains(sum) {

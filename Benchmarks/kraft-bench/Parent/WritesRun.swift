@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 
 /// One measurement of writes, from starting the nodes to checking their content.
 struct WritesRun {

@@ -1,3 +1,5 @@
+import KraftHarness
+
 /// Runs all trials, round by round, so that other load on the machine affects all of them equally.
 struct TargetsRun {
     private let trials: [Trial]

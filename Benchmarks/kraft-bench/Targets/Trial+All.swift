@@ -1,3 +1,5 @@
+import KraftHarness
+
 extension Trial {
     /// The table of targets, as far as running nodes can measure them.
     static var all: [Trial] {

@@ -1,3 +1,5 @@
+import KraftHarness
+
 /// One row of the table of targets: what to run, and the goals for it.
 struct Trial {
     /// Where to measure, and for how long.

@@ -1,19 +1,20 @@
 import Foundation
 import KraftHTTPClient
+import KraftHarness
 
 /// Does what an operator does who looks after the cluster's disks.
 extension ChaosCluster {
     // MARK: Log output
 
     func logLength(_ node: Int) -> UInt64 {
-        let attributes = try? FileManager.default.attributesOfItem(atPath: logFile(node).path)
+        let attributes = try? FileManager.default.attributesOfItem(atPath: nodes.logFile(node))
         return (attributes?[.size] as? UInt64) ?? 0
     }
 
     /// What a node has logged since its log had this length. The log contains only warnings and
     /// errors.
     func words(of node: Int, from begin: UInt64) -> [String] {
-        guard let handle = try? FileHandle(forReadingFrom: logFile(node)) else { return [] }
+        guard let handle = FileHandle(forReadingAtPath: nodes.logFile(node)) else { return [] }
         defer { try? handle.close() }
         try? handle.seek(toOffset: begin)
         let text = String(decoding: (try? handle.readToEnd()) ?? Data(), as: UTF8.self)
@@ -26,12 +27,7 @@ extension ChaosCluster {
     }
 
     func waitForExit(_ node: Int, within limit: Duration) async -> Int32? {
-        let deadline = ContinuousClock.now + limit
-        while ContinuousClock.now < deadline {
-            if let code = exitCode(node) { return code }
-            try? await Task.sleep(for: .milliseconds(50))
-        }
-        return nil
+        try? await nodes.process(node).waitForExit(limit)
     }
 
     // MARK: Health
@@ -66,10 +62,10 @@ extension ChaosCluster {
     }
 
     /// Asks each node how it is.
-    func trouble(waitingFor what: String) async -> Trouble {
+    func trouble(waitingFor what: String) async -> HarnessError {
         var states: [(node: Int, state: String)] = []
         for node in members { states.append((node, await ailment(of: node) ?? "healthy")) }
-        return Trouble(waitingFor: what, states)
+        return HarnessError(waitingFor: what, states)
     }
 
     /// What a node reports about groups whose data its log may have lost; nil if there are none.
@@ -108,7 +104,7 @@ extension ChaosCluster {
         try await insist("node \(node) to be a member") {
             try await self.ask(
                 .post, "/v1/cluster/join", of: other,
-                body: #"{"node_id":\#(node),"addr":"\#(self.peerAddress(node))"}"#)
+                body: #"{"node_id":\#(node),"addr":"\#(self.nodes.peerAddress(node))"}"#)
         }
         for number in 0..<groups {
             try await insist("node \(node) to be a voter of kv-\(number)") {

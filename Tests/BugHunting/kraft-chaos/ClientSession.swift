@@ -1,5 +1,6 @@
 import Foundation
 import KraftHTTPClient
+import KraftHarness
 import Synchronization
 
 /// A session over HTTP. It sends each request to one node after the other, until it knows the outcome.
@@ -59,17 +60,14 @@ struct ClientSession: Sendable {
 
     private func insist(
         _ method: HTTPMethod, _ path: String, _ body: [UInt8]?,
-        fields: [(name: String, value: String)]
+        fields: [(String, String)]
     ) async -> HTTPClientAnswer? {
         let begin = ContinuousClock.now
         var deadline = begin + ClientSession.patience
         var node = Int.random(in: 1...cluster.count)
         while ContinuousClock.now < deadline {
             if isWanted() { deadline = .now + ClientSession.patience }
-            let request = HTTPClientRequest(
-                method, cluster.url(node) + path, fields: fields,
-                body: body.map { .bytes($0) } ?? .none)
-            if let answer = await attempt(request, through: node) {
+            if let answer = await attempt(method, path, body, fields, through: node) {
                 attempts.answer(after: .now - begin)
                 return answer
             }
@@ -82,27 +80,27 @@ struct ClientSession: Sendable {
 
     /// Nil if the request must be sent again.
     private func attempt(
-        _ request: HTTPClientRequest, through node: Int
+        _ method: HTTPMethod, _ path: String, _ body: [UInt8]?, _ fields: [(String, String)],
+        through node: Int
     ) async -> HTTPClientAnswer? {
         let begin = ContinuousClock.now
-        do throws(HTTPClientError) {
-            let answer = try await HTTPClient.shared.send(request, timeout: ClientSession.timeout)
+        do {
+            let answer = try await cluster.nodes.send(
+                method, path, to: node, body: body, headers: fields, limit: ClientSession.timeout)
             switch answer.status {
             case 200, 201, 409: return answer
-            case 404 where request.method == .get: return answer
+            case 404 where method == .get: return answer
             case 503: attempts.retry(after: "answers 503")
             case 504 where attempts.isExcused(node):
                 attempts.retry(after: "answers 504 of old nodes that were being stopped")
-            default:
-                let text = String(decoding: answer.body, as: UTF8.self)
-                attempts.fail("node \(node): \(answer.status) \(text)")
+            default: attempts.fail("node \(node): \(answer.status) \(answer.text)")
             }
         } catch {
             if .now - begin >= ClientSession.timeout {
                 attempts.fail("node \(node): \(error)")
             } else {
-                attempts.retry(
-                    after: error.isNeverSent ? "refused connections" : "closed connections")
+                let isNeverSent = (error as? HTTPClientError)?.isNeverSent == true
+                attempts.retry(after: isNeverSent ? "refused connections" : "closed connections")
             }
         }
         return nil

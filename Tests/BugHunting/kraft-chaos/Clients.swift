@@ -1,5 +1,6 @@
 import Foundation
 import KraftHTTPClient
+import KraftHarness
 import KraftTestKit
 
 /// One client. It sends one request at a time to any node and records the outcome. After an unknown
@@ -136,13 +137,12 @@ final class ChaosClient: @unchecked Sendable {
         _ node: Int
     ) async -> (Result, HistoryBook.Server) {
         let (method, path, body) = request(operation, consistency, key)
-        do throws(HTTPClientError) {
+        do {
             let response: HTTPClientAnswer?
             if session == nil {
-                response = try await HTTPClient.shared.send(
-                    HTTPClientRequest(
-                        method, cluster.url(node) + path, body: body.map { .bytes($0) } ?? .none),
-                    timeout: .milliseconds(ChaosClient.timeoutMilliseconds + 1_000))
+                response = try await cluster.nodes.send(
+                    method, path, to: node, body: body,
+                    limit: .milliseconds(ChaosClient.timeoutMilliseconds + 1_000))
             } else {
                 response = await session?.send(method, path, body: body)
             }
@@ -151,7 +151,8 @@ final class ChaosClient: @unchecked Sendable {
                 status: response.status, headers: response.headers, bytes: response.body)
             return (result(operation, answer), answer.server)
         } catch {
-            return (error.isNeverSent ? .refused : .unknown, HistoryBook.Server())
+            let isNeverSent = (error as? HTTPClientError)?.isNeverSent == true
+            return (isNeverSent ? .refused : .unknown, HistoryBook.Server())
         }
     }
 

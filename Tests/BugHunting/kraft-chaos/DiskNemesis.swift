@@ -1,5 +1,5 @@
 import Foundation
-import KraftConsole
+import KraftHarness
 import Synchronization
 
 /// Damages folders of nodes that are down, starts the nodes on them, and checks how they react. A
@@ -140,7 +140,7 @@ final class DiskNemesis: Nemesis {
         for node in nodes { await cluster.restart(node) }
         for node in nodes {
             guard let code = await cluster.waitForExit(node, within: .seconds(20)) else {
-                throw ChaosCluster.Trouble(
+                throw HarnessError(
                     description: "node \(node) runs on the log of another node")
             }
             let word = cluster.lastWord(node)
@@ -148,7 +148,7 @@ final class DiskNemesis: Nemesis {
                 "  nodes \(first), \(second): swapped logs; "
                     + "node \(node) refused (\(code)): \(word)")
             guard code == 64 || code == 74 else {
-                throw ChaosCluster.Trouble(description: "node \(node) ended with \(code): \(word)")
+                throw HarnessError(description: "node \(node) ended with \(code): \(word)")
             }
             cluster.kill(node)
         }
@@ -190,7 +190,7 @@ final class DiskNemesis: Nemesis {
             count(fault, "stood aside")
             try await cluster.replaceFolder(of: node)
         case .wrong(let word):
-            throw ChaosCluster.Trouble(description: "\(what); \(word)")
+            throw HarnessError(description: "\(what); \(word)")
         }
     }
 

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Foundation
-import KraftConsole
+import KraftHarness
 import KraftTestKit
 
 @main
@@ -97,11 +97,11 @@ struct KraftChaos: AsyncParsableCommand {
         let cluster = try ChaosCluster(
             nodes: nodes, founders: placement ? KraftChaos.placementFounders : nil, groups: groups,
             leaseMilliseconds: leaseMs, flags: flags)
-        let stops = endOnSignal { cluster.destroy() }
-        defer { withExtendedLifetime(stops) { cluster.destroy() } }
+        defer { cluster.destroy() }
         if let upgradeFrom {
             return try await UpgradeRun(
-                cluster: cluster, old: URL(fileURLWithPath: upgradeFrom), seed: seed,
+                cluster: cluster,
+                old: URL(fileURLWithPath: upgradeFrom).resolvingSymlinksInPath().path, seed: seed,
                 operations: operations ?? 2_000, seconds: seconds, historyPath: history
             ).run()
         }
@@ -134,7 +134,11 @@ struct KraftChaos: AsyncParsableCommand {
                 tasks.addTask { await client.run { ContinuousClock.now < end && !book.isFull } }
             }
             tasks.addTask { await nemesis.run(until: end, whileTrue: { !book.isFull }) }
-            tasks.addTask { await Progress(book: book, nemesis: nemesis).run(until: end) }
+            tasks.addTask {
+                await showProgress(while: { ContinuousClock.now < end && !book.isFull }) {
+                    "\(book.count) operations (\(book.summary)), \(nemesis.total) faults"
+                }
+            }
             await tasks.waitForAll()
         }
         if let trouble = nemesis.trouble {
@@ -171,7 +175,7 @@ struct KraftChaos: AsyncParsableCommand {
         let path =
             self.history.isEmpty
             ? NSTemporaryDirectory() + "kraft-chaos-\(seed).jsonl" : self.history
-        try write(history, to: path)
+        try history.write(to: path)
         say("faults: \(nemesis.summary)")
         say("answers: \(book.summary)")
         let checked = LinearizabilityChecker(KeyValueModel()).check(history)
@@ -187,40 +191,23 @@ struct KraftChaos: AsyncParsableCommand {
             throw ExitCode(1)
         }
     }
+}
 
-    private func write(_ history: History<KeyValueModel>, to path: String) throws {
+extension History<KeyValueModel> {
+    func write(to path: String) throws {
         var text = ""
-        history.forEachJSONLine { text += $0 + "\n" }
+        forEachJSONLine { text += $0 + "\n" }
         try text.write(toFile: path, atomically: true, encoding: .utf8)
-    }
-
-    /// Ends all processes together with this one, also when a signal stops it.
-    private func endOnSignal(_ body: @escaping @Sendable () -> Void) -> [any DispatchSourceSignal] {
-        [SIGINT, SIGTERM].map { (number: Int32) in
-            _ = signal(number, SIG_IGN)
-            let source = DispatchSource.makeSignalSource(signal: number, queue: .global())
-            source.setEventHandler {
-                body()
-                Foundation.exit(130)
-            }
-            source.resume()
-            return source
-        }
     }
 }
 
 /// Prints a line now and then, to show that a long run is alive.
-private struct Progress {
-    let book: HistoryBook
-    let nemesis: any Nemesis
-
-    func run(until end: ContinuousClock.Instant) async {
-        var next = ContinuousClock.now + .seconds(5)
-        while ContinuousClock.now < end, !book.isFull {
-            try? await Task.sleep(for: .milliseconds(100))
-            guard ContinuousClock.now >= next else { continue }
-            next = ContinuousClock.now + .seconds(5)
-            say("  \(book.count) operations (\(book.summary)), \(nemesis.total) faults")
-        }
+func showProgress(while isWanted: () -> Bool, _ line: () -> String) async {
+    var next = ContinuousClock.now + .seconds(10)
+    while isWanted() {
+        try? await Task.sleep(for: .milliseconds(100))
+        guard ContinuousClock.now >= next else { continue }
+        next = ContinuousClock.now + .seconds(10)
+        say("  \(line())")
     }
 }

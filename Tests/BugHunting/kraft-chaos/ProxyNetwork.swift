@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 import Synchronization
 
 /// A proxy for each ordered pair of nodes, all on one thread. It forwards bytes, holds them back,
@@ -36,7 +37,7 @@ final class ProxyNetwork: Sendable {
         for from in 1...peerPorts.count {
             for to in 1...peerPorts.count where to != from {
                 guard let descriptor = Loopback.listen(on: 0) else {
-                    throw ChaosCluster.Trouble(description: "no port for a proxy")
+                    throw HarnessError(description: "no port for a proxy")
                 }
                 listeners.append(Listener(descriptor: descriptor, link: Link(from: from, to: to)))
             }
@@ -148,19 +149,10 @@ final class ProxyNetwork: Sendable {
 
         private mutating func accept(_ network: ProxyNetwork) {
             for (descriptor, link) in listeners {
-                while true {
-                    let client = Foundation.accept(descriptor, nil, nil)
-                    guard client >= 0 else { break }
-                    _ = fcntl(client, F_SETFL, O_NONBLOCK)
+                while let client = Loopback.accept(descriptor) {
                     guard let server = Loopback.connect(to: network.peerPorts[link.to - 1]) else {
                         Foundation.close(client)
                         continue
-                    }
-                    for descriptor in [client, server] {
-                        var one: Int32 = 1
-                        setsockopt(
-                            descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, &one,
-                            socklen_t(MemoryLayout<Int32>.size))
                     }
                     let back = Link(from: link.to, to: link.from)
                     connections.append(

@@ -1,4 +1,4 @@
-import KraftConsole
+import KraftHarness
 import RaftCore
 
 /// Visits all states that a cluster can reach within its bounds, nearest first, so that the first

@@ -1,5 +1,5 @@
 import Foundation
-import KraftConsole
+import KraftHarness
 
 // Searches all states that a few replicas can reach, with the core that nodes run. See README.md.
 

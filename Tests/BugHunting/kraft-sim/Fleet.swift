@@ -1,5 +1,5 @@
 import Foundation
-import KraftConsole
+import KraftHarness
 import KraftTestKit
 
 /// Runs many seeds in one process per core. Each seed is deterministic and runs in one thread.

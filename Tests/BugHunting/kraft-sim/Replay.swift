@@ -1,5 +1,5 @@
 import Foundation
-import KraftConsole
+import KraftHarness
 import KraftTestKit
 
 /// Runs one plan and shows what happens in it.

@@ -1,4 +1,4 @@
-import KraftConsole
+import KraftHarness
 import KraftSwarm
 import KraftTestKit
 

@@ -1,5 +1,5 @@
 import Foundation
-import KraftConsole
+import KraftHarness
 import KraftTestKit
 
 /// A process that runs one seed after the other and reports each result on standard output.

@@ -1,5 +1,5 @@
 import Foundation
-import KraftConsole
+import KraftHarness
 import KraftTestKit
 
 // Runs seeds of the simulator outside of the tests: either a single one, with a log of its events,

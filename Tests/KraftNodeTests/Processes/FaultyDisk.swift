@@ -57,25 +57,14 @@ extension TestCluster {
     ) async throws {
         try await TestCluster.with(groups: groups, flags: flags, started: []) { cluster in
             let disk = try FaultyDisk(for: cluster)
-            try await withThrowingTaskGroup(of: Void.self) { tasks in
-                for id in 1...3 {
-                    tasks.addTask {
-                        try await cluster.start(id, environment: disk.environment(id))
-                    }
-                }
-                try await tasks.waitForAll()
-            }
+            try await cluster.start(all: [1, 2, 3]) { disk.environment($0) }
             try await cluster.waitUntilReady()
             try await body(cluster, disk)
         }
     }
 
     /// How many groups a node leads, as it says itself.
-    func groupsLed(by id: Int) async throws -> Int {
-        let metrics = try await send(.get, "/metrics", to: id).text
-        let line = metrics.split(separator: "\n").first { $0.hasPrefix("kraft_groups_led ") }
-        return line.flatMap { Int($0.split(separator: " ")[1]) } ?? 0
-    }
+    func groupsLed(by id: Int) async throws -> Int { try await metric("kraft_groups_led", of: id) }
 
     /// The node that leads most groups, and so the one whose trouble shows most.
     func busiest() async throws -> Int {

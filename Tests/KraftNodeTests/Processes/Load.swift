@@ -2,153 +2,128 @@ import Foundation
 import KraftHTTPClient
 import Synchronization
 
-@testable import kraft_node
-
-/// Writers that keep the books while something happens to the cluster: each has keys of its own, so
-/// every read has to see what the books say.
+/// Writers that use HTTP while something happens to the cluster. Each has keys of its own, so every
+/// read has to see what its ledger says.
 final class Load: Sendable {
     private let cluster: TestCluster
-    private let state = Mutex(State())
+    private let writers: WriteLoad
+    private let stretches = Stretches()
 
-    private struct State {
-        var ledger = KeyLedger()
-        var complaints: [String] = []
-        var statuses: [Int: Int] = [:]
-        var lastAcknowledged: [String: ContinuousClock.Instant] = [:]
-        var longestStretch = Duration.zero
-        var isStopping = false
+    /// The times between acknowledged writes, for each place in the ledgers.
+    private final class Stretches: Sendable {
+        let state = Mutex((last: [String: ContinuousClock.Instant](), longest: Duration.zero))
+
+        /// - `place`: nil for all, at the end.
+        func end(of place: String?) {
+            let now = ContinuousClock.now
+            state.withLock { state in
+                let begins = place.map { [state.last.updateValue(now, forKey: $0) ?? now] }
+                for begin in begins ?? Array(state.last.values) {
+                    state.longest = max(state.longest, now - begin)
+                }
+            }
+        }
     }
 
-    private init(_ cluster: TestCluster) { self.cluster = cluster }
-
-    /// Ends the writing; who has waited until now counts too.
-    private func end() {
-        let now = ContinuousClock.now
-        state.withLock { state in
-            state.isStopping = true
-            for last in state.lastAcknowledged.values {
-                state.longestStretch = max(state.longestStretch, now - last)
+    private init(_ cluster: TestCluster, writers count: Int, readInterval: Int) {
+        self.cluster = cluster
+        let ledgers = (0..<count).map { writer in
+            WriteLedger(values: 2, counters: 1) { "load/\(writer)/\($0 % 3)-\($0 / 3)" }
+        }
+        writers = WriteLoad(ledgers, .init(readInterval: readInterval)) { [stretches] _ in
+            Load.wire { command in
+                guard let node = cluster.running.randomElement() else { return .refused("UNSENT") }
+                let reply = await Load.ask(
+                    command, of: node, in: cluster, timeoutMilliseconds: 2_000)
+                if command[0] != "GET", !reply.isError {
+                    stretches.end(of: String(command[1].prefix { $0 != "-" }))
+                }
+                return reply
             }
         }
     }
 
     /// Runs `body` while `writers` write through all nodes that run, and gives their books.
+    ///
+    /// - `readInterval`: a writer reads after so many writes.
     static func with(
-        _ cluster: TestCluster, writers: Int, _ body: (Load) async throws -> Void
+        _ cluster: TestCluster, writers: Int, readInterval: Int = 5,
+        _ body: (Load) async throws -> Void
     ) async throws -> Load {
-        let load = Load(cluster)
+        let load = Load(cluster, writers: writers, readInterval: readInterval)
         try await withThrowingTaskGroup(of: Void.self) { tasks in
-            for writer in 0..<writers { tasks.addTask { await load.write(as: writer) } }
-            do {
-                try await body(load)
-            } catch {
-                load.end()
-                throw error
-            }
-            load.end()
-            try await tasks.waitForAll()
+            tasks.addTask { await load.writers.write() }
+            defer { load.writers.stop() }
+            try await body(load)
+            // Who has waited until now counts too.
+            load.stretches.end(of: nil)
         }
         return load
     }
 
-    var complaints: [String] { state.withLock { $0.complaints } }
-    var acknowledged: Int { state.withLock { $0.ledger.acknowledged } }
+    var complaints: [String] { writers.tally.problems }
+    var acknowledged: Int { writers.tally.acknowledged }
     /// The longest time in which no write of some key was acknowledged.
-    var longestStretch: Duration { state.withLock { $0.longestStretch } }
-    var summary: String {
-        state.withLock {
-            "\($0.ledger.acknowledged) acknowledged, \($0.ledger.refused) refused, "
-                + "\($0.ledger.open) open, longest stretch \($0.longestStretch), "
-                + "answers \($0.statuses.sorted { $0.key < $1.key })"
-        }
-    }
+    var longestStretch: Duration { stretches.state.withLock { $0.longest } }
+    var summary: String { "\(writers.tally.summary), longest stretch \(longestStretch)" }
 
-    private func complain(_ words: String) {
-        state.withLock { if $0.complaints.count < 20 { $0.complaints.append(words) } }
-    }
-
-    // MARK: Writing
-
-    private func write(as writer: Int) async {
-        var number = 0
-        while !state.withLock({ $0.isStopping }) {
-            number += 1
-            let key = "load/\(writer)/\(number % 3)"
-            let write: KeyLedger.Write = number % 3 == 0 ? .increment : .put("\(number)")
-            let ticket = state.withLock { $0.ledger.begin(key, write) }
-            let outcome = await send(key, write)
-            state.withLock { state in
-                state.ledger.settle(ticket, outcome)
-                guard outcome == .acknowledged else { return }
-                let now = ContinuousClock.now
-                if let last = state.lastAcknowledged.updateValue(now, forKey: key) {
-                    state.longestStretch = max(state.longestStretch, now - last)
-                }
-            }
-            if number.isMultiple(of: 5) { await check(key) }
-        }
-    }
-
-    private func send(_ key: String, _ write: KeyLedger.Write) async -> KeyLedger.Outcome {
-        guard let node = cluster.running.randomElement() else { return .refused }
-        do {
-            let answer =
-                switch write {
-                case .put(let value):
-                    try await request(.put, key, "", to: node, body: Array(value.utf8))
-                case .increment: try await request(.post, key, "/increment", to: node)
-                }
-            state.withLock { $0.statuses[answer.status, default: 0] += 1 }
-            if answer.status == 404 { complain("\(key): 404 from node \(node): \(answer.text)") }
-            let outcome = KeyLedger.Outcome(status: answer.status)
-            if outcome == .refused { try? await Task.sleep(for: .milliseconds(5)) }
-            return outcome
-        } catch is NodeProcess.Trouble {
-            // The node isn't ready, or was taken away before anything was sent.
-            try? await Task.sleep(for: .milliseconds(5))
-            return .refused
-        } catch {
-            // Without a connection, nothing was sent.
-            return (error as? HTTPClientError)?.isNeverSent == true ? .refused : .open
-        }
-    }
-
-    private func request(
-        _ method: HTTPMethod, _ key: String, _ action: String, to node: Int, body: [UInt8]? = nil
-    ) async throws -> Answer {
-        try await cluster.send(
-            method, "/v1/kv/\(key.replacing("/", with: "%2F"))\(action)?timeout_ms=2000", to: node,
-            body: body, limit: .seconds(4))
-    }
-
-    private func check(_ key: String) async {
-        guard let node = cluster.running.randomElement(),
-            let answer = try? await request(.get, key, "", to: node),
-            answer.status == 200 || answer.status == 404
-        else { return }
-        judge(key, answer, "read through node \(node)")
-    }
-
-    /// Reads everything back through each of the nodes.
+    /// Reads everything back through each of the nodes, once the writers have ended.
     func readBack(from nodes: [Int]) async throws {
-        for key in state.withLock({ $0.ledger.expectations.keys.sorted() }) {
-            for node in nodes {
-                let answer = try await cluster.get(key, from: node)
-                guard answer.status == 200 || answer.status == 404 else {
-                    complain("\(key): status \(answer.status) at the end")
-                    continue
-                }
-                judge(key, answer, "read back from node \(node)")
+        for node in nodes {
+            let found = await Readback.of(writers.books, through: [node], patience: .zero) {
+                [cluster] _ in
+                Load.wire { await Load.ask($0, of: node, in: cluster, timeoutMilliseconds: 5_000) }
             }
+            guard found.keys > 0 else { throw HarnessError(description: "no key to read back") }
+            for example in found.examples { writers.tally.report(example) }
         }
     }
 
-    private func judge(_ key: String, _ answer: Answer, _ when: String) {
-        let found = answer.status == 200 ? answer.text : nil
-        let (verdict, expected) = state.withLock {
-            ($0.ledger.judge(key, found: found), $0.ledger.expectations[key])
+    // MARK: HTTP
+
+    /// Blocks its thread while a task sends each command.
+    private static func wire(_ ask: @escaping @Sendable ([String]) async -> RedisReply)
+        -> CommandWire
+    {
+        { commands in
+            let replies = Mutex([RedisReply]())
+            let done = DispatchSemaphore(value: 0)
+            Task {
+                for command in commands {
+                    let reply = await ask(command)
+                    replies.withLock { $0.append(reply) }
+                }
+                done.signal()
+            }
+            done.wait()
+            return replies.withLock { $0 }
         }
-        guard verdict != .right else { return }
-        complain("\(verdict) \(key) when \(when): \(found ?? "nothing"), expected \(expected!)")
+    }
+
+    /// Sends `GET`, `SET` or `INCR` as the request that does the same.
+    private static func ask(
+        _ command: [String], of node: Int, in cluster: TestCluster, timeoutMilliseconds: Int
+    ) async -> RedisReply {
+        let method: HTTPMethod = ["GET": .get, "SET": .put][command[0]] ?? .post
+        let path = command[1].replacing("/", with: "%2F") + (method == .post ? "/increment" : "")
+        do {
+            let answer = try await cluster.send(
+                method, "/v1/kv/\(path)?timeout_ms=\(timeoutMilliseconds)", to: node,
+                body: method == .put ? Array(command[2].utf8) : nil,
+                limit: .milliseconds(2 * timeoutMilliseconds))
+            switch answer.status {
+            case 200..<300:
+                let value = method == .get ? answer.text : answer["value"] ?? ""
+                return method == .put ? .text("OK") : Int(value).map { .number($0) } ?? .text(value)
+            // The ledger complains if this answers a write.
+            case 404: return .missing
+            case 504: return .outcomeUnknown
+            default: return .refused("status-\(answer.status) \(answer.text)")
+            }
+        } catch {
+            // Without a port or a connection, nothing was sent.
+            let isUnsent = error is HarnessError || (error as? HTTPClientError)?.isNeverSent == true
+            return isUnsent ? .refused("UNSENT") : .outcomeUnknown
+        }
     }
 }

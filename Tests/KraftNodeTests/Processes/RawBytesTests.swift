@@ -81,12 +81,6 @@ extension ProcessTests {
             }
         }
 
-        /// Keeps a connection open.
-        private final class Client {
-            let socket: RawSocket
-            init(port: UInt16) throws { socket = try RawSocket(port: port) }
-        }
-
         @Test(
             "2,000 clients that send half a request, too much or nothing don't disturb the others")
         func crowd() async throws {
@@ -98,10 +92,10 @@ extension ProcessTests {
                     "", "PUT /v1/kv/a HT", "PUT /v1/kv/a HTTP/1.1\r\nContent-Length: 9\r\n\r\nabc",
                     "POST /v1/kv/a/append HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nab",
                 ]
-                var clients: [Client] = []
+                var clients: [RawSocket] = []
                 for number in 0..<2_000 {
-                    let client = try Client(port: port)
-                    client.socket.write(beginnings[number % beginnings.count])
+                    let client = try RawSocket(port: port)
+                    client.write(beginnings[number % beginnings.count])
                     clients.append(client)
                 }
                 // A client is connected before the node has accepted it.
@@ -114,9 +108,9 @@ extension ProcessTests {
                 // One byte after the other is as good as all at once.
                 let slow = clients[1]
                 for byte in "TP/1.1\r\nContent-Length: 2\r\n\r\nhi".utf8 {
-                    slow.socket.write([byte])
+                    slow.write([byte])
                 }
-                let answer = String(decoding: slow.socket.readToEnd(limit: 12).bytes, as: UTF8.self)
+                let answer = String(decoding: slow.readToEnd(limit: 12).bytes, as: UTF8.self)
                 #expect(answer.hasPrefix("HTTP/1.1 200"))
 
                 // Who sends nothing more still gets all its answers, then the end.
@@ -151,18 +145,18 @@ extension ProcessTests {
                 try await cluster.start(1, openFiles: 400)
                 try await cluster.waitUntilReady()
                 let port = try await cluster.redisPort(1)
-                var clients: [Client] = []
+                var clients: [RawSocket] = []
                 func ping(_ number: Int) -> Bool {
                     RedisProcessTests.ask(
-                        clients[number].socket, RedisProcessTests.command("PING"))
+                        clients[number], RedisProcessTests.command("PING"))
                         == Array("+PONG\r\n".utf8)
                 }
                 // Nobody makes room for others who has sent a command.
                 for number in 0..<67 {
-                    clients.append(try Client(port: port))
+                    clients.append(try RawSocket(port: port))
                     #expect(ping(number))
                 }
-                for _ in 0..<233 { clients.append(try Client(port: port)) }
+                for _ in 0..<233 { clients.append(try RawSocket(port: port)) }
                 let process = try cluster.process(1).process.processIdentifier
                 // The first 67 are served, the next ones are told why they aren't, and the others wait.
                 // 50 descriptors are spare ones.
@@ -170,7 +164,7 @@ extension ProcessTests {
                     openFiles(of: process) > 130 ? true : nil
                 }
                 #expect(ping(0))
-                let (refusal, isClosed) = clients[70].socket.readToEnd()
+                let (refusal, isClosed) = clients[70].readToEnd()
                 #expect(isClosed)
                 #expect(refusal == Array("-ERR max number of clients reached\r\n".utf8))
                 #expect(try await cluster.put("k", "v", to: 1).status == 200)
@@ -184,12 +178,12 @@ extension ProcessTests {
             try await TestCluster.with(nodes: 1, groups: 1, flags: flags, started: []) { cluster in
                 try await cluster.start(1, openFiles: 400)
                 try await cluster.waitUntilReady()
-                var clients: [Client] = []
+                var clients: [RawSocket] = []
                 /// Each port takes 72.
-                func join(_ port: UInt16, saying request: String) throws -> Client {
-                    for _ in 0..<72 { clients.append(try Client(port: port)) }
-                    let last = try Client(port: port)
-                    last.socket.write(request)
+                func join(_ port: UInt16, saying request: String) throws -> RawSocket {
+                    for _ in 0..<72 { clients.append(try RawSocket(port: port)) }
+                    let last = try RawSocket(port: port)
+                    last.write(request)
                     return last
                 }
                 let web = try join(
@@ -197,7 +191,7 @@ extension ProcessTests {
                 let redis = try join(try await cluster.redisPort(1), saying: "PING\r\n")
                 for (last, beginning) in [(web, "HTTP/1.1 200"), (redis, "+PONG")] {
                     _ = try await eventually("the last client to get its answer") {
-                        let answer = last.socket.readToEnd(limit: beginning.utf8.count).bytes
+                        let answer = last.readToEnd(limit: beginning.utf8.count).bytes
                         return answer.starts(with: beginning.utf8) ? true : nil
                     }
                 }
@@ -212,15 +206,15 @@ extension ProcessTests {
                 let port = try await cluster.redisPort(1)
                 let value = [UInt8](repeating: 7, count: 1_000_000)
                 let argument = Array("$1000000\r\n".utf8) + value + [13, 10]
-                var clients: [Client] = []
+                var clients: [RawSocket] = []
                 // Together they send more than 300 MB.
                 for _ in 0..<45 {
-                    let client = try Client(port: port)
-                    client.socket.write("*9\r\n$4\r\nMSET\r\n")
-                    for _ in 0..<7 where !client.socket.write(argument) { break }
+                    let client = try RawSocket(port: port)
+                    client.write("*9\r\n$4\r\nMSET\r\n")
+                    for _ in 0..<7 where !client.write(argument) { break }
                     clients.append(client)
                 }
-                #expect(clients[44].socket.readToEnd(limit: 1_000).isClosed)
+                #expect(clients[44].readToEnd(limit: 1_000).isClosed)
                 #expect(try await cluster.put("k", "v", to: 1).status == 200)
 
                 clients = []

@@ -12,7 +12,7 @@ extension ProcessTests {
         static func command(_ words: String...) -> [UInt8] { command(words) }
 
         /// Sends a command and returns the whole answer. A `PING` behind it shows where that ends.
-        static func ask(_ socket: borrowing RawSocket, _ bytes: [UInt8]) -> [UInt8] {
+        static func ask(_ socket: RawSocket, _ bytes: [UInt8]) -> [UInt8] {
             let end = Array("$3\r\nend\r\n".utf8)
             socket.write(bytes + command("PING", "end"))
             var answer: [UInt8] = []
@@ -35,7 +35,9 @@ extension ProcessTests {
                 cluster in
                 let port = try await cluster.redisPort(1)
                 let ours = try RawSocket(port: port)
-                let theirs = try await eventually("redis-server") { try? Client(port: real.port) }
+                let theirs = try await eventually("redis-server") {
+                    try? RawSocket(port: real.port)
+                }
                 let seed =
                     UInt64(ProcessInfo.processInfo.environment["KRAFT_FUZZ_FROM"] ?? "1") ?? 1
                 var random = ByteMutator(seed: seed).random
@@ -46,7 +48,7 @@ extension ProcessTests {
                     let bytes = commands.flatMap { RedisProcessTests.command($0) }
                     let (our, their) = (
                         RedisProcessTests.ask(ours, bytes),
-                        RedisProcessTests.ask(theirs.socket, bytes)
+                        RedisProcessTests.ask(theirs, bytes)
                     )
                     try #require(
                         RedisProcessTests.isSame(our, their, for: commands[0][0]),
@@ -76,11 +78,7 @@ extension ProcessTests {
             }
         }
 
-        static func command(_ words: [String]) -> [UInt8] {
-            var text = "*\(words.count)\r\n"
-            for word in words { text += "$\(word.utf8.count)\r\n\(word)\r\n" }
-            return Array(text.utf8)
-        }
+        static func command(_ words: [String]) -> [UInt8] { RedisConnection.bytes(of: [words]) }
 
         /// One command, or a transaction with all that belongs to it.
         private static func randomCommands(_ random: inout SeededRandom) -> [[String]] {
@@ -174,12 +172,6 @@ extension ProcessTests {
                 ["FLUSHDB", "what"],
             ]
             return random.chance(5) ? ["FLUSHALL"] : random.pick(commands)
-        }
-
-        /// Keeps a connection open.
-        private final class Client: Sendable {
-            let socket: RawSocket
-            init(port: UInt16) throws { socket = try RawSocket(port: port) }
         }
 
         @Test("a node without the key's group lets another one carry out the command")
@@ -384,21 +376,16 @@ struct RedisServer {
     static var isInstalled: Bool { path != nil }
 
     let port = FreePorts.find(1)[0]
-    private let process = Process()
+    private let process: NodeProcess
 
     init() throws {
-        process.executableURL = URL(fileURLWithPath: RedisServer.path ?? "")
-        process.arguments = [
-            "--port", "\(port)", "--bind", "127.0.0.1", "--save", "", "--appendonly", "no",
-            "--databases", "1",
-        ]
-        process.standardOutput = FileHandle.nullDevice
-        try process.run()
+        process = try NodeProcess(
+            [
+                "--port", "\(port)", "--bind", "127.0.0.1", "--save", "", "--appendonly", "no",
+                "--databases", "1",
+            ],
+            of: RedisServer.path ?? "")
     }
 
-    /// A child of the test process may have SIGTERM blocked.
-    func stop() {
-        kill(process.processIdentifier, SIGKILL)
-        process.waitUntilExit()
-    }
+    func stop() { process.destroy() }
 }

@@ -36,7 +36,7 @@ extension ProcessTests {
                     }
                     if round % 4 == 1 { #expect(socket.readToEnd().isClosed) }
                 }
-                let idle = try (0..<100).map { _ in try Held(RawSocket(port: cluster.ports[0])) }
+                let idle = try (0..<100).map { _ in try RawSocket(port: cluster.ports[0]) }
                 for number in 0..<20 {
                     #expect(
                         try await cluster.put("k\(number)", "v", to: 1 + number % 3).status == 200)
@@ -44,12 +44,6 @@ extension ProcessTests {
                 withExtendedLifetime(idle) {}
                 try await cluster.waitUntilHealthy()
             }
-        }
-
-        /// Keeps a connection open.
-        private final class Held {
-            let socket: RawSocket
-            init(_ socket: consuming RawSocket) { self.socket = socket }
         }
 
         @Test("broken HTTP is a bad request in the contract's form, then the connection ends")

@@ -1,195 +1,8 @@
 import Foundation
-import KraftTestKit
 import Testing
 
-@testable import KraftLoad
+@testable import KraftHarness
 @testable import kraft_node
-
-@Suite("The demo's books")
-struct WriteLedgerTests {
-    /// One key, which holds values.
-    private func valueLedger() -> WriteLedger {
-        WriteLedger(prefix: "k", valueCount: 1, counterCount: 0)
-    }
-
-    /// Writes once, and returns the write's number.
-    @discardableResult
-    private func write(_ reply: RedisReply?, _ ledger: inout WriteLedger) -> Int {
-        let number = ledger.begin()
-        ledger.settle(number, reply)
-        return number
-    }
-
-    @Test("an acknowledged write has to be there")
-    func acknowledged() {
-        var ledger = valueLedger()
-        #expect(write(.ok, &ledger) == 1)
-        #expect(ledger.judge(0, found: .number(1)) == .right)
-        #expect(ledger.judge(0, found: .missing) == .lost)
-        #expect(ledger.judge(0, found: .number(7)) == .lost)
-        #expect(ledger.judge(0, found: .text) == .wrong)
-        #expect(ledger.tally == WriteTally(acknowledged: 1))
-    }
-
-    @Test("an older value in place of the last acknowledged one is a lost write")
-    func overwritten() {
-        var ledger = valueLedger()
-        write(.ok, &ledger)
-        write(.ok, &ledger)
-        #expect(ledger.judge(0, found: .number(2)) == .right)
-        #expect(ledger.judge(0, found: .number(1)) == .lost)
-    }
-
-    @Test(
-        "an open write may be there or not, for ever", arguments: [nil, RedisReply.outcomeUnknown])
-    func open(reply: RedisReply?) {
-        var ledger = valueLedger()
-        write(reply, &ledger)
-        #expect(ledger.judge(0, found: .missing) == .right)
-        #expect(ledger.judge(0, found: .number(1)) == .right)
-        write(.ok, &ledger)
-        #expect(ledger.judge(0, found: .number(1)) == .right)
-        #expect(ledger.judge(0, found: .number(2)) == .right)
-        #expect(ledger.judge(0, found: .missing) == .lost)
-        #expect(ledger.tally == WriteTally(acknowledged: 1, open: 1))
-    }
-
-    @Test("a refused write must not be there")
-    func refused() {
-        var ledger = valueLedger()
-        write(.refused, &ledger)
-        #expect(ledger.judge(0, found: .missing) == .right)
-        #expect(ledger.judge(0, found: .number(1)) == .wrong)
-        #expect(ledger.tally == WriteTally(refused: 1))
-    }
-
-    @Test("an increment whose sum lacks an earlier one is remembered, whatever is read later")
-    func checkedByAnswer() {
-        var ledger = WriteLedger(prefix: "n", valueCount: 0, counterCount: 1)
-        write(.number(1), &ledger)
-        write(.number(1), &ledger)
-        #expect(ledger.judge(0, found: .number(2)) == .lost)
-    }
-
-    @Test("a counter holds every acknowledged increment once, and at most the open ones more")
-    func counter() {
-        var ledger = WriteLedger(prefix: "n", valueCount: 0, counterCount: 1)
-        for reply in [RedisReply.number(1), .number(2), .outcomeUnknown, .refused] {
-            write(reply, &ledger)
-        }
-        #expect(ledger.judge(0, found: .number(1)) == .lost)
-        #expect(ledger.judge(0, found: .missing) == .lost)
-        #expect(ledger.judge(0, found: .number(2)) == .right)
-        #expect(ledger.judge(0, found: .number(3)) == .right)
-        #expect(ledger.judge(0, found: .number(4)) == .wrong)
-        #expect(ledger.judge(0, found: .text) == .wrong)
-        // Applied twice.
-        write(.number(5), &ledger)
-        #expect(ledger.judge(0, found: .number(3)) == .wrong)
-    }
-
-    @Test("a key's details say what was found, what was acknowledged, and what is open")
-    func details() {
-        var ledger = WriteLedger(prefix: "n/", valueCount: 0, counterCount: 1)
-        for reply in [RedisReply.number(1), .number(2), .outcomeUnknown] { write(reply, &ledger) }
-        #expect(
-            ledger.details(of: 0, found: .number(1))
-                == "n/0: found 1, acknowledged 2, open writes 1")
-        write(.number(1), &ledger)
-        #expect(
-            ledger.details(of: 0, found: .missing)
-                == "n/0: found nothing, acknowledged 3, open writes 1, "
-                + "lost already in an earlier answer")
-    }
-
-    @Test("writes go to all keys in turn, so that a key has one under way")
-    func turns() {
-        var ledger = WriteLedger(prefix: "k/", valueCount: 2, counterCount: 1)
-        #expect(ledger.keys.isEmpty)
-        let numbers = (0..<4).map { _ in ledger.begin() }
-        #expect(numbers.map(ledger.key) == [0, 1, 2, 0])
-        #expect(ledger.keys == 0..<3)
-        #expect((0..<3).map(ledger.isCounter) == [false, false, true])
-        #expect(ledger.name(of: 2) == "k/2")
-        #expect(ledger.tally == WriteTally(open: 4))
-    }
-
-    @Test("what a lost connection leaves unanswered stays open; what was never sent is refused")
-    func outcomes() {
-        var ledger = WriteLedger(prefix: "k", valueCount: 3, counterCount: 0)
-        let numbers = (0..<3).map { _ in ledger.begin() }
-        DemoWorkload.settle(numbers, [.ok, .refused], &ledger)
-        #expect(ledger.tally == WriteTally(acknowledged: 1, refused: 1, open: 1))
-        DemoWorkload.settle([ledger.begin()], nil, &ledger)
-        #expect(ledger.tally == WriteTally(acknowledged: 1, refused: 2, open: 1))
-    }
-}
-
-@Suite("The demo's Redis client, as values")
-struct RedisClientValueTests {
-    private let answers = """
-        +OK\r\n$-1\r\n:-12\r\n$3\r\n345\r\n$5\r\nhello\r\n$0\r\n\r\n\
-        -ERR unavailable no leader\r\n-UNKNOWNOUTCOME the leader died\r\n
-        """
-
-    private func replies(
-        _ parts: [ArraySlice<UInt8>]
-    ) throws(RedisReplyReader.Malformed) -> [RedisReply] {
-        var reader = RedisReplyReader()
-        var replies: [RedisReply] = []
-        for part in parts {
-            part.withUnsafeBytes { reader.receive($0) }
-            while let reply = try reader.next() { replies.append(reply) }
-        }
-        return replies
-    }
-
-    @Test("answers are the same however the bytes are cut")
-    func cuts() throws {
-        let bytes = Array(answers.utf8)
-        for cut in bytes.indices {
-            #expect(
-                try replies([bytes[..<cut], bytes[cut...]]) == [
-                    .ok, .missing, .number(-12), .number(345), .text, .text, .refused,
-                    .outcomeUnknown,
-                ])
-        }
-    }
-
-    @Test(
-        "what isn't an answer ends the connection",
-        arguments: [
-            "OK\r\n", "\r\n", "\n", "+OK\n", ":x\r\n", "$-2\r\n", "$99999999999\r\n", "*1\r\n",
-            String(repeating: "+", count: 70_000),
-        ])
-    func malformed(text: String) {
-        #expect(throws: RedisReplyReader.Malformed.self) { try replies([Array(text.utf8)[...]]) }
-    }
-
-    @Test("random bytes never trap")
-    func fuzz() {
-        var mutator = ByteMutator(seed: 1)
-        for _ in 0..<2_000 {
-            var bytes = Array(answers.utf8)
-            mutator.mutate(&bytes)
-            _ = try? replies([bytes[...]])
-        }
-    }
-
-    @Test("a batch has the bytes of its commands")
-    func batch() {
-        var batch = RedisBatch(prefix: "k/")
-        batch.add("GET", key: 0)
-        batch.removeAll()
-        batch.add("SET", key: 10, value: 999)
-        batch.add("INCR", key: 9)
-        #expect(batch.count == 2)
-        #expect(
-            String(decoding: batch.bytes, as: UTF8.self)
-                == "*3\r\n$3\r\nSET\r\n$4\r\nk/10\r\n$3\r\n999\r\n"
-                + "*2\r\n$4\r\nINCR\r\n$3\r\nk/9\r\n")
-    }
-}
 
 @Suite("What the demo measures and shows")
 struct DemoViewTests {
@@ -249,34 +62,31 @@ struct DemoViewTests {
 
     @Test("a failed demo says what is wrong, with a few examples")
     func troubles() {
-        var readback = DemoReadback.Result()
-        for key in 0..<1_000 { readback.add(.lost, "n/\(key)", details: "n/\(key): found nothing") }
-        readback.add(.right, "k/1", details: "k/1: found 1")
+        var ledger = WriteLedger(counters: 1_001) { "n/\($0)" }
+        var readback = Readback()
+        for place in 0..<ledger.count {
+            ledger.begin(place)
+            _ = ledger.settle(place, .number(1))
+            readback.add(ledger[place], found: place < 1_000 ? .missing : .number(1), through: 2)
+        }
         let digests = DemoDigests(
             [
                 1: [info("a", applied: 5, digest: "x"), info("b", applied: 5, digest: "x")],
                 2: [info("a", applied: 5, digest: "y"), info("b", applied: 5, digest: "x")],
             ], nodeCount: 2, groupCount: 2)
         let summary = DemoSummary(
-            written: WriteTally(), readback: readback, digests: digests,
+            written: WriteTally.Counts(), readback: readback, digests: digests,
             meter: OutageMeter(groups: [], killedAt: .now), nodeCount: 2)
         var expected = [
             "1,000 lost: n/0, n/1, n/2, n/3, n/4, n/5, n/6, n/7, n/8, n/9, …",
             "1 replicas differ: a",
         ]
-        for key in 0..<10 { expected.append("  n/\(key): found nothing") }
+        for key in 0..<10 {
+            expected.append("  n/\(key): found nothing, acknowledged 1, read through node 2")
+        }
         expected.append("  a: node 1 has digest x at index 5")
         expected.append("  a: node 2 has digest y at index 5")
         #expect(summary.troubles == expected)
-    }
-
-    @Test("the nodes' data are removed, unless the demo failed", arguments: [false, true])
-    func folder(hasFailed: Bool) throws {
-        let cleanup = DemoCleanup()
-        let directory = try cleanup.makeDirectory()
-        defer { try? FileManager.default.removeItem(atPath: directory) }
-        cleanup.clean(keepsData: hasFailed)
-        #expect(FileManager.default.fileExists(atPath: directory) == hasFailed)
     }
 
     @Test("catching up is 100 % only when everything is applied")
@@ -366,12 +176,6 @@ struct DemoViewTests {
         #expect(Words.many(1, "group") == "1 group")
         #expect(Words.size(512_300) == "512 kB")
         #expect(Words.size(12_560_000) == "12.5 MB")
-        #expect(
-            DemoNode.address("http", inReadyLine: "ready id=1 http=127.0.0.1:8001 peer=x:1")
-                == "127.0.0.1:8001")
-        #expect(DemoNode.address("redis", inReadyLine: "ready id=1 http=x:1 redis=y:2") == "y:2")
-        #expect(DemoNode.address("redis", inReadyLine: "ready id=1 http=x:1") == nil)
-        #expect(DemoNode.address("http", inReadyLine: "kraft-node: data-dir in use") == nil)
     }
 
     @Test("tables line up")

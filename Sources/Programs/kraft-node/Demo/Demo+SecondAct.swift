@@ -1,9 +1,10 @@
 import Foundation
+import KraftHarness
 
 /// The second act: the cluster arranges itself while clients go on writing.
 extension Demo {
     /// A node joins, a group is split, and a node leaves.
-    func rearrange(_ cluster: DemoCluster, without leaver: DemoNode) async throws {
+    func rearrange(_ cluster: DemoCluster, without leaver: Int) async throws {
         try await join(cluster)
         try await splitLargest(cluster)
         try await leave(leaver, cluster)
@@ -12,29 +13,29 @@ extension Demo {
 
     private func join(_ cluster: DemoCluster) async throws {
         let node = cluster.newcomers[0]
-        setPhase("node \(node.id) joins")
+        setPhase("node \(node) joins")
         // By default a node takes part in two migrations at once, to spare disks and network.
         try await cluster.order(
             "/v1/cluster/policy", #"{"migrations_at_once":64}"#, of: cluster.founders)
-        update { $0.nodes.append(DemoView.Node(id: node.id)) }
+        update { $0.nodes.append(DemoView.Node(id: node)) }
         let from = ContinuousClock.now
-        try await node.start()
-        try await wait("node \(node.id) to be ready") {
+        try await cluster.start([node])
+        try await wait("node \(node) to be ready") {
             await cluster.ask(node, .get, "/readyz")?.status == 200
         }
         cluster.sendClients(to: node)
         let replicas = options.groups * options.nodes
         let wanted = Demo.leastShare(ofGroups: options.groups, founders: options.nodes)
         var held = 0
-        try await wait("node \(node.id) to get its share of the replicas") {
+        try await wait("node \(node) to get its share of the replicas") {
             let views = await cluster.survey()
             self.take(views)
-            held = views[node.id]?.count ?? 0
+            held = views[node]?.count ?? 0
             let isMoving = views.values.joined().contains { $0.joint || $0.role == "learner" }
             return held >= wanted && !isMoving
         }
         screen.say(
-            "node \(node.id) joined, and holds \(held) of \(replicas) replicas after "
+            "node \(node) joined, and holds \(held) of \(replicas) replicas after "
                 + Words.span(.now - from), .good)
     }
 
@@ -54,7 +55,7 @@ extension Demo {
             }
         }
         guard let (name, count) = keys.max(by: { ($0.value, $1.key) < ($1.value, $0.key) }) else {
-            throw Failure(description: "no node lists the groups")
+            throw HarnessError(description: "no node lists the groups")
         }
         let node = cluster.newcomers[0]
         let child = "\(name).2"
@@ -79,18 +80,18 @@ extension Demo {
                 + Words.span(.now - from), .good)
     }
 
-    private func leave(_ leaver: DemoNode, _ cluster: DemoCluster) async throws {
-        setPhase("node \(leaver.id) gives its replicas away")
+    private func leave(_ leaver: Int, _ cluster: DemoCluster) async throws {
+        setPhase("node \(leaver) gives its replicas away")
         cluster.sendClientsAway(from: leaver)
         let from = ContinuousClock.now
         // The answer comes when the node has left.
         try await cluster.order(
-            "/v1/cluster/leave?timeout_ms=10000", #"{"node_id":\#(leaver.id)}"#,
-            of: cluster.running.filter { $0 !== leaver }, timeout: .seconds(12))
+            "/v1/cluster/leave?timeout_ms=10000", #"{"node_id":\#(leaver)}"#,
+            of: cluster.running.filter { $0 != leaver }, timeout: .seconds(12))
         screen.say(
-            "node \(leaver.id) gave its replicas away, and left after \(Words.span(.now - from))",
+            "node \(leaver) gave its replicas away, and left after \(Words.span(.now - from))",
             .good)
-        await leaver.end()
-        update { $0.nodes[leaver.id - 1] = DemoView.Node(id: leaver.id, state: .left) }
+        await cluster.end(leaver)
+        update { $0.nodes[leaver - 1] = DemoView.Node(id: leaver, state: .left) }
     }
 }

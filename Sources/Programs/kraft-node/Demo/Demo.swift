@@ -1,24 +1,20 @@
 import Foundation
-import KraftLoad
+import KraftHarness
 import Synchronization
 
 /// The demo from start to summary.
 final class Demo: Sendable {
     let options: DemoOptions
-    private let cleanup: DemoCleanup
     let screen: DemoScreen
     private let view: Mutex<DemoView>
     private let started = ContinuousClock.now
 
-    struct Failure: Error, CustomStringConvertible { var description: String }
-
     /// If the cluster makes no progress for this long, the demo has failed.
     static let patience = Duration.seconds(30)
 
-    init(options: DemoOptions, cleanup: DemoCleanup) {
+    init(options: DemoOptions, _ screen: DemoScreen) {
         self.options = options
-        self.cleanup = cleanup
-        screen = DemoScreen(terminal: .ofStandardOutput, cleanup: cleanup)
+        self.screen = screen
         view = Mutex(
             DemoView(
                 nodes: (1...options.nodes).map { DemoView.Node(id: $0) },
@@ -26,17 +22,9 @@ final class Demo: Sendable {
     }
 
     /// Returns whether every acknowledged write was there and all replicas were equal.
-    func run() async throws -> Bool {
-        let directory = try cleanup.makeDirectory(options.dataDirectory)
+    func run(_ remains: Remains) async throws -> Bool {
         let settings = ["--placement", options.hasSecondAct ? "automatic" : "manual"]
-        do {
-            return try await play(
-                on: DemoCluster(
-                    options: options, settings: settings, directory: directory, cleanup: cleanup))
-        } catch {
-            screen.clear()
-            throw error
-        }
+        return try await play(on: DemoCluster(options: options, settings: settings, remains))
     }
 
     // MARK: The run
@@ -51,9 +39,7 @@ final class Demo: Sendable {
         try await waitUntilReady(cluster)
         screen.say("all nodes are up, every group has a leader", .good)
 
-        let workload = DemoWorkload(nodeCount: cluster.founders.count) {
-            cluster.redisAddress(from: $0)
-        }
+        let workload = cluster.load(.init(batch: 256))
         let meter = try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask { await workload.write() }
             tasks.addTask { await self.watch(cluster, workload) }
@@ -99,19 +85,17 @@ final class Demo: Sendable {
         return meter
     }
 
-    private func killBusiest(_ cluster: DemoCluster) async throws -> (DemoNode, OutageMeter) {
+    private func killBusiest(_ cluster: DemoCluster) async throws -> (Int, OutageMeter) {
         let views = await cluster.survey()
         take(views)
         let ledBy = views.mapValues { groups in
             groups.filter { $0.role == "leader" }.map(\.name)
         }
-        guard
-            let (id, led) = ledBy.max(by: { ($0.value.count, $1.key) < ($1.value.count, $0.key) }),
-            let victim = cluster.nodes.first(where: { $0.id == id })
-        else { throw Failure(description: "no node answers") }
+        guard let (id, led) = ledBy.max(by: { ($0.value.count, $1.key) < ($1.value.count, $0.key) })
+        else { throw HarnessError(description: "no node answers") }
 
         let killedAt = ContinuousClock.now
-        victim.kill9()
+        try cluster.nodes.kill9(id)
         update { view in
             view.outage = OutageMeter(groups: led, killedAt: killedAt)
             view.nodes[id - 1] = DemoView.Node(id: id, state: .killed)
@@ -127,10 +111,10 @@ final class Demo: Sendable {
             return self.view.withLock { $0.outage?.isOver ?? true }
         }
         guard let meter = view.withLock({ $0.outage }) else {
-            throw Failure(description: "nobody measured the outage")
+            throw HarnessError(description: "nobody measured the outage")
         }
         sayOutages(meter)
-        return (victim, meter)
+        return (id, meter)
     }
 
     private func sayOutages(_ meter: OutageMeter) {
@@ -144,23 +128,23 @@ final class Demo: Sendable {
         update { $0.outage = nil }
     }
 
-    private func restart(_ victim: DemoNode, in cluster: DemoCluster) async throws {
+    private func restart(_ victim: Int, in cluster: DemoCluster) async throws {
         setPhase("the node comes back")
         let from = ContinuousClock.now
-        update { $0.nodes[victim.id - 1].state = .starting }
-        try await victim.start()
+        update { $0.nodes[victim - 1].state = .starting }
+        try await cluster.start([victim])
         let goal = commits(await cluster.survey())
-        update { $0.nodes[victim.id - 1].state = .catchingUp(percent: 0) }
-        try await wait("node \(victim.id) to catch up", every: .milliseconds(50)) {
+        update { $0.nodes[victim - 1].state = .catchingUp(percent: 0) }
+        try await wait("node \(victim) to catch up", every: .milliseconds(50)) {
             let views = await cluster.survey()
             self.take(views)
-            let percent = Demo.percent(of: goal, appliedBy: views[victim.id] ?? [])
-            self.update { $0.nodes[victim.id - 1].state = .catchingUp(percent: percent) }
+            let percent = Demo.percent(of: goal, appliedBy: views[victim] ?? [])
+            self.update { $0.nodes[victim - 1].state = .catchingUp(percent: percent) }
             return percent == 100
         }
-        update { $0.nodes[victim.id - 1].state = .up }
+        update { $0.nodes[victim - 1].state = .up }
         screen.say(
-            "node \(victim.id) started again and caught up in \(Words.span(.now - from))", .good)
+            "node \(victim) started again and caught up in \(Words.span(.now - from))", .good)
     }
 
     /// The highest commit index that any node reports for each group.
@@ -185,18 +169,18 @@ final class Demo: Sendable {
     // MARK: Watching
 
     /// Keeps the view up to date until it is cancelled.
-    private func watch(_ cluster: DemoCluster, _ workload: DemoWorkload) async {
+    private func watch(_ cluster: DemoCluster, _ workload: WriteLoad) async {
         var secondBegan = ContinuousClock.now
         var countThen = 0
         while !Task.isCancelled {
             try? await Task.sleep(for: .milliseconds(200))
             take(await cluster.survey())
-            let tally = workload.tally
+            let tally = workload.tally.counts
             let span = ContinuousClock.now - secondBegan
             let isSecond = span >= .seconds(1)
             update { view in
                 (view.acknowledged, view.refused) = (tally.acknowledged, tally.refused)
-                view.open = tally.open
+                view.open = tally.unknown
                 if isSecond {
                     view.add(
                         rate: Int(Double(tally.acknowledged - countThen) / (span / .seconds(1))))
@@ -237,24 +221,23 @@ final class Demo: Sendable {
         _ what: String, every pause: Duration = .milliseconds(100),
         until isDone: () async -> Bool
     ) async throws {
-        try await DemoCluster.wait(what, atMost: Demo.patience, every: pause, until: isDone)
+        try await waitFor(what, within: Demo.patience, every: pause, until: isDone)
     }
 
     // MARK: Verification
 
     private func verify(
-        _ cluster: DemoCluster, _ workload: DemoWorkload, _ meter: OutageMeter
+        _ cluster: DemoCluster, _ workload: WriteLoad, _ meter: OutageMeter
     ) async -> Bool {
         setPhase("reading back every acknowledged write")
-        let readback = await DemoReadback(cluster: cluster, books: workload.books).run {
-            done, all in
+        let readback = await cluster.readBack(workload) { done, all in
             self.setPhase("reading back: \(Words.count(done)) of \(Words.count(all)) keys")
         }
         setPhase("comparing the replicas")
         let digests = await compareDigests(cluster)
         screen.clear()
         return DemoSummary(
-            written: workload.tally, readback: readback, digests: digests, meter: meter,
+            written: workload.tally.counts, readback: readback, digests: digests, meter: meter,
             nodeCount: options.nodes
         ).say(on: screen)
     }

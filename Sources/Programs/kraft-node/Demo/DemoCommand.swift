@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import KraftHarness
 
 /// The options of the demo.
 struct DemoOptions: Sendable {
@@ -64,21 +65,28 @@ struct DemoCommand: AsyncParsableCommand {
         let options = DemoOptions(
             nodes: nodes, groups: groups ?? (resize ? 200 : 8), dataDirectory: dataDir,
             seconds: seconds)
-        let cleanup = DemoCleanup()
-        let signals = DemoSignals(cleanup: cleanup)
-        defer { withExtendedLifetime(signals) {} }
-        let isClean: Bool
+        let screen = DemoScreen(terminal: .ofStandardOutput)
+        var isClean = false
+        var remains: Remains?
         do {
+            let made = try dataDir.map(Remains.init(keeping:)) ?? Remains("kraft-demo")
+            remains = made
+            made.endOnSignals {
+                screen.close()
+                output("\ninterrupted; nothing was left running\n".utf8)
+            }
             isClean =
                 try await resize
-                ? Resize(options: options, cleanup: cleanup).run()
-                : Demo(options: options, cleanup: cleanup).run()
+                ? Resize(options: options, screen, made).run()
+                : Demo(options: options, screen).run(made)
         } catch {
+            screen.clear()
             complain("the demo failed: \(error)")
-            cleanup.clean(keepsData: true)
-            throw NodeExit.internalError
         }
-        cleanup.clean(keepsData: !isClean)
-        if !isClean { throw NodeExit.internalError }
+        remains?.end(keepsData: !isClean)
+        screen.close()
+        guard !isClean else { return }
+        if let remains { complain("the nodes' data and logs are in \(remains.folder)") }
+        throw NodeExit.internalError
     }
 }

@@ -5,13 +5,13 @@ final class DemoScreen: Sendable {
     private let terminal: Terminal
     private let drawn = Mutex(0)
 
-    init(terminal: Terminal, cleanup: DemoCleanup) {
+    init(terminal: Terminal) {
         self.terminal = terminal
-        if terminal.isInteractive {
-            cleanup.setHidesCursor()
-            output(Terminal.hideCursor.utf8)
-        }
+        if terminal.isInteractive { output(Terminal.hideCursor.utf8) }
     }
+
+    /// Leaves the terminal as it was.
+    func close() { if terminal.isInteractive { output(Terminal.showCursor.utf8) } }
 
     /// Prints a line that stays.
     func say(_ line: StyledLine) {

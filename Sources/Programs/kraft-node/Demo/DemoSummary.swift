@@ -1,9 +1,9 @@
-import KraftLoad
+import KraftHarness
 
 /// The summary that the demo prints at its end.
 struct DemoSummary {
-    var written: WriteTally
-    var readback: DemoReadback.Result
+    var written: WriteTally.Counts
+    var readback: Readback
     var digests: DemoDigests
     var meter: OutageMeter
     var nodeCount: Int
@@ -19,7 +19,7 @@ struct DemoSummary {
         let longest = meter.longest.map { "\(Words.span($0)) at most" } ?? "none"
         say(
             "written",
-            "\(Words.count(written.acknowledged)) acknowledged, \(Words.count(written.open)) "
+            "\(Words.count(written.acknowledged)) acknowledged, \(Words.count(written.unknown)) "
                 + "open, \(Words.count(written.refused)) refused", screen)
         say(
             "failover",

@@ -50,7 +50,7 @@ struct DemoView: Sendable {
                 .adding(sparkline, .dim))
         lines.append(
             StyledLine(
-                "           \(Words.count(open)) under way or open, \(Words.count(refused)) refused",
+                "           \(Words.count(open)) open, \(Words.count(refused)) refused",
                 .dim))
         if let outage { lines += DemoView.lines(of: outage) }
         return lines

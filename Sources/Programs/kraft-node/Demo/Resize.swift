@@ -1,11 +1,11 @@
 import Foundation
-import KraftLoad
+import KraftHarness
 
 /// Doubles a cluster and halves it again while clients write, and measures what that costs.
 final class Resize: Sendable {
     private let options: DemoOptions
     private let cluster: DemoCluster
-    private let workload: DemoWorkload
+    private let workload: WriteLoad
     private let screen: DemoScreen
 
     /// How long each step may take.
@@ -21,7 +21,7 @@ final class Resize: Sendable {
     private static let batchCount = 64
     private static let fillerCount = 8
 
-    init(options: DemoOptions, cleanup: DemoCleanup) throws {
+    init(options: DemoOptions, _ screen: DemoScreen, _ remains: Remains) {
         self.options = options
         let settings = [
             "--placement", "automatic",
@@ -29,12 +29,9 @@ final class Resize: Sendable {
             "--snapshot-bytes", "\(128 << 10)",
         ]
         cluster = DemoCluster(
-            options: options, newcomers: options.nodes, settings: settings,
-            directory: try cleanup.makeDirectory(), cleanup: cleanup)
-        workload = DemoWorkload(
-            nodeCount: cluster.founders.count, rate: Resize.writesPerSecond
-        ) { [cluster] in cluster.redisAddress(from: $0) }
-        screen = DemoScreen(terminal: .ofStandardOutput, cleanup: cleanup)
+            options: options, newcomers: options.nodes, settings: settings, remains)
+        workload = cluster.load(.init(rate: Resize.writesPerSecond))
+        self.screen = screen
     }
 
     /// Returns whether every acknowledged write was there at the end.
@@ -54,7 +51,7 @@ final class Resize: Sendable {
             return try await measureAll()
         }
         for line in Resize.table(phases).lines { screen.say(line) }
-        let readback = await DemoReadback(cluster: cluster, books: workload.books).run { _, _ in }
+        let readback = await cluster.readBack(workload)
         screen.say(
             "read back: \(Words.count(readback.right)) of \(Words.count(readback.keys)) keys right, "
                 + "\(Words.count(readback.lost.count)) lost")
@@ -85,14 +82,11 @@ final class Resize: Sendable {
 
     /// Repeats the writes until all have succeeded.
     private func put(_ value: String, at keys: Range<Int>, through place: Int) async throws {
-        var batch = RedisBatch(prefix: "data/")
-        for key in keys { batch.set(key, to: value) }
-        try await DemoCluster.wait("the groups to take data", atMost: Resize.patience) {
-            guard let address = cluster.redisAddress(from: place) else { return false }
-            let client = RedisClient(address)
-            let replies = await client.ask(batch) ?? []
-            client.close()
-            return replies.count == batch.count && replies.allSatisfy { $0 == .ok }
+        try await waitFor("the groups to take data", within: Resize.patience, every: .seconds(0.1))
+        {
+            await onThread { [cluster] in
+                cluster.wire(from: place)(keys.map { ["SET", "data/\($0)", value] })
+            } == keys.map { _ in .text("OK") }
         }
     }
 
@@ -126,7 +120,7 @@ final class Resize: Sendable {
     }
 
     private func measure(_ name: String, _ body: () async throws -> Void) async throws -> Phase {
-        let (before, refused) = (await receivedBytes(), workload.tally.refused)
+        let (before, refused) = (await receivedBytes(), workload.tally.counts.refused)
         _ = workload.takeDelays()
         let began = ContinuousClock.now
         try await body()
@@ -139,15 +133,16 @@ final class Resize: Sendable {
         screen.say("  \(name): \(Words.span(span))", .dim)
         return Phase(
             name: name, span: span, movedBytes: moved,
-            refusedCount: workload.tally.refused - refused, delays: delays)
+            refusedCount: workload.tally.counts.refused - refused, delays: delays)
     }
 
     /// How many bytes of snapshots each running node has received.
     private func receivedBytes() async -> [Int: UInt64] {
         var bytes: [Int: UInt64] = [:]
         for node in cluster.running {
-            bytes[node.id] = await cluster.metric(
+            let count = try? await cluster.nodes.metric(
                 "kraft_snapshot_received_bytes_total", of: node)
+            bytes[node] = count.map { UInt64($0) }
         }
         return bytes
     }
@@ -155,7 +150,7 @@ final class Resize: Sendable {
     /// What `kraft-node run --join` does for each of the new nodes.
     private func grow() async throws {
         try await cluster.start(cluster.newcomers)
-        let ids = cluster.newcomers.map { UInt32($0.id) }
+        let ids = cluster.newcomers.map { UInt32($0) }
         try await wait("the new nodes to get replicas") { node in
             let members = await cluster.read(
                 [MemberInfo].self, "/v1/cluster/members", of: node)
@@ -179,16 +174,16 @@ final class Resize: Sendable {
         ] {
             for node in cluster.newcomers {
                 try await cluster.order(
-                    path, #"{"node_id":\#(node.id)}"#, of: cluster.founders,
+                    path, #"{"node_id":\#(node)}"#, of: cluster.founders,
                     timeout: .seconds(timeout), atMost: Resize.patience)
             }
         }
-        for node in cluster.newcomers { await node.end() }
+        for node in cluster.newcomers { await cluster.end(node) }
     }
 
     /// Asks one of the first nodes now and then.
-    private func wait(_ what: String, until isDone: (DemoNode) async -> Bool) async throws {
-        try await DemoCluster.wait(what, atMost: Resize.patience, every: .milliseconds(250)) {
+    private func wait(_ what: String, until isDone: (Int) async -> Bool) async throws {
+        try await waitFor(what, within: Resize.patience, every: .milliseconds(250)) {
             await isDone(cluster.founders[0])
         }
     }

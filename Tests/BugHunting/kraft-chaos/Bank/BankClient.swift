@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 
 /// Moves money and looks at whole banks, one transaction after the other, through the nodes' Redis ports. On a
 /// thread of its own.
@@ -15,25 +16,23 @@ final class BankClient: Sendable {
     private let seed: UInt64
     private let banks: [Bank]
     private let cluster: ChaosCluster
-    private let totals: CounterTotals
+    private let totals: WriteTally
 
     init(
-        number: Int, seed: UInt64, banks: [Bank], cluster: ChaosCluster, totals: CounterTotals
+        number: Int, seed: UInt64, banks: [Bank], cluster: ChaosCluster, totals: WriteTally
     ) {
         (self.number, self.seed, self.banks) = (number, seed, banks)
         (self.cluster, self.totals) = (cluster, totals)
     }
 
     func run(while isWanted: @escaping @Sendable () -> Bool) async -> BankBook {
-        await withCheckedContinuation { continuation in
-            Thread.detachNewThread { [self] in continuation.resume(returning: work(isWanted)) }
-        }
+        await onThread { self.work(isWanted) }
     }
 
     /// Looks at each bank once, when nothing else happens any more, and reports what differs from the
     /// book. Returns how many accounts have a key.
     func audit(_ book: inout BankBook) async throws -> Int {
-        let last = try await readBack()
+        let last = try await onThread { Result { try self.readAll() } }.get()
         for (account, value) in last.seen.sorted(by: { $0.key < $1.key }) {
             if let problem = book.problem(account, value) { totals.report(problem) }
         }
@@ -42,26 +41,18 @@ final class BankClient: Sendable {
         return last.seen.values.count { $0 != 0 }
     }
 
-    private func readBack() async throws -> BankBook {
-        try await withCheckedThrowingContinuation { continuation in
-            Thread.detachNewThread { [self] in
-                continuation.resume(with: Result { try readAll() })
-            }
-        }
-    }
-
     // MARK: On the thread
 
     /// A connection to one node after the other.
     private struct Line {
         var node: Int
-        var socket: RedisSocket?
+        var socket: RedisConnection?
     }
 
-    private func connect(_ line: inout Line) -> RedisSocket? {
+    private func connect(_ line: inout Line) -> RedisConnection? {
         if line.socket == nil {
             line.node = line.node % cluster.count + 1
-            line.socket = RedisSocket(port: cluster.redisPort(line.node))
+            line.socket = try? RedisConnection(port: cluster.nodes.port("redis", of: line.node))
         }
         return line.socket
     }
@@ -97,7 +88,7 @@ final class BankClient: Sendable {
                 if let socket = connect(&line), look(at: bank, socket, &book) { break }
                 line.socket = nil
                 guard ContinuousClock.now < deadline else {
-                    throw ChaosCluster.Trouble(description: "\(bank.accounts) can't be read")
+                    throw HarnessError(description: "\(bank.accounts) can't be read")
                 }
                 Thread.sleep(forTimeInterval: BankClient.pauseSeconds)
             }
@@ -109,36 +100,26 @@ final class BankClient: Sendable {
 
     private var now: UInt64 { DispatchTime.now().uptimeNanoseconds }
 
-    /// Returns the answer to `EXEC`.
-    private func transact(_ commands: [[String]], _ socket: RedisSocket) -> RedisSocket.Reply {
-        let replies = socket.ask([["MULTI"]] + commands + [["EXEC"]])
-        // Otherwise the connection has ended.
-        guard replies.count == commands.count + 2, let last = replies.last else {
-            return .outcomeUnknown
-        }
-        return last
-    }
-
     /// Returns false if the client should go to another node.
-    private func look(at bank: Bank, _ socket: RedisSocket, _ book: inout BankBook) -> Bool {
+    private func look(at bank: Bank, _ socket: RedisConnection, _ book: inout BankBook) -> Bool {
         let begun = now
-        let reply = transact(bank.accounts.map { ["GET", $0] }, socket)
+        let reply = socket.transact(bank.accounts.map { ["GET", $0] }) ?? .outcomeUnknown
         if let values = reply.values, values.count == bank.accounts.count {
-            totals.add(acknowledged: 1, unknown: 0, refused: [])
+            totals.add(.text("OK"))
             if let problem = book.read(bank, by: number, values, begun...now) {
                 totals.report(problem)
             }
             return true
         }
         if case .refused(let reason) = reply {
-            totals.add(acknowledged: 0, unknown: 0, refused: [reason])
+            totals.add(.refused(reason))
         }
         return false
     }
 
     /// Returns false if the client should go to another node.
     private func transfer(
-        in bank: Bank, _ socket: RedisSocket, _ random: inout SeededGenerator,
+        in bank: Bank, _ socket: RedisConnection, _ random: inout SeededGenerator,
         _ book: inout BankBook
     ) -> Bool {
         let accounts = bank.accounts.shuffled(using: &random)
@@ -154,14 +135,14 @@ final class BankClient: Sendable {
             watched = AccountValue(value)
         }
         let begun = now
-        let reply = transact(transfer.commands, socket)
+        let reply = socket.transact(transfer.commands) ?? .outcomeUnknown
         switch reply {
         case .list:
             guard let values = reply.values, values.count == transfer.commands.count else {
                 totals.report("\(transfer) was answered with \(reply)")
                 return false
             }
-            totals.add(acknowledged: 1, unknown: 0, refused: [])
+            totals.add(.text("OK"))
             book.acknowledge(transfer, by: number, values, begun...now)
             if let watched, AccountValue(values[1]).version != watched.version + 1 {
                 totals.report("\(transfer) took effect although \(transfer.from) had changed")
@@ -169,19 +150,19 @@ final class BankClient: Sendable {
             return true
         case .missing:
             if watched == nil { totals.report("\(transfer) has no conditions, but they failed") }
-            totals.add(acknowledged: 0, unknown: 0, refused: ["CHANGED"])
+            totals.add(.refused("CHANGED"))
             return true
         case .refused(let reason):
-            totals.add(acknowledged: 0, unknown: 0, refused: [reason])
+            totals.add(.refused(reason))
         case .outcomeUnknown, .number, .text:
-            totals.add(acknowledged: 0, unknown: 1, refused: [])
+            totals.add(.outcomeUnknown)
             book.abandon(transfer)
         }
         return false
     }
 }
 
-extension RedisSocket.Reply {
+extension RedisReply {
     /// A key without a value counts as 0.
     fileprivate var value: Int? {
         switch self {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import KraftConsole
+import KraftHarness
 import KraftTestKit
 
 /// Clients move money between accounts in any groups, while nodes are killed and paused, links are cut, and groups
@@ -20,7 +20,7 @@ struct BankRun {
 
     func run() async throws {
         let check = try await KeyspaceCheck(cluster)
-        let totals = CounterTotals()
+        let totals = WriteTally()
         let banks = (0..<BankRun.bankCount).map(Bank.init)
         let keys = KeyspaceOperator(cluster: cluster, changes: nil, seed: seed)
         let nemesis = NodeNemesis(cluster: cluster, seed: seed, pauses: BankRun.faultPauses)
@@ -32,25 +32,16 @@ struct BankRun {
         func makeClient(_ number: Int) -> BankClient {
             BankClient(number: number, seed: seed, banks: banks, cluster: cluster, totals: totals)
         }
-        var book = await withTaskGroup(of: BankBook.self) { tasks in
-            for number in 0..<clients {
-                let client = makeClient(number)
-                tasks.addTask { await client.run(while: isWanted) }
+        let tellers = (0..<clients).map(makeClient)
+        async let books = together(clients) { await tellers[$0].run(while: isWanted) }
+        await withDiscardingTaskGroup { tasks in
+            tasks.addTask { await nemesis.run(until: end, whileTrue: isWanted) }
+            tasks.addTask { await keys.run(while: isWanted) }
+            await showProgress(while: isWanted) {
+                "\(totals.summary); \(keys.summary); \(nemesis.total) faults"
             }
-            tasks.addTask {
-                await nemesis.run(until: end, whileTrue: isWanted)
-                return BankBook()
-            }
-            tasks.addTask {
-                await keys.run(while: isWanted)
-                return BankBook()
-            }
-            tasks.addTask {
-                await report(totals, keys, nemesis, while: isWanted)
-                return BankBook()
-            }
-            return await tasks.reduce(into: BankBook()) { $0.add($1) }
         }
+        var book = await books.reduce(into: BankBook()) { $0.add($1) }
         let took = ContinuousClock.now - begin
         say("keys: \(keys.summary)")
         for reason in keys.declined { say("  declined: \(reason)") }
@@ -63,7 +54,7 @@ struct BankRun {
         do {
             let existing = try await makeClient(clients).audit(&book)
             try await check.settle(existing: existing, totals)
-        } catch let trouble as ChaosCluster.Trouble {
+        } catch let trouble as HarnessError {
             totals.report(trouble.description)
         }
         let order = SerializabilityReport(book.committed)
@@ -78,19 +69,5 @@ struct BankRun {
                 + "\(nemesis.total) faults, \(took.components.seconds) s: "
                 + (isRight ? "strictly serializable, nothing lost or done twice" : "WRONG"))
         guard isRight else { throw ExitCode(1) }
-    }
-
-    /// Prints a line now and then, to show that a long run is alive.
-    private func report(
-        _ totals: CounterTotals, _ keys: KeyspaceOperator, _ nemesis: NodeNemesis,
-        while isWanted: @Sendable () -> Bool
-    ) async {
-        var next = ContinuousClock.now + .seconds(10)
-        while isWanted() {
-            try? await Task.sleep(for: .milliseconds(100))
-            guard ContinuousClock.now >= next else { continue }
-            next = ContinuousClock.now + .seconds(10)
-            say("  \(totals.summary); \(keys.summary); \(nemesis.total) faults")
-        }
     }
 }

@@ -1,5 +1,5 @@
 import Foundation
-import KraftConsole
+import KraftHarness
 import Synchronization
 
 /// Lets nodes join and leave, chosen at random, one after the other. Those that leave may come back later, with

@@ -1,11 +1,10 @@
 import Foundation
-import KraftConsole
 import KraftHTTPClient
+import KraftHarness
 
 /// Compares what clients were told with what the groups hold, when nothing changes any more.
 struct KeyspaceCheck {
     private static let patience: Duration = .seconds(60)
-    private static let batch = 256
 
     let cluster: ChaosCluster
     /// The digest of a group without keys.
@@ -31,7 +30,7 @@ struct KeyspaceCheck {
         self.cluster = cluster
         let group = try await KeyspaceCheck.groups(of: 1, cluster).first
         guard let digest = group?.digest else {
-            throw ChaosCluster.Trouble(description: "a new group has no digest")
+            throw HarnessError(description: "a new group has no digest")
         }
         emptyDigest = digest
     }
@@ -48,7 +47,7 @@ struct KeyspaceCheck {
     /// Waits until all nodes agree. Reports what is wrong at the end.
     ///
     /// - `existing`: how many keys there are.
-    func settle(existing: Int, _ totals: CounterTotals) async throws {
+    func settle(existing: Int, _ totals: WriteTally) async throws {
         let (groups, keys) = try await settle()
         say("replicas: \(groups) groups with \(copies) equal ones each, \(keys) keys")
         if keys != existing {
@@ -67,7 +66,7 @@ struct KeyspaceCheck {
                 problem = "\(error)"
             }
             guard ContinuousClock.now < deadline else {
-                throw ChaosCluster.Trouble(description: problem)
+                throw HarnessError(description: problem)
             }
             try await Task.sleep(for: .milliseconds(100))
         }
@@ -75,7 +74,7 @@ struct KeyspaceCheck {
 
     private func look() async throws -> (groups: Int, keys: Int) {
         func check(_ isRight: Bool, _ problem: @autoclosure () -> String) throws {
-            guard isRight else { throw ChaosCluster.Trouble(description: problem()) }
+            guard isRight else { throw HarnessError(description: problem()) }
         }
         var first: Sharding?
         var replicas: [String: [Replica]] = [:]
@@ -85,7 +84,7 @@ struct KeyspaceCheck {
                 .allSatisfy { $0.state != "running" }
             try check(isIdle, "node \(node) has plans that don't end: \(plans)")
             guard let sharding = await cluster.sharding(seenBy: node) else {
-                throw ChaosCluster.Trouble(description: "node \(node) doesn't answer")
+                throw HarnessError(description: "node \(node) doesn't answer")
             }
             try check(sharding.isWhole, "node \(node) sees gaps between the groups: \(sharding)")
             try check(
@@ -122,75 +121,25 @@ struct KeyspaceCheck {
     // MARK: Keys
 
     /// Reads all counters, and reports what is wrong. Returns how many exist.
-    func read(_ books: [CounterBook], _ totals: CounterTotals) async throws -> Int {
-        let counters = books.flatMap(\.counters)
-        let replies = try await ask("GET", counters.map(\.name))
-        var existing = 0
-        for (counter, reply) in zip(counters, replies) {
-            var value = 0
-            if case .number(let number) = reply {
-                value = number
-                existing += 1
-            }
-            if let problem = counter.problem(value) { totals.report(problem) }
-        }
-        return existing
+    func read(_ books: [WriteLedger], _ totals: WriteTally) async -> Int {
+        // Nodes without any replica of a group learn a moment later that it was split.
+        let found = await Readback.of(
+            books, through: cluster.members, patience: KeyspaceCheck.patience
+        ) { [cluster] in cluster.wire(to: $0) }
+        for example in found.examples { totals.report(example) }
+        return found.existing
     }
 
     /// How many of these keys exist.
     func count(_ keys: [String]) async throws -> Int {
-        try await ask("EXISTS", keys).reduce(0) { sum, reply in
-            if case .number(let number) = reply { sum + number } else { sum }
-        }
-    }
-
-    /// Asks the nodes in turn. Each key gets an answer.
-    private func ask(_ command: String, _ keys: [String]) async throws -> [RedisSocket.Reply] {
-        try await withCheckedThrowingContinuation { continuation in
-            Thread.detachNewThread { [cluster] in
-                continuation.resume(
-                    with: Result { try KeyspaceCheck.ask(command, keys, of: cluster) })
+        try await eventually("a count of \(keys.count) keys", within: KeyspaceCheck.patience) {
+            let replies = await onThread { [cluster] in
+                cluster.wire(to: cluster.members[0])(keys.map { ["EXISTS", $0] }) ?? []
             }
-        }
-    }
-
-    private static func ask(
-        _ command: String, _ keys: [String], of cluster: ChaosCluster
-    ) throws -> [RedisSocket.Reply] {
-        let nodes = cluster.members
-        let sockets = nodes.compactMap { RedisSocket(port: cluster.redisPort($0)) }
-        guard sockets.count == nodes.count else {
-            throw ChaosCluster.Trouble(description: "a node's Redis port can't be reached")
-        }
-        // Nodes without any replica of a group learn a moment later that it was split.
-        let deadline = ContinuousClock.now + patience
-        var replies: [RedisSocket.Reply] = []
-        for (number, start) in stride(from: 0, to: keys.count, by: batch).enumerated() {
-            let part = Array(keys[start..<min(keys.count, start + batch)])
-            while true {
-                let answers = sockets[number % sockets.count].ask(command, part)
-                guard answers.count == part.count else {
-                    throw ChaosCluster.Trouble(description: "a node stopped answering \(command)")
-                }
-                guard let (key, reason) = refusal(part, answers) else {
-                    replies += answers
-                    break
-                }
-                guard ContinuousClock.now < deadline else {
-                    throw ChaosCluster.Trouble(description: "\(key) can't be read: \(reason)")
-                }
-                Thread.sleep(forTimeInterval: 0.1)
+            guard replies.count == keys.count, !replies.contains(where: \.isError) else {
+                return nil
             }
+            return replies.count { $0 == .number(1) }
         }
-        return replies
-    }
-
-    private static func refusal(
-        _ keys: [String], _ answers: [RedisSocket.Reply]
-    ) -> (key: String, reason: String)? {
-        for (key, answer) in zip(keys, answers) {
-            if case .refused(let reason) = answer { return (key, reason) }
-        }
-        return nil
     }
 }

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Foundation
-import KraftConsole
+import KraftHarness
 
 /// Clients write while groups are split, merged and moved, and their leaders are killed. At the end each
 /// acknowledged write must be there once, each key in one group, and each group on as many nodes as it should
@@ -24,7 +24,8 @@ struct SplitsRun {
 
     func run() async throws {
         let check = try await KeyspaceCheck(cluster)
-        let totals = CounterTotals()
+        let load = counterLoad()
+        let totals = load.tally
         let history = SpreadHistory(cluster: cluster, seed: seed)
         let keys = KeyspaceOperator(cluster: cluster, changes: changes, seed: seed)
         let roster = changes == nil ? RosterOperator(cluster: cluster, seed: seed) : nil
@@ -35,44 +36,25 @@ struct SplitsRun {
             !keys.isDone && roster?.trouble == nil && ContinuousClock.now < end
                 && totals.acknowledged < operations
         }
-        let books = await withTaskGroup(of: CounterBook?.self) { tasks in
-            for number in 0..<SplitsRun.counterClients {
-                let client = CounterClient(
-                    number: number, perSecond: Double(rate) / Double(SplitsRun.counterClients),
-                    cluster: cluster, totals: totals)
-                tasks.addTask { await client.run(while: isWanted) }
-            }
-            for number in 0..<SplitsRun.sessionClients {
-                let client = SessionClient(number: number, cluster: cluster, totals: totals)
-                tasks.addTask { await client.run(while: isWanted) }
-            }
+        async let counting: Void = load.write(while: isWanted)
+        async let sessions = together(SplitsRun.sessionClients) { [cluster] in
+            await SessionClient(number: $0, cluster: cluster, totals: totals).run(while: isWanted)
+        }
+        await withDiscardingTaskGroup { tasks in
             for number in 0..<SplitsRun.historyClients {
                 let client = history.client(number)
-                tasks.addTask {
-                    await client.run { isWanted() && !history.book.isFull }
-                    return nil
-                }
+                tasks.addTask { await client.run { isWanted() && !history.book.isFull } }
             }
-            tasks.addTask {
-                await nemesis.run(until: end, whileTrue: isWanted)
-                return nil
-            }
-            tasks.addTask {
-                await keys.run(while: isWanted)
-                return nil
-            }
-            tasks.addTask {
-                await roster?.run(while: isWanted)
-                return nil
-            }
-            tasks.addTask {
-                await report(totals, keys, roster, nemesis, while: isWanted)
-                return nil
-            }
-            return await tasks.reduce(into: [CounterBook]()) { books, book in
-                if let book { books.append(book) }
+            tasks.addTask { await nemesis.run(until: end, whileTrue: isWanted) }
+            tasks.addTask { await keys.run(while: isWanted) }
+            tasks.addTask { await roster?.run(while: isWanted) }
+            await showProgress(while: isWanted) {
+                let nodes = roster.map { "\($0.summary); " } ?? ""
+                return "\(totals.summary); \(keys.summary); \(nodes)\(nemesis.summary)"
             }
         }
+        await counting
+        let books = await sessions + load.books
         let took = ContinuousClock.now - begin
         say("keys: \(keys.summary)")
         for reason in keys.declined { say("  declined: \(reason)") }
@@ -101,29 +83,31 @@ struct SplitsRun {
     }
 
     private func compare(
-        _ check: KeyspaceCheck, _ books: [CounterBook], _ history: SpreadHistory,
-        _ totals: CounterTotals
+        _ check: KeyspaceCheck, _ books: [WriteLedger], _ history: SpreadHistory,
+        _ totals: WriteTally
     ) async throws {
         do {
             let existing = try await check.read(books, totals) + check.count(history.keys)
             try await check.settle(existing: existing, totals)
-        } catch let trouble as ChaosCluster.Trouble {
+        } catch let trouble as HarnessError {
             totals.report(trouble.description)
         }
     }
 
-    /// Prints a line now and then, to show that a long run is alive.
-    private func report(
-        _ totals: CounterTotals, _ keys: KeyspaceOperator, _ roster: RosterOperator?,
-        _ nemesis: LeaderNemesis, while isWanted: @Sendable () -> Bool
-    ) async {
-        var next = ContinuousClock.now + .seconds(10)
-        while isWanted() {
-            try? await Task.sleep(for: .milliseconds(100))
-            guard ContinuousClock.now >= next else { continue }
-            next = ContinuousClock.now + .seconds(10)
-            let nodes = roster.map { "\($0.summary); " } ?? ""
-            say("  \(totals.summary); \(keys.summary); \(nodes)\(nemesis.summary)")
+    /// Clients that increment counters through the Redis ports, many at once.
+    private func counterLoad() -> WriteLoad {
+        let (counters, batch) = (256, 64)
+        let ledgers = (0..<SplitsRun.counterClients).map { client in
+            WriteLedger(counters: counters) { SpreadKey.name($0, of: "c\(client)") }
+        }
+        // With the limit, clients don't flood nodes that have just come back.
+        let pace = WriteLoad.Pace(batch: batch, rate: rate, lagLimit: .seconds(5))
+        return WriteLoad(ledgers, pace) { [cluster] client in
+            // Each node gets requests for all groups.
+            RedisConnection.wire { turn in
+                cluster.nodes.redisPort(
+                    from: client + turn * batch / counters, among: cluster.members)
+            }
         }
     }
 }

@@ -1,5 +1,5 @@
 import Foundation
-import KraftConsole
+import KraftHarness
 import KraftTestKit
 
 /// The whole history of a few keys that are spread over all groups, and may move between them.
@@ -32,11 +32,7 @@ struct SpreadHistory: Sendable {
             await reader.read(key: key, through: nodes[key % nodes.count])
         }
         let history = book.history
-        if !path.isEmpty {
-            var text = ""
-            history.forEachJSONLine { text += $0 + "\n" }
-            try text.write(toFile: path, atomically: true, encoding: .utf8)
-        }
+        if !path.isEmpty { try history.write(to: path) }
         let checked = LinearizabilityChecker(KeyValueModel(keysMove: true)).check(history)
         say("history of \(SpreadHistory.keyCount) keys: \(checked)")
         return checked.verdict == .linearizable

@@ -1,4 +1,5 @@
 import Foundation
+import KraftHarness
 
 /// Which format a cluster uses, and which ones its nodes can read, as one node sees it.
 struct ClusterFormats: Decodable, CustomStringConvertible {
@@ -15,7 +16,7 @@ struct ClusterFormats: Decodable, CustomStringConvertible {
     init(of cluster: ChaosCluster, seenBy node: Int) async throws {
         let body = try await cluster.ask(.get, "/v1/cluster/info", of: node).body
         guard let formats = try? JSONDecoder().decode(Self.self, from: Data(body.utf8)) else {
-            throw ChaosCluster.Trouble(description: "node \(node) names no format: \(body)")
+            throw HarnessError(description: "node \(node) names no format: \(body)")
         }
         self = formats
     }

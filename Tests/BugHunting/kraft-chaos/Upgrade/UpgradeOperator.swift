@@ -1,17 +1,15 @@
 import Foundation
-import KraftConsole
+import KraftHarness
 import Synchronization
 
 /// Upgrades a cluster node by node, as an operator would. On the way, groups are split, and the first node
 /// goes back to the old program and forward again. At the end the old program must refuse the folders.
 final class UpgradeOperator: Sendable {
-    private typealias Trouble = ChaosCluster.Trouble
-
     /// For what nodes do in a moment.
     private static let patience: Duration = .seconds(30)
 
     private let cluster: ChaosCluster
-    private let old: URL
+    private let old: String
     private let attempts: Attempts
     private let operations: Int
     private let deadline: ContinuousClock.Instant
@@ -19,7 +17,7 @@ final class UpgradeOperator: Sendable {
 
     /// - `operations`: how many of `attempts` are answered between two steps.
     init(
-        cluster: ChaosCluster, old: URL, attempts: Attempts, operations: Int,
+        cluster: ChaosCluster, old: String, attempts: Attempts, operations: Int,
         deadline: ContinuousClock.Instant
     ) {
         (self.cluster, self.old, self.attempts) = (cluster, old, attempts)
@@ -30,11 +28,11 @@ final class UpgradeOperator: Sendable {
 
     func run() async throws {
         defer { hasEnded.store(true, ordering: .relaxed) }
-        let (today, last) = (ChaosCluster.executable, cluster.count)
+        let (today, last) = (NodeProcess.executable, cluster.count)
         try await letClientsWork()
         for node in cluster.members {
             try await wait(for: "node \(node) to take a snapshot") {
-                try await metric("kraft_snapshots_total", of: node) > 0
+                try await cluster.nodes.metric("kraft_snapshots_total", of: node) > 0
             }
         }
         try await restart(1, with: today, "is upgraded")
@@ -58,33 +56,33 @@ final class UpgradeOperator: Sendable {
 
     // MARK: Steps
 
-    private func restart(_ node: Int, with program: URL, _ outcome: String) async throws {
+    private func restart(_ node: Int, with program: String, _ outcome: String) async throws {
         try await stop(node)
         try await start(node, with: program, outcome)
     }
 
     private func stop(_ node: Int) async throws {
         // 2546421e doesn't finish its transactions when it is stopped.
-        let isOld = cluster.program(of: node).resolvingSymlinksInPath() != ChaosCluster.executable
+        let isOld = cluster.program(of: node) != NodeProcess.executable
         attempts.excuseUnknownOutcomes(of: isOld ? node : nil)
         let code = await cluster.terminate(node)
         guard code == 0 else {
-            throw Trouble(
+            throw HarnessError(
                 description: "node \(node) ended with \(code ?? -1), not with 0: "
-                    + cluster.logTail(node))
+                    + cluster.words(of: node, from: 0).joined(separator: "\n").suffix(1_000))
         }
         try await letClientsWork()
         attempts.excuseUnknownOutcomes(of: nil)
     }
 
-    private func start(_ node: Int, with program: URL, _ outcome: String) async throws {
+    private func start(_ node: Int, with program: String, _ outcome: String) async throws {
         let begin = ContinuousClock.now
         cluster.use(program, on: node)
         await cluster.restart(node)
         try await cluster.waitUntilReady()
         let took = Int((.now - begin) / .milliseconds(1))
         try await letClientsWork()
-        let installed = try await metric("kraft_snapshots_installed_total", of: node)
+        let installed = try await cluster.nodes.metric("kraft_snapshots_installed_total", of: node)
         say("node \(node) \(outcome): ready after \(took) ms, got \(installed) snapshots")
     }
 
@@ -94,7 +92,9 @@ final class UpgradeOperator: Sendable {
         // Higher codes stand for signals, that is, for a crash.
         guard let code = await cluster.waitForExit(node, within: UpgradeOperator.patience),
             (1..<128).contains(code)
-        else { throw Trouble(description: "the old program doesn't refuse node \(node)'s folder") }
+        else {
+            throw HarnessError(description: "the old program doesn't refuse node \(node)'s folder")
+        }
         say("node \(node) can't go back any more, and ends with \(code): \(cluster.lastWord(node))")
     }
 
@@ -107,7 +107,7 @@ final class UpgradeOperator: Sendable {
         let keys = KeyspaceOperator(cluster: cluster, changes: 1, seed: 0)
         var asked = node
         guard await keys.carryOut(.split(group, into: name), through: &asked) else {
-            throw Trouble(
+            throw HarnessError(
                 description: "\(group) wasn't split: \(keys.trouble ?? keys.declined.joined())")
         }
         say("\(group) is split, through node \(asked)")
@@ -123,7 +123,7 @@ final class UpgradeOperator: Sendable {
     private func learnFormats() async throws -> Formats {
         let seen = try await ClusterFormats(of: cluster, seenBy: 1)
         guard let old = seen.format(of: cluster.count), let today = seen.format(of: 1) else {
-            throw Trouble(description: "node 1 doesn't know all formats: \(seen)")
+            throw HarnessError(description: "node 1 doesn't know all formats: \(seen)")
         }
         return (old, today)
     }
@@ -144,7 +144,7 @@ final class UpgradeOperator: Sendable {
                     break
                 }
                 guard .now < end else {
-                    throw Trouble(
+                    throw HarnessError(
                         description: "the nodes \(lagging) lag, but node \(node) says: \(seen)")
                 }
                 try await Task.sleep(for: .milliseconds(20))
@@ -164,14 +164,5 @@ final class UpgradeOperator: Sendable {
             guard .now < deadline else { throw await cluster.trouble(waitingFor: what) }
             try await Task.sleep(for: .milliseconds(20))
         }
-    }
-
-    private func metric(_ name: String, of node: Int) async throws -> Int {
-        let lines = try await cluster.ask(.get, "/metrics", of: node).body.split(separator: "\n")
-        let value = lines.first { $0.hasPrefix(name + " ") }?.dropFirst(name.count + 1)
-        guard let number = value.flatMap({ Int($0) }) else {
-            throw Trouble(description: "node \(node) has no metric \(name)")
-        }
-        return number
     }
 }

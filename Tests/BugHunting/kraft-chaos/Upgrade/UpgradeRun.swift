@@ -1,6 +1,6 @@
 import ArgumentParser
 import Foundation
-import KraftConsole
+import KraftHarness
 import KraftTestKit
 
 /// Clients write, read and move money while a cluster is upgraded node by node. At the end each acknowledged
@@ -8,7 +8,7 @@ import KraftTestKit
 struct UpgradeRun {
     let cluster: ChaosCluster
     /// The `kraft-node` with which the cluster begins.
-    let old: URL
+    let old: String
     let seed: UInt64
     /// How many requests in sessions are answered between two steps.
     let operations: Int
@@ -27,9 +27,9 @@ struct UpgradeRun {
     private static let banks = (0..<30).map(Bank.init)
 
     private let attempts = Attempts()
-    private let increments = CounterTotals()
-    private let transactions = CounterTotals()
-    private let transfers = CounterTotals()
+    private let increments = WriteTally()
+    private let transactions = WriteTally()
+    private let transfers = WriteTally()
 
     func run() async throws {
         for node in cluster.members { cluster.use(old, on: node) }
@@ -85,15 +85,6 @@ struct UpgradeRun {
         BankClient(
             number: number, seed: seed, banks: UpgradeRun.banks, cluster: cluster, totals: transfers
         )
-    }
-
-    private func together<Book: Sendable>(
-        _ count: Int, _ client: @escaping @Sendable (_ number: Int) async -> Book
-    ) async -> [Book] {
-        await withTaskGroup { tasks in
-            for number in 0..<count { tasks.addTask { await client(number) } }
-            return await tasks.reduce(into: []) { $0.append($1) }
-        }
     }
 
     private func report(isOrdered: Bool, took: Duration) throws {

@@ -1,19 +1,19 @@
 import Foundation
 
 /// Prints the command that repeats what was running when a broken precondition trapped.
-public enum TrapReporter {
+package enum TrapReporter {
     /// The last argument of that command: a seed, or the number of a state.
-    nonisolated(unsafe) public static var number: UInt64 = 0
+    nonisolated(unsafe) package static var number: UInt64 = 0
     nonisolated(unsafe) private static var command: UnsafeMutablePointer<CChar>?
 
     /// What runs from now on runs again if `number` is appended to `command`.
-    public static func begin(_ command: String, _ number: UInt64) {
+    package static func begin(_ command: String, _ number: UInt64) {
         free(self.command)
         self.command = strdup(command)
         self.number = number
     }
 
-    public static func install() {
+    package static func install() {
         for number in [SIGILL, SIGTRAP, SIGABRT, SIGSEGV] {
             signal(number) { number in
                 TrapReporter.tell()

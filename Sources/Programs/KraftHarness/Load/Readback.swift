@@ -1,0 +1,72 @@
+import Foundation
+
+/// The result of reading back every written key with linearizable reads.
+package struct Readback: Sendable {
+    /// The limit of keys whose details are kept.
+    package static let exampleLimit = 10
+    /// The keys that are read together.
+    private static let partCount = 512
+
+    package private(set) var keys = 0
+    package private(set) var right = 0
+    /// How many keys have a value.
+    package private(set) var existing = 0
+    /// Keys whose acknowledged write is missing.
+    package private(set) var lost: [String] = []
+    /// Keys with a value that nobody wrote.
+    package private(set) var wrong: [String] = []
+    /// Keys that could not be read at all.
+    package private(set) var unreadable: [String] = []
+    /// What was found at a few of the keys that aren't right, for people.
+    package private(set) var examples: [String] = []
+
+    package var isClean: Bool { right == keys }
+
+    /// Reads a part of the keys through one node, the next part through the next one.
+    ///
+    /// - `patience`: for how long after the first failure reads are repeated, through the same node.
+    /// - `progress`: is told how many of how many keys have been read.
+    package static func of(
+        _ books: [WriteLedger], through nodes: [Int], patience: Duration,
+        wire: @escaping @Sendable (_ node: Int) -> CommandWire,
+        progress: @escaping @Sendable (Int, Int) -> Void = { _, _ in }
+    ) async -> Readback {
+        await onThread {
+            let (keys, wires) = (books.flatMap(\.keys), nodes.map(wire))
+            var (result, deadline) = (Readback(), ContinuousClock.Instant?.none)
+            for start in stride(from: 0, to: keys.count, by: partCount) {
+                let place = start / partCount % nodes.count
+                var rest = Array(keys[start..<min(start + partCount, keys.count)])
+                while !rest.isEmpty {
+                    let isLast = patience == .zero || deadline.map { $0 < .now } == true
+                    let replies = wires[place](rest.map { ["GET", $0.name] })
+                    let pairs = zip(rest, WriteLoad.replies(replies, to: rest.count))
+                    for (key, reply) in pairs where isLast || !reply.isError {
+                        result.add(key, found: reply, through: nodes[place])
+                    }
+                    rest = isLast ? [] : pairs.filter(\.1.isError).map(\.0)
+                    guard !rest.isEmpty else { break }
+                    deadline = deadline ?? .now + patience
+                    Thread.sleep(forTimeInterval: 0.1)
+                }
+                progress(result.keys, keys.count)
+            }
+            return result
+        }
+    }
+
+    mutating func add(_ key: WriteLedger.Key, found: RedisReply, through node: Int) {
+        keys += 1
+        if found != .missing, !found.isError { existing += 1 }
+        switch key.judge(found: found) {
+        case _ where found.isError: unreadable.append(key.name)
+        case .right:
+            right += 1
+            return
+        case .lost: lost.append(key.name)
+        case .wrong: wrong.append(key.name)
+        }
+        guard examples.count < Readback.exampleLimit else { return }
+        examples.append(key.details(found: found) + ", read through node \(node)")
+    }
+}

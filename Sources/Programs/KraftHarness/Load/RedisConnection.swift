@@ -1,0 +1,59 @@
+/// Sends commands, each with its arguments, and blocks until their answers are there. If there are
+/// fewer, the other commands may have taken effect. Nil if nothing was sent.
+package typealias CommandWire = (_ commands: [[String]]) -> [RedisReply]?
+
+/// A blocking connection to a node's Redis port, for one thread.
+package final class RedisConnection {
+    /// Longer than a node takes to answer, if only that the outcome is unknown.
+    private static let patienceSeconds = 20
+
+    private let port: UInt16
+    private let socket: RawSocket
+    private var reader: RedisReplyReader
+
+    package init(port: UInt16) throws {
+        self.port = port
+        socket = try RawSocket(port: port, patienceSeconds: RedisConnection.patienceSeconds)
+        reader = RedisReplyReader(socket.read)
+    }
+
+    /// Sends commands and returns their answers, in order. If there are fewer, the connection has ended,
+    /// and the other commands may have taken effect.
+    package func ask(_ commands: [[String]]) -> [RedisReply] {
+        socket.write(RedisConnection.bytes(of: commands)) ? reader.next(commands.count) : []
+    }
+
+    /// Runs commands in a transaction, and returns the answer to `EXEC`; nil if the connection has ended.
+    package func transact(_ commands: [[String]]) -> RedisReply? {
+        let replies = ask([["MULTI"]] + commands + [["EXEC"]])
+        return replies.count == commands.count + 2 ? replies.last : nil
+    }
+
+    package static func bytes(of commands: [[String]]) -> [UInt8] {
+        var bytes: [UInt8] = []
+        for words in commands {
+            bytes += "*\(words.count)\r\n".utf8
+            for word in words {
+                bytes += "$\(word.utf8.count)\r\n".utf8
+                bytes += word.utf8
+                bytes += "\r\n".utf8
+            }
+        }
+        return bytes
+    }
+
+    /// A wire that connects again whenever its connection has ended or the port is another.
+    ///
+    /// - `port`: is asked at each use, which are numbered from 0.
+    package static func wire(to port: @escaping (_ turn: Int) -> UInt16?) -> CommandWire {
+        var (connection, turn) = (RedisConnection?.none, 0)
+        return { commands in
+            defer { turn += 1 }
+            guard let port = port(turn) else { return nil }
+            if connection?.port != port { connection = try? RedisConnection(port: port) }
+            let replies = connection?.ask(commands)
+            if replies?.count != commands.count { connection = nil }
+            return replies
+        }
+    }
+}

@@ -1,0 +1,108 @@
+/// What one writer wrote, and what its keys may hold.
+///
+/// The writer has a fixed number of places, each with a key. The first keys hold values, and a write
+/// sets one to the write's number. The others are counters: a write adds one and answers the sum, which
+/// shows whether all earlier ones were kept.
+///
+/// A write whose outcome is unknown may take effect once, at any time. Its place gets another key, so
+/// each key must hold exactly what was acknowledged last, or what that one write made of it.
+package struct WriteLedger: Sendable {
+    package enum Verdict: Sendable, Equatable {
+        case right
+        /// An acknowledged write is missing.
+        case lost
+        /// The value was never written, or a write was applied twice.
+        case wrong
+    }
+
+    package struct Key: Sendable {
+        package let name: String
+        fileprivate let number: Int
+        /// The last value that was acknowledged; 0 for none.
+        package fileprivate(set) var acknowledged = 0
+        /// What a write makes of it that is under way, or whose outcome is unknown.
+        fileprivate var open: Int?
+        /// Set if an answer was not right.
+        fileprivate var fault: Verdict?
+        fileprivate var isUsed = false
+
+        /// Checks the result of a linearizable read against the writes.
+        package func judge(found: RedisReply) -> Verdict {
+            if let fault { return fault }
+            switch found {
+            case .missing: return acknowledged == 0 ? .right : .lost
+            case .number(let value) where value > 0:
+                if value == acknowledged || value == open { return .right }
+                return value < acknowledged ? .lost : .wrong
+            default: return .wrong
+            }
+        }
+
+        /// What was found, and what was expected, for people.
+        package func details(found: RedisReply) -> String {
+            let value =
+                switch found {
+                case .missing: "nothing"
+                case .number(let number): "\(number)"
+                default: "\(found)"
+                }
+            return "\(name): found \(value), acknowledged \(acknowledged)"
+                + (open.map { ", open \($0)" } ?? "")
+                + (fault.map { ", \($0) already in an earlier answer" } ?? "")
+        }
+    }
+
+    /// A writer with more open writes has to stop.
+    private static let openLimit = 1_000_000
+
+    private let valueCount: Int
+    private let name: @Sendable (Int) -> String
+    private var current: [Key]
+    private var abandoned: [Key] = []
+    private var lastNumber = 0
+
+    /// - `name`: of a key by its number. The number modulo `count` is the key's place.
+    package init(values: Int = 0, counters: Int, name: @escaping @Sendable (Int) -> String) {
+        (valueCount, self.name) = (values, name)
+        current = (0..<values + counters).map { Key(name: name($0), number: $0) }
+    }
+
+    /// How many places there are.
+    package var count: Int { current.count }
+    package subscript(place: Int) -> Key { current[place] }
+    /// All that have been written to.
+    package var keys: [Key] { current.filter(\.isUsed) + abandoned }
+    package var hasRoom: Bool { abandoned.count < WriteLedger.openLimit }
+
+    /// Returns the command of a write that is about to be sent. A place has at most one under way.
+    @discardableResult
+    package mutating func begin(_ place: Int) -> [String] {
+        lastNumber += 1
+        current[place].isUsed = true
+        current[place].open = place < valueCount ? lastNumber : current[place].acknowledged + 1
+        let key = current[place].name
+        return place < valueCount ? ["SET", key, String(lastNumber)] : ["INCR", key]
+    }
+
+    /// Records how a write ended. Returns what is wrong with its answer, if anything.
+    package mutating func settle(_ place: Int, _ reply: RedisReply) -> String? {
+        let key = current[place]
+        guard let expected = key.open else { preconditionFailure("no write of \(key.name) began") }
+        guard reply != .outcomeUnknown else {
+            abandoned.append(key)
+            current[place] = Key(name: name(key.number + count), number: key.number + count)
+            return nil
+        }
+        current[place].open = nil
+        guard !reply.isError else { return nil }
+        current[place].acknowledged = expected
+        if reply == (place < valueCount ? .text("OK") : .number(expected)) { return nil }
+        current[place].fault = .wrong
+        if place >= valueCount, case .number(let sum) = reply {
+            // Report this once, and look for other problems from here on.
+            current[place].acknowledged = sum
+            if sum < expected { current[place].fault = .lost }
+        }
+        return "\(key.name): write \(expected) was answered with \(reply)"
+    }
+}

@@ -1,0 +1,102 @@
+import Foundation
+import Synchronization
+
+/// Writers that each have a thread and keys of their own, and keep a ledger of how each write ended.
+package final class WriteLoad: Sendable {
+    /// When writes are sent.
+    package struct Pace: Sendable {
+        var batch: Int
+        var rate: Int?
+        var lagLimit: Duration?
+        var readInterval: Int?
+
+        /// - `batch`: how many writes a writer sends at once; at most as many as it has keys.
+        /// - `rate`: how many writes of all writers are due per second. Nil: as many as are answered.
+        /// - `lagLimit`: a writer that is further behind its schedule doesn't catch up.
+        /// - `readInterval`: after so many batches a writer reads a key, and compares it with its ledger.
+        package init(
+            batch: Int = 1, rate: Int? = nil, lagLimit: Duration? = nil, readInterval: Int? = nil
+        ) {
+            (self.batch, self.rate) = (batch, rate)
+            (self.lagLimit, self.readInterval) = (lagLimit, readInterval)
+        }
+    }
+
+    private static let delayLimit = 1_000_000
+
+    package let tally = WriteTally()
+    private let pace: Pace
+    private let wire: @Sendable (Int) -> CommandWire
+    private let ledgers: Mutex<[WriteLedger]>
+    private let delays = Mutex([Duration]())
+    private let isStopping = Atomic(false)
+
+    /// - `ledgers`: an empty one for each writer.
+    /// - `wire`: makes a writer's way to the cluster.
+    package init(
+        _ ledgers: [WriteLedger], _ pace: Pace,
+        wire: @escaping @Sendable (_ writer: Int) -> CommandWire
+    ) {
+        (self.pace, self.wire) = (pace, wire)
+        self.ledgers = Mutex(ledgers)
+    }
+
+    /// What is known about every write. Complete when `write` has returned.
+    package var books: [WriteLedger] { ledgers.withLock { $0 } }
+
+    /// How long each batch took since the last call, counted from when it was due. Only with a rate.
+    package func takeDelays() -> [Duration] { delays.withLock { exchange(&$0, with: []) } }
+
+    package func stop() { isStopping.store(true, ordering: .relaxed) }
+
+    /// Writes until `stop`, or until it isn't wanted. Then waits for the answers in flight.
+    package func write(while isWanted: @escaping @Sendable () -> Bool = { true }) async {
+        _ = await together(books.count) { writer in
+            await onThread { self.write(as: writer, while: isWanted) }
+        }
+    }
+
+    private func write(as writer: Int, while isWanted: () -> Bool) {
+        var (ledger, turn) = (books[writer], 0)
+        let wire = wire(writer)
+        let pause = pace.rate.map { Duration.seconds(books.count * pace.batch) / $0 }
+        // The writers take turns.
+        var due = ContinuousClock.now - (pause ?? .zero) * Double.random(in: 0..<1)
+        while !isStopping.load(ordering: .relaxed), isWanted(), ledger.hasRoom {
+            if let pause {
+                due += pause
+                if let limit = pace.lagLimit { due = max(due, .now - limit) }
+                Thread.sleep(forTimeInterval: max(0, (due - .now) / .seconds(1)))
+            }
+            let places = (0..<pace.batch).map { (turn * pace.batch + $0) % ledger.count }
+            let replies = WriteLoad.replies(wire(places.map { ledger.begin($0) }), to: places.count)
+            if pause != nil {
+                delays.withLock { if $0.count < WriteLoad.delayLimit { $0.append(.now - due) } }
+            }
+            for (place, reply) in zip(places, replies) {
+                if let problem = ledger.settle(place, reply) { tally.report(problem) }
+            }
+            tally.add(replies)
+            turn += 1
+            if let interval = pace.readInterval, turn % interval == 0 {
+                check(ledger[places[0]], wire)
+            }
+            if replies.contains(where: \.isError) { Thread.sleep(forTimeInterval: 0.02) }
+        }
+        ledgers.withLock { $0[writer] = ledger }
+    }
+
+    /// One for each command, from what a wire has returned.
+    static func replies(_ replies: [RedisReply]?, to count: Int) -> [RedisReply] {
+        guard let replies else { return Array(repeating: .refused("UNSENT"), count: count) }
+        return replies + Array(repeating: .outcomeUnknown, count: count - replies.count)
+    }
+
+    /// Nobody else writes the key, so a read that begins now has to see what the ledger says.
+    private func check(_ key: WriteLedger.Key, _ wire: CommandWire) {
+        guard let found = wire([["GET", key.name]])?.first, !found.isError,
+            key.judge(found: found) != .right
+        else { return }
+        tally.report(key.details(found: found))
+    }
+}

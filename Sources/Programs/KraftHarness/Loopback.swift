@@ -1,0 +1,91 @@
+import Foundation
+import KraftLoop
+
+/// Plain sockets on loopback.
+package enum Loopback {
+    /// A listener that doesn't block. Port 0 picks a free port. Nil if the port is taken.
+    package static func listen(on port: UInt16) -> Int32? {
+        open(port, isBlocking: false) { descriptor, address, size in
+            bind(descriptor, address, size) == 0 && Foundation.listen(descriptor, 64) == 0
+        }
+    }
+
+    /// Opens a connection.
+    ///
+    /// - `patienceSeconds`: how long each call on it may block. Nil: none blocks, nor does this one.
+    package static func connect(to port: UInt16, patienceSeconds: Int? = nil) -> Int32? {
+        open(port, isBlocking: patienceSeconds != nil) { descriptor, address, size in
+            prepare(descriptor, patienceSeconds: patienceSeconds)
+            return Foundation.connect(descriptor, address, size) == 0
+                || patienceSeconds == nil && errno == EINPROGRESS
+        }
+    }
+
+    /// The next connection of a listener; nil if none is waiting. See `connect`.
+    package static func accept(_ listener: Int32, patienceSeconds: Int? = nil) -> Int32? {
+        let descriptor = Foundation.accept(listener, nil, nil)
+        guard descriptor >= 0 else { return nil }
+        _ = fcntl(descriptor, F_SETFL, patienceSeconds == nil ? O_NONBLOCK : 0)
+        prepare(descriptor, patienceSeconds: patienceSeconds)
+        return descriptor
+    }
+
+    package static func port(of descriptor: Int32) -> UInt16 {
+        var address = sockaddr_in()
+        var size = socklen_t(MemoryLayout<sockaddr_in>.size)
+        _ = withUnsafeMutablePointer(to: &address) { pointer in
+            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+                getsockname(descriptor, $0, &size)
+            }
+        }
+        return UInt16(bigEndian: address.sin_port)
+    }
+
+    private static func prepare(_ descriptor: Int32, patienceSeconds: Int?) {
+        var one: Int32 = 1
+        setsockopt(
+            descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, &one, socklen_t(MemoryLayout<Int32>.size))
+        var patience = timeval(tv_sec: patienceSeconds ?? 0, tv_usec: 0)
+        for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
+            setsockopt(
+                descriptor, SOL_SOCKET, option, &patience, socklen_t(MemoryLayout<timeval>.size))
+        }
+    }
+
+    /// Makes a socket, and closes it again unless `use` succeeds with the port's address.
+    private static func open(
+        _ port: UInt16, isBlocking: Bool, _ use: (Int32, UnsafePointer<sockaddr>, socklen_t) -> Bool
+    ) -> Int32? {
+        let descriptor = socket(AF_INET, Platform.streamSocketType, 0)
+        guard descriptor >= 0 else { return nil }
+        if !isBlocking { _ = fcntl(descriptor, F_SETFL, O_NONBLOCK) }
+        var address = sockaddr_in()
+        address.sin_family = sa_family_t(AF_INET)
+        address.sin_port = port.bigEndian
+        address.sin_addr = in_addr(s_addr: UInt32(0x7F00_0001).bigEndian)
+        let isOpen = withUnsafePointer(to: &address) { pointer in
+            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+                use(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
+            }
+        }
+        if !isOpen { close(descriptor) }
+        return isOpen ? descriptor : nil
+    }
+
+    fileprivate static func isFree(_ port: UInt16) -> Bool {
+        open(port, isBlocking: true) { bind($0, $1, $2) == 0 }.map { close($0) } != nil
+    }
+}
+
+package enum FreePorts {
+    /// Loopback ports on which nothing listens at the moment. They are below the range that the kernel
+    /// uses for outgoing connections, so that none of those can take a port meanwhile.
+    package static func find(_ count: Int) -> [UInt16] {
+        var ports: [UInt16] = []
+        while ports.count < count {
+            let port = UInt16.random(in: 20_000...32_000)
+            if !ports.contains(port), Loopback.isFree(port) { ports.append(port) }
+        }
+        return ports
+    }
+}

@@ -1,0 +1,50 @@
+import Foundation
+
+/// Why a run with real processes can't go on.
+package struct HarnessError: Error, CustomStringConvertible {
+    package var description: String
+    package init(description: String) { self.description = description }
+}
+
+/// Asks again and again until the answer is not nil. Throws if that takes too long.
+package func eventually<R>(
+    _ what: String, within limit: Duration = .seconds(30),
+    every pause: Duration = .milliseconds(20), _ ask: () async throws -> R?
+) async throws -> R {
+    let deadline = ContinuousClock.now + limit
+    while true {
+        if let found = try await ask() { return found }
+        guard ContinuousClock.now < deadline else {
+            throw HarnessError(description: "waited \(limit) in vain for \(what)")
+        }
+        try await Task.sleep(for: pause)
+    }
+}
+
+/// Like `eventually`, for a condition.
+package func waitFor(
+    _ what: String, within limit: Duration = .seconds(30),
+    every pause: Duration = .milliseconds(20), until isTrue: () async throws -> Bool
+) async throws {
+    _ = try await eventually(what, within: limit, every: pause) { try await isTrue() ? true : nil }
+}
+
+/// Runs work that blocks on a thread of its own.
+package func onThread<R: Sendable>(_ work: @escaping @Sendable () -> R) async -> R {
+    await withCheckedContinuation { continuation in
+        Thread.detachNewThread { continuation.resume(returning: work()) }
+    }
+}
+
+/// Runs so many tasks side by side. The results are in the order in which the tasks end.
+package func together<R: Sendable>(
+    _ count: Int, _ task: @escaping @Sendable (_ number: Int) async -> R
+) async -> [R] {
+    await withTaskGroup { tasks in
+        for number in 0..<count { tasks.addTask { await task(number) } }
+        return await tasks.reduce(into: []) { $0.append($1) }
+    }
+}
+
+/// Prints a line at once, without buffering, for those who read it through a pipe.
+package func say(_ line: String) { FileHandle.standardOutput.write(Data((line + "\n").utf8)) }
