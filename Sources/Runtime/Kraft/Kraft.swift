@@ -35,9 +35,15 @@
 @_exported import struct KraftEngine.StandardWireFormat
 @_exported import protocol KraftEngine.WireFormat
 // Keyspaces
+@_exported import class KraftKeyspaces.GroupCall
 @_exported import enum KraftKeyspaces.KeyDivision
 @_exported import class KraftKeyspaces.Keyspace
 @_exported import class KraftKeyspaces.KeyspaceSession
+@_exported import class KraftKeyspaces.LoopKeyspace
+@_exported import struct KraftKeyspaces.SpanningTransaction
+@_exported import enum KraftMultiRaft.EncodedAnswer
+@_exported import protocol KraftMultiRaft.LockingStateMachine
+@_exported import class KraftMultiRaft.MachineRead
 @_exported import enum KraftKeyspaces.ReadConsistency
 // State machines
 @_exported import struct KraftMachines.ApplyContext

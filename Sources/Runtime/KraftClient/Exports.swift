@@ -9,6 +9,7 @@
 @_exported import class KraftKeyspaces.Keyspace
 @_exported import class KraftKeyspaces.KeyspaceSession
 @_exported import enum KraftKeyspaces.ReadConsistency
+@_exported import struct KraftKeyspaces.SpanningTransaction
 @_exported import struct KraftRouting.Claim
 @_exported import struct KraftRouting.Epoch
 @_exported import struct KraftRouting.GroupName

@@ -226,6 +226,27 @@ extension ProcessTests {
             }
         }
 
+        @Test("a client of a surviving node gets its answer when the leader dies, and counts once")
+        func forwardedWrites() async throws {
+            try await TestCluster.with(groups: 1, flags: RedisProcessTests.redis) { cluster in
+                #expect(try await cluster.put("k", "v", to: 1).status == 200)
+                let leader = try await cluster.leader(of: "kv-0", seenFrom: 1)
+                let survivor = leader % 3 + 1
+                try await cluster.waitUntilHealthy()
+                let socket = try RawSocket(port: try await cluster.redisPort(survivor))
+                let increment = RedisProcessTests.command("INCR", "n")
+                #expect(RedisProcessTests.ask(socket, increment) == Array(":1\r\n".utf8))
+                // The writes reach the leader's socket, and are never answered.
+                try cluster.process(leader).send(signal: SIGSTOP)
+                socket.write(increment)
+                async let other = cluster.post("/v1/kv/m/increment", "", to: survivor)
+                try await Task.sleep(for: .milliseconds(200))
+                try cluster.kill9(leader)
+                #expect(try await other["value"] == "1")
+                #expect(RedisProcessTests.ask(socket, []) == Array(":2\r\n".utf8))
+            }
+        }
+
         @Test("a leader that was paused for 5 s never answers with what was true before")
         func pausedLeader() async throws {
             try await TestCluster.with { cluster in

@@ -33,7 +33,9 @@ package final class BackupService: Sendable {
     ) async throws(KraftError) -> [UInt8] {
         guard let node = kraft.running else { throw .notRunning() }
         switch request {
-        case .look(let withDigests): return try await marks(node, withDigests: withDigests).encoded
+        case .look(let withDigests):
+            try await awaitSpanningTransactions(kraft.keyspaces, node, deadline)
+            return try await marks(node, withDigests: withDigests).encoded
         case .pause(let milliseconds):
             let length = min(.milliseconds(Int64(clamping: milliseconds)), BackupService.pauseLimit)
             return try await pause(node, for: length).encoded
@@ -102,6 +104,39 @@ package final class BackupService: Sendable {
     }
 
     // MARK: Backups
+
+    /// A restore undoes transactions whose decision is in another keyspace. So those that may have been acknowledged by
+    /// now must have reached these groups before the cut.
+    private func awaitSpanningTransactions(
+        _ keyspaces: Keyspaces, _ node: RunningNode, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) {
+        var wait = GrowingPause()
+        var open = await spanningTransactions(keyspaces, node)
+        while !open.isEmpty {
+            let failure = KraftError(.unavailable, "a transaction waits for another keyspace")
+            try await wait.wait(after: failure, deadline: deadline)
+            open.formIntersection(await spanningTransactions(keyspaces, node))
+        }
+    }
+
+    private func spanningTransactions(
+        _ keyspaces: Keyspaces, _ node: RunningNode
+    ) async -> Set<TransactionID> {
+        let found = await node.all { [self] driver in
+            var ids: [TransactionID] = []
+            for slot in slots(driver) {
+                guard let box = driver.readyBox(of: slot),
+                    let host = keyspaces.host(forGroup: driver.name(of: slot).string),
+                    host.holds(box)
+                else { continue }
+                host.withTransactions(in: box) { state in
+                    ids += state.transactions.locks.filter(\.head.home.isQualified).map(\.head.id)
+                }
+            }
+            return ids
+        }
+        return Set((found ?? []).joined())
+    }
 
     private func pause(
         _ node: RunningNode, for length: Duration

@@ -1,0 +1,98 @@
+import Testing
+
+@testable import KraftKeyspaces
+@testable import KraftMultiRaft
+
+@Suite("Transactions over several keyspaces")
+struct SpanningTransactionTests {
+    private static let patience = Duration.seconds(60)
+
+    private func open(
+        _ kraft: KraftMultiRaft
+    ) async throws -> (cash: Keyspace<Accounts>, debts: Keyspace<Accounts>) {
+        (
+            try await kraft.keyspace("cash", .range(borders: ["m"])) { Accounts() },
+            try await kraft.keyspace("debts", .hash(groups: 2)) { Accounts() }
+        )
+    }
+
+    private func balance(_ name: String, _ keyspace: Keyspace<Accounts>) async throws -> Int {
+        try await keyspace.read(.balance(name), timeout: Self.patience)
+    }
+
+    @Test func `the same key in two keyspaces is two keys, and all change or none`() async throws {
+        try await TestCluster.with(nodes: 1) { cluster in
+            let (cash, debts) = try await open(try await cluster.start(1))
+            var loan = SpanningTransaction()
+            let first = loan.add(.init(account: "x", amount: 5), to: cash)
+            let second = loan.add(.init(account: "x", amount: 7), to: debts)
+            loan.add(.init(account: "a", amount: 1), to: cash)
+            let replies = try await loan.commit(timeout: Self.patience)
+            #expect(try [first, second].map { try replies.reply(to: $0) } == [5, 7])
+
+            var payment = SpanningTransaction()
+            payment.add(.init(account: "x", amount: -6), to: debts)
+            payment.add(.init(account: "x", amount: -6), to: cash)
+            let error = await #expect(throws: KraftError.self) { try await payment.commit() }
+            #expect(error?.code == .conflict && error?.message == "commands[1] was refused: -1")
+            #expect(try await [balance("x", cash), balance("x", debts)] == [5, 7])
+
+            var long = SpanningTransaction()
+            long.add(.init(account: "x"), to: cash)
+            long.add(.init(account: String(repeating: "x", count: 4_096)), to: debts)
+            let refusal = await #expect(throws: KraftError.self) { try await long.commit() }
+            #expect(refusal?.message == "commands[1]: its key must have 1 to 4074 bytes")
+        }
+    }
+
+    /// A coordinator locks `x` in `debts`, perhaps commits in `cash`, and dies.
+    private func abandon(
+        isCommitted: Bool, _ cash: Keyspace<Accounts>, _ debts: Keyspace<Accounts>
+    ) async throws {
+        for keyspace in [cash, debts] { _ = try await balance("x", keyspace) }
+        let caller = cash.onLoop.caller
+        let own = try #require(KeyBytes("x"))
+        let other = try #require(KeyBytes(KeyspaceSpan.qualified(own.bytes, by: "debts")))
+        let head = TransactionHead(
+            id: TransactionID(process: 1, number: 1), home: own, deadline: .never)
+        func share(_ key: KeyBytes) -> Transaction {
+            var share = Transaction()
+            share.add(ByteWriter.bytes(of: Accounts.Deposit(account: "x")) ?? [], on: key)
+            return share
+        }
+        let steps: [(TransactionCommand, KeyBytes)] = [
+            (.prepare(head, share(other)), other),
+            (.decide(head, others: [other], share(own)), own),
+        ]
+        for (command, key) in steps.prefix(isCommitted ? 2 : 1) {
+            let answer: TransactionCoordinator.Answer = await caller.onLoop(or: .stale) { then in
+                let span = KeyspaceSpan([cash, debts].map { caller.lane(of: $0.table) })
+                caller.send(command, to: span.route(key.bytes), of: span, then: then)
+            }
+            guard case .reply(.done) = answer else { throw KraftError(.conflict, "\(answer)") }
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `others end it as the home keyspace has decided`(isCommitted: Bool) async throws {
+        try await TestCluster.with(nodes: 1) { cluster in
+            let (cash, debts) = try await open(try await cluster.start(1))
+            try await abandon(isCommitted: isCommitted, cash, debts)
+            let expected = isCommitted ? 1 : 0
+            #expect(try await [balance("x", debts), balance("x", cash)] == [expected, expected])
+        }
+    }
+
+    @Test func `a backup of one keyspace has what was committed in the other`() async throws {
+        try await TestCluster.with(nodes: 1) { cluster in
+            let kraft = try await cluster.start(1)
+            let (cash, debts) = try await open(kraft)
+            _ = try await debts.readAll(.total, timeout: Self.patience)
+            try await abandon(isCommitted: true, cash, debts)
+            try await kraft.backup(of: debts, to: "\(cluster.folder)/backup")
+            let copy = try await kraft.keyspace("copy", .hash(groups: 1)) { Accounts() }
+            try await kraft.restore(copy, from: "\(cluster.folder)/backup")
+            #expect(try await balance("x", copy) == 1)
+        }
+    }
+}
