@@ -61,6 +61,8 @@ private final class World: CallNetwork, @unchecked Sendable {
     private func apply(
         _ command: [UInt8], _ tag: SessionTag?, _ name: GroupName, _ epoch: Epoch
     ) -> Result<[UInt8], KraftError> {
+        // A query.
+        guard !command.isEmpty else { return .success([]) }
         if let tag {
             if random.chance(10) { groups[name]?.ended.insert(tag.session) }
             if groups[name]?.ended.contains(tag.session) == true {
@@ -135,7 +137,7 @@ private final class World: CallNetwork, @unchecked Sendable {
                 return apply(command, session == 0 ? nil : tag, name, Epoch(epoch))
             case .open(session: 0):
                 return .success(hasBriefSessions ? [1, 0, 0, 0, 0, 0, 0, 0] : [])
-            case .open: return .success([])
+            case .open, .read: return .success([])
             default:
                 let claims = groups.map { Claim(group: $0, epoch: $1.epoch, part: $1.part) }
                 return .success(claims.bytes)
@@ -185,6 +187,11 @@ struct CallerSearchTests {
                     }
                     call.isPatient = random.chance(500)
                     keyspace.propose(command, on: [key], timeout: .seconds(2), call)
+                    let read = ClosureCall { outcome in
+                        guard case .failure(let error) = outcome else { return }
+                        #expect(error.code == .unavailable, "seed \(seed)")
+                    }
+                    keyspace.read([key], .linearizable, timeout: .seconds(2), read)
                 }
             }
             world.run()

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import KraftKeyspaces
 @testable import KraftMultiRaft
 
 @Suite("Transactions of a keyspace")
@@ -184,8 +185,8 @@ struct TransactionTests {
     func forgotten() async throws {
         try await TestCluster.with(nodes: 1) { cluster in
             let kraft = try await cluster.start(1)
-            let own = try await kraft.createGroup("g") { Accounts() }
-            let group = try kraft.group("g", of: TransactionalMachine<Accounts>.self)
+            let accounts = try await open(kraft)
+            let own = try kraft.group("accounts.1", of: Accounts.self)
             let id = SessionID.random()
             try await own.openSession(id, ttl: .seconds(60))
             try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -197,10 +198,13 @@ struct TransactionTests {
                 }
                 try await tasks.waitForAll()
             }
-            let reply = try await group.transact(
-                .atomic(Transaction()), in: SessionTag(session: id, sequence: 1), Epoch(0),
-                deadline: .now + TransactionTests.patience)
-            #expect(reply == .forgotten)
+            let error = await #expect(throws: KraftError.self) {
+                try await accounts.transaction(
+                    [.init(account: "a")], in: SessionTag(session: id, sequence: 1),
+                    timeout: TransactionTests.patience)
+            }
+            #expect(error?.code == .outcomeUnknown)
+            #expect(error?.message.contains("doesn't remember") == true)
         }
     }
 

@@ -158,11 +158,9 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         _ timeout: Nanoseconds
     ) async throws(KraftError) -> Schema.Answer {
         let call = KeyspaceRead<Schema>(query, consistency)
-        // `readAll` asks again by itself, because the group may be gone for good.
-        if case .route = target { call.isPatient = false }
         let bytes = try await call.reply(by: onLoop.caller) { [onLoop] in
             onLoop.caller.start(
-                call, to: target, in: onLoop.table, timeout: timeout, isRepeated: true)
+                call, to: target, in: onLoop.table, timeout: timeout)
         }
         guard
             let answer = call.answer ?? ByteReader.value(Schema.Answer.self, of: bytes, as: .reply)

@@ -79,18 +79,6 @@ extension NodeDriver {
         return slot
     }
 
-    /// The groups that a node leads, as far as this one knows, whose state machine is an `S`.
-    package func slots<S: StateMachine & Sendable>(
-        ledBy node: NodeID, holding type: S.Type
-    ) -> [GroupSlot] {
-        groups.indices.compactMap { slot in
-            guard groups[slot]?.leader == node, groups[slot]?.box is TypedMachineBox<S> else {
-                return nil
-            }
-            return GroupSlot(rawValue: slot)
-        }
-    }
-
     /// Calls `body` with a group's state machine as it is now. Nil if it can't be used now or isn't an
     /// `S`.
     package func withMachine<S: StateMachine & Sendable, Result>(
@@ -99,16 +87,6 @@ extension NodeDriver {
         guard let box = groups[slot.rawValue]?.box as? TypedMachineBox<S>, box.readiness == .ready
         else { return nil }
         return box.withMachine(body)
-    }
-
-    /// Like `withMachine`, for a read that rearranges the machine's memory to be faster. `body` must not
-    /// change the machine's state.
-    package func withArrangeableMachine<S: StateMachine & Sendable, Result>(
-        of slot: GroupSlot, _ type: S.Type, _ body: (inout S) -> Result
-    ) -> Result? {
-        guard let box = groups[slot.rawValue]?.box as? TypedMachineBox<S>, box.readiness == .ready
-        else { return nil }
-        return box.withArrangeable(body)
     }
 
     /// Why the cluster can't use a feature of this format yet; nil if it can.

@@ -84,20 +84,6 @@ struct HTTPValueTests {
         #expect(!other.headers.contains { $0.name == "Retry-After" })
     }
 
-    @Test("a read never has an unknown outcome, and a missing group is not a missing key")
-    func errorsOfKeys() throws {
-        let group = try #require(GroupName("g"))
-        func status(_ code: KraftError.Code, isRead: Bool) -> Int {
-            HTTPFault.ofKey(
-                KraftError(code, "m"), group: group, isRead: isRead, address: { _ in nil }
-            ).status
-        }
-        #expect(status(.outcomeUnknown, isRead: true) == 503)
-        #expect(status(.outcomeUnknown, isRead: false) == 504)
-        #expect(status(.notFound, isRead: true) == 503)
-        #expect(status(.notFound, isRead: false) == 503)
-    }
-
     @Test("bodies are bounded before they are read")
     func bodies() throws {
         func check(_ field: String) throws {
@@ -283,7 +269,7 @@ struct KeyRequestTests {
         }
         #expect(locked?.reason == .locked)
         let divided = HTTPFault.ofKey(
-            KraftError(.conflict, "m"), group: group, isRead: false, address: { _ in nil })
+            KraftError(.conflict, "m"), address: { _ in nil })
         #expect(divided.status == 409 && divided.reason == .divided)
     }
 
@@ -306,49 +292,6 @@ struct KeyRequestTests {
 @Suite("Stale routes")
 struct StaleRouteTests {
     private let group = GroupName("g")!
-
-    @Test("are refreshed and retried until the group accepts them")
-    func retry() async throws {
-        var epoch: UInt64 = 1
-        var attempts: [UInt64] = []
-        let answer = try await withFreshRoute(
-            deadline: .now + .seconds(60),
-            route: { Route(group: group, epoch: Epoch(epoch)) },
-            refresh: { epoch += 1 },
-            attempt: { route, _ throws(KraftError) in
-                attempts.append(route.epoch.rawValue)
-                guard route.epoch.rawValue == 3 else { throw KraftError(.staleRoute, "old") }
-                return "done"
-            })
-        #expect(answer == "done")
-        #expect(attempts == [1, 2, 3])
-    }
-
-    @Test("end as unavailable at the deadline, for nothing took effect")
-    func deadline() async {
-        await #expect {
-            try await withFreshRoute(
-                deadline: .now + .milliseconds(5),
-                route: { Route(group: group, epoch: .first) },
-                refresh: { try? await Task.sleep(for: .milliseconds(1)) },
-                attempt: { _, _ throws(KraftError) -> Int in throw KraftError(.staleRoute, "old") })
-        } throws: { ($0 as? KraftError)?.code == .unavailable }
-    }
-
-    @Test("other errors are not tried again")
-    func otherErrors() async {
-        var attempts = 0
-        await #expect(throws: KraftError.self) {
-            try await withFreshRoute(
-                deadline: .now + .seconds(60),
-                route: { Route(group: group, epoch: .first) }, refresh: {},
-                attempt: { _, _ throws(KraftError) -> Int in
-                    attempts += 1
-                    throw KraftError(.outcomeUnknown, "who knows")
-                })
-        }
-        #expect(attempts == 1)
-    }
 
     @Test("teach the table newer epochs only")
     func learning() throws {

@@ -20,9 +20,10 @@ extension Caller {
         call.progress.isInFlight = false
         let isLost = error.code == .outcomeUnknown && !call.attempt.hasEffect
         let error = isLost ? error.knownToHaveNoEffect : error
-        guard error.code == .notFound || isLost && !call.attempt.node.isNone,
-            let contact = call.attempt.contact
-        else { return retry(call, after: error) }
+        if isLost, call.attempt.node.isNone { return pause(call, or: error) }
+        guard error.code == .notFound || isLost, let contact = call.attempt.contact else {
+            return retry(call, after: error)
+        }
         if let obstacle = obstacle(to: call) { return giveUp(call, obstacle) }
         guard network.now < call.progress.deadline else {
             return giveUp(call, KraftError(.unavailable, error.message, group: contact.name))

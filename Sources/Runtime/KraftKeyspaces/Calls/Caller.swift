@@ -118,6 +118,12 @@ package final class Caller: @unchecked Sendable {
         guard call.attempt.epoch > Epoch(0) else {
             return recover(call, from: KeyspaceTable.onTheirWay(contact.name))
         }
+        // A group that was merged away can't refuse the route any more.
+        if call.progress.setbacks != nil, !call.attempt.hasEffect,
+            call.progress.lane?.router.epoch(of: contact.name) ?? .first > call.attempt.epoch
+        {
+            return recover(call, from: KeyspaceTable.onTheirWay(contact.name))
+        }
         guard contact.isTracking else { return track(contact, for: call) }
         let replica = network.replica(of: contact)
         if case .pooled = call.progress.session, call.attempt.tag == nil, replica != .leader,

@@ -78,6 +78,28 @@ public final class LoopKeyspace: Sendable {
         caller.start(call, to: .route(route, place: place), in: table, timeout: timeout)
     }
 
+    /// Answers encoded queries, each from its group and all at once. Waits for groups that are unavailable. For a task,
+    /// on any thread.
+    public func read(
+        _ queries: [(route: Route, query: [UInt8])], _ consistency: ReadConsistency,
+        timeout: Duration
+    ) async throws(KraftError) -> [[UInt8]] {
+        let deadline = ContinuousClock.now + timeout
+        let results = await queries.mapAtOnce { route, query -> Result<[UInt8], KraftError> in
+            let call = AwaitedGroupCall()
+            (call.attempt.payload, call.isPatient) = (query, true)
+            do throws(KraftError) {
+                return .success(
+                    try await call.reply(by: self.caller) {
+                        self.read(route, consistency, timeout: Nanoseconds(deadline.timeLeft), call)
+                    })
+            } catch {
+                return .failure(error)
+            }
+        }
+        return try results.map { result throws(KraftError) in try result.get() }
+    }
+
     // MARK: Transactions
 
     /// Carries out a transaction. If others are in the way or the routing changes, tries again until the timeout.

@@ -109,6 +109,12 @@ extension SessionChange {
 }
 
 extension LoopKeyspace {
+    /// The format that the node's cluster uses.
+    public var format: FormatVersion {
+        guard type(of: caller.network) == NodeCalls.self else { return .oldest }
+        return unsafeDowncast(caller.network as AnyObject, to: NodeCalls.self).driver.engine.format
+    }
+
     /// Opens, touches or closes sessions in one group, on whichever node that is. Repeating it is harmless. Can be called
     /// from any thread.
     public func change(

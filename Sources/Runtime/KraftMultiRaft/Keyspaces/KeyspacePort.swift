@@ -118,7 +118,7 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
             switch mark {
             case Mark.request.rawValue:
                 serve(try? KeyspaceRequest(from: &reader), number, for: node)
-            case EarlierCalls.requestMark where driver.servers.count == 0:
+            case EarlierCalls.requestMark:
                 guard let request = try? EarlierCalls.request(from: &reader) else { return }
                 serveEarlier(request, number, for: node)
             case Mark.answer.rawValue where asked[number]?.node == node:

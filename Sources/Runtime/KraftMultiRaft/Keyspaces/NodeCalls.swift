@@ -7,7 +7,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
     let requestTimeout: Duration
     let service: GroupService
     let port: KeyspacePort
-    private let driver: NodeDriver
+    let driver: NodeDriver
     private let keyspaces: Keyspaces
 
     init(_ driver: NodeDriver, _ configuration: KraftConfiguration, _ keyspaces: Keyspaces) {

@@ -5,28 +5,23 @@ import KraftServer
 /// The store's routes: keys, scans, transactions and sessions.
 struct KeyRoutes: Sendable {
     let server: KraftServer
-    let directory: RoutingDirectory
-    let sessions: SessionKeeper
-    let calls: GroupCalls
-    let transactions: Transactions
+    let store: StoreKeyspace
     let loop: KeyLoop
 
     private var manager: KraftMultiRaft { server.kraft }
-    private var keys: KeyHandler {
-        KeyHandler(manager: manager, directory: directory, book: server.book, sessions: sessions)
-    }
+    var sessions: SessionKeeper { loop.sessions }
 
     var routes: [HTTPRoute] {
         KeyAction.allCases.map { action in
             action.route {
                 try loop.take($0, action)
             } answer: {
-                try await answer(KeyCall(action, $0))
+                try await passOn(KeyCall(action, $0))
             }
         } + [
             KeyAction.strayRoute,
             HTTPRoute("GET", "/v1/kv", parameters: ScanRequest.parameters) {
-                try await scan(ScanRequest($0.parameters), $0.deadline)
+                try await ScanRequest($0.parameters).carryOut(in: store.get(), until: $0.deadline)
             },
             // Text in JSON is longer than what it stands for.
             HTTPRoute(
@@ -40,18 +35,21 @@ struct KeyRoutes: Sendable {
             HTTPRoute("POST", "/v1/sessions", parameters: ["ttl_ms", "brief"]) {
                 try await openSession($0.parameters, $0.body, $0.deadline)
             },
-            // What other nodes ask about sessions in groups that they don't have.
+            // What nodes of format 3 ask about sessions in groups that they don't have.
             HTTPRoute("POST", "/v1/groups/{group}/sessions", options: .nodesOnly) {
                 try await changeSessions($0.group(), SessionWork($0.body), $0.timeout)
             },
         ]
     }
 
-    private func answer(_ call: KeyCall) async -> HTTPAnswer {
+    /// Asks another node over HTTP: while this one doesn't know the routing, or the cluster is in format 3.
+    private func passOn(_ call: KeyCall) async -> HTTPAnswer {
         var answer = await HTTPAnswer { () async throws(HTTPFault) in
             try await server.passingOn(call.request) {
-                try await keys.handle(
-                    call.work, session: call.session, deadline: call.request.deadline)
+                let group = try store.get().router.route(call.work.key.bytes).group
+                var fault = HTTPFault.inGroup(group, .unavailable, "no such group on this node")
+                fault.elsewhere = .anyHolder
+                throw fault
             }
         }
         // A deleted key has no tag.
@@ -63,37 +61,20 @@ struct KeyRoutes: Sendable {
     private func changeSessions(
         _ name: GroupName, _ work: SessionWork, _ timeout: Duration
     ) async throws(HTTPFault) -> HTTPAnswer {
+        let keyspace = try store.get()
         do throws(KraftError) {
-            try await manager.group(name.string, of: KeyValueStore.self)
-                .carryOut(work, timeout: timeout)
+            _ = try manager.group(name.string, of: KeyValueStore.self)
+            try await keyspace.change(work.change, in: name, timeout: timeout)
             return .json([:])
         } catch {
             throw await .ofGroup(error, name, isRouted: true, server.book)
         }
     }
 
-    private func scan(
-        _ request: ScanRequest, _ deadline: ContinuousClock.Instant
-    ) async throws(HTTPFault) -> HTTPAnswer {
-        while true {
-            manager.learn(await manager.claims())
-            guard let router = directory.current else { throw notRouted }
-            do throws(HTTPFault) {
-                let holders = router.holders.map { router.owners[$0] }
-                return try await request.carryOut(holders, calls, deadline: deadline)
-            } catch {
-                // If a group was split meanwhile, the scan starts again.
-                guard directory.current?.version != router.version, deadline > .now else {
-                    throw error
-                }
-            }
-        }
-    }
-
     private func transact(
         _ body: TransactionBody, _ session: SessionUse?, _ timeout: Duration
     ) async throws(HTTPFault) -> HTTPAnswer {
-        guard directory.current != nil else { throw notRouted }
+        let transactions = try store.get()
         guard let session else {
             let outcome = await transactions.carryOut(body.transaction, in: nil, timeout: timeout)
             return try body.answer(outcome, id: .random(in: .min ... .max))
@@ -109,13 +90,6 @@ struct KeyRoutes: Sendable {
         return try body.answer(outcome, id: tag.session.rawValue &+ tag.sequence)
     }
 
-    /// Another node can answer.
-    private var notRouted: HTTPFault {
-        var fault = HTTPFault(.unavailable, "this node has not learned the routing yet")
-        fault.elsewhere = .anyHolder
-        return fault
-    }
-
     private func openSession(
         _ parameters: QueryParameters, _ body: [UInt8], _ deadline: ContinuousClock.Instant
     ) async throws(HTTPFault) -> HTTPAnswer {
@@ -123,7 +97,7 @@ struct KeyRoutes: Sendable {
         if let field, let other = try parameters.unsigned("ttl_ms"), other != field {
             throw .badRequest("ttl_ms: given twice, as a parameter and as a field")
         }
-        guard directory.current != nil else { throw notRouted }
+        _ = try store.get()
         let range = SessionToken.ttlRange
         let ttl =
             try parameters.unsigned("ttl_ms") ?? field.map { UInt64($0) }
@@ -139,7 +113,7 @@ struct KeyRoutes: Sendable {
                 ttlMilliseconds: ttl, prefersBrief: prefersBrief, deadline: deadline)
             return .json(token.json, status: 201)
         } catch {
-            throw await keys.book.fault(error)
+            throw await server.book.fault(error)
         }
     }
 }

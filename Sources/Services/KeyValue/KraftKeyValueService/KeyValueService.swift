@@ -12,7 +12,7 @@ public final class KeyValueService: KraftService {
     private let kraft: KraftMultiRaft
     private let router: Router?
     private let redis: String?
-    private let directory: RoutingDirectory
+    private let store = StoreKeyspace()
     private let running = Mutex<(routes: KeyRoutes, redis: String?)?>(nil)
     private let started = AsyncStream<Never>.makeStream()
 
@@ -21,12 +21,11 @@ public final class KeyValueService: KraftService {
     /// - `redis`: where the Redis port listens, as `host:port`; nil if there is none.
     public init(_ kraft: KraftMultiRaft, router: Router?, redis: String? = nil) {
         (self.kraft, self.router, self.redis) = (kraft, router, redis)
-        directory = RoutingDirectory(kraft)
     }
 
     /// Sets the cluster's routing, if this node didn't know it when it started.
     public func settle(_ router: Router) async throws(KraftError) {
-        directory.settle(
+        store.settle(
             try await kraft.adoptKeyspace(
                 KeyValueService.keyspace, first: router, of: KeyValueStore.self
             ).table)
@@ -41,21 +40,16 @@ public final class KeyValueService: KraftService {
     public func start(on server: KraftServer) async throws -> [HTTPRoute] {
         defer { started.continuation.finish() }
         if let router { try await settle(router) }
-        let made = await kraft.onDriver { [kraft, directory] driver in
-            let calls = GroupCalls(driver, kraft, directory)
-            return KeyRoutes(
-                server: server, directory: directory,
-                sessions: SessionKeeper(manager: kraft, directory: directory, relay: server.relay),
-                calls: calls,
-                transactions: Transactions(driver, node: kraft.node, calls, directory),
-                loop: KeyLoop(driver, server, directory))
+        let sessions = SessionKeeper(manager: kraft, store: store, relay: server.relay)
+        let made = await kraft.onDriver { [store] driver in
+            KeyRoutes(server: server, store: store, loop: KeyLoop(driver, server, store, sessions))
         }
         guard let made else { throw KraftError(.unavailable, "the node is not running") }
         var address: String?
         if let redis {
             address = try await server.open(redis) { driver, address throws(LoopError) in
                 let port = try RedisPort(
-                    driver, node: server.kraft.node, made.directory, made.calls, made.transactions,
+                    driver, node: server.kraft.node, made.store,
                     listen: address)
                 return (port, port.boundPort)
             }.address
@@ -67,9 +61,11 @@ public final class KeyValueService: KraftService {
     public func run() async { await running.withLock { $0?.routes.sessions }?.run() }
 
     public func obstacle() -> String? {
-        directory.current == nil ? "this node has not joined the cluster yet" : nil
+        store.current == nil ? "this node has not joined the cluster yet" : nil
     }
 
     /// Waits up to 1.5 seconds for transactions that are under way.
-    public func drain() async { await running.withLock { $0?.routes.transactions }?.drain() }
+    public func drain() async {
+        await store.current?.drainTransactions(patience: .milliseconds(1_500))
+    }
 }

@@ -404,11 +404,6 @@ public struct RedisRun: Sendable {
         open -= 1
     }
 
-    /// Fails all calls that haven't ended.
-    public mutating func failRest(_ error: String) {
-        for place in calls.indices where !calls[place].hasEnded { fail(call: place, error) }
-    }
-
     /// Writes all answers in order, and empties the run.
     public mutating func finish(_ out: inout RedisWriter) {
         precondition(isComplete, "a call is under way")

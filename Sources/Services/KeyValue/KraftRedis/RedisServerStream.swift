@@ -399,13 +399,6 @@ public struct RedisServerStream: ~Copyable {
         finish()
     }
 
-    /// Fails all calls that haven't ended.
-    public mutating func failRest(_ error: String) {
-        guard isRunning else { return }
-        run.failRest(error)
-        finish()
-    }
-
     private mutating func finish() {
         guard run.isComplete else { return }
         isRunning = false

@@ -169,21 +169,9 @@ extension HTTPAnswer {
 }
 
 extension HTTPFault {
-    /// The answer to an error of a request about a key. A group that isn't here is `unavailable`,
-    /// because another node may hold it; `not_found` is reserved for a key without a value. The
-    /// outcome of a read is never unknown, because it has no effect.
-    static func ofKey(
-        _ error: KraftError, group: GroupName?, isRead: Bool, address: (NodeID) -> String?
-    ) -> HTTPFault {
-        let isElsewhere = error.code == .notFound
-        var error = error
-        if error.group == nil { error.group = group }
-        if error.code == .notFound || (isRead && error.code == .outcomeUnknown) {
-            error = KraftError(
-                .unavailable, error.message, group: error.group, leader: error.leader)
-        }
+    /// The answer to an error of a request about a key.
+    static func ofKey(_ error: KraftError, address: (NodeID) -> String?) -> HTTPFault {
         var fault = HTTPFault(error, address: address)
-        if isElsewhere { fault.elsewhere = .anyHolder }
         // Conflicts of the value are replies, not errors.
         if error.code == .conflict { fault.reason = .divided }
         return fault

@@ -53,33 +53,53 @@ struct ScanRequest: Equatable {
     // MARK: Answering
 
     func carryOut(
-        _ owners: [Router.Owner], _ calls: GroupCalls, deadline: ContinuousClock.Instant
+        in keyspace: LoopKeyspace, until deadline: ContinuousClock.Instant
     ) async throws(HTTPFault) -> HTTPAnswer {
+        while true {
+            let router = keyspace.router
+            var found: KeyScan?
+            do throws(KraftError) {
+                found = try await scan(router.holders.map { router.owners[$0] }, keyspace, deadline)
+            } catch {
+                guard error.code == .staleRoute, deadline > .now else {
+                    throw HTTPFault(.unavailable, error.message)
+                }
+            }
+            if let found { return try answer(found.items, next: found.next) }
+            // Keys have moved meanwhile, so the scan starts again.
+            if keyspace.router.version == router.version {
+                try? await Task.sleep(for: .milliseconds(5))
+            }
+        }
+    }
+
+    private func scan(
+        _ owners: [Router.Owner], _ keyspace: LoopKeyspace, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> KeyScan {
         var scan = KeyScan(start: start, end: end, limit: limit, groupCount: owners.count)
         while !scan.isOver {
-            let remaining = deadline - .now
-            guard remaining > .zero else {
-                throw HTTPFault(.unavailable, "the groups' keys were not read in time")
+            guard deadline > .now else {
+                throw KraftError(.unavailable, "the groups' keys were not read in time")
             }
             let requests = scan.requests
-            let replies = try await calls.replies(
-                to: requests.map { group, page in
+            let replies = try await keyspace.read(
+                requests.map { group, page in
                     var writer = ByteWriter()
+                    writer.write(StoreQuery.page.rawValue)
                     page.encode(into: &writer)
-                    return GroupCalls.Call(
-                        group: owners[group].group, epoch: owners[group].epoch, kind: .page,
-                        payload: writer.bytes)
-                }, timeout: remaining)
+                    let owner = owners[group]
+                    return (Route(group: owner.group, epoch: owner.epoch), writer.bytes)
+                }, .lease, timeout: deadline - .now)
             for (request, reply) in zip(requests, replies) {
                 do {
                     try reply.withUnsafeBytes { try scan.take($0, from: request.group) }
                 } catch {
-                    throw HTTPFault(.unavailable, "the answer of a group can't be read")
+                    throw KraftError(.unavailable, "the answer of a group can't be read")
                 }
             }
             scan.advance()
         }
-        return try answer(scan.items, next: scan.next)
+        return scan
     }
 
     func answer(_ items: [KeyScan.Item], next: [UInt8]?) throws(HTTPFault) -> HTTPAnswer {

@@ -8,6 +8,9 @@ final class RedisConnection: TCPConnectionDelegate {
     /// A command that isn't complete may have this size without a share of the port's memory.
     private static let freeInputBytes = 64 << 10
 
+    private static let lockedForTooLong =
+        "ERR unavailable a transaction has locked the key for too long"
+
     private let port: RedisPort
     private let socket: TCPConnection
     /// The connection's position in the port's table. Reserved until the current run has ended,
@@ -18,6 +21,10 @@ final class RedisConnection: TCPConnectionDelegate {
     /// Unchecked, because accesses can't overlap: what `stream` calls doesn't come back to it.
     @exclusivity(unchecked)
     private var stream = RedisServerStream(seed: .random(in: 0...UInt64.max))
+    /// For the stream's calls, by their numbers.
+    @exclusivity(unchecked) private var jobs: [RedisJob] = []
+    /// While calls are being started. One may end at once, and then its starter goes on.
+    @exclusivity(unchecked) private var startDepth = 0
     private var isReading = true
     /// The client has stopped sending.
     private var hasInputEnded = false
@@ -83,8 +90,6 @@ final class RedisConnection: TCPConnectionDelegate {
     func connected(_ connection: TCPConnection) {}
 
     func received(_ connection: TCPConnection, _ bytes: UnsafeRawBufferPointer) {
-        // Read the clock again: a lease that expired before a read arrived must not look valid.
-        port.driver.refreshClock()
         lastRead = port.loop.now
         stream.receive(bytes)
         advance()
@@ -192,24 +197,35 @@ final class RedisConnection: TCPConnectionDelegate {
         for call in stream.calls.indices { start(call, kind, in: stream.calls[call].group) }
     }
 
-    private func start(_ call: Int, _ kind: RedisRun.Kind, in group: Int) {
-        let start = port.start(
-            stream.calls[call], kind, in: group, isLocal: stream.allowsLocalReads, place: place,
-            number: call)
-        switch start {
-        case .underWay: break
-        case .ready(let slot): read(call, slot)
-        case .moved: follow(call)
-        case .refused(let reason): stream.fail(call: call, "ERR unavailable \(reason)")
+    /// - `timeout`: if it is set, the call waits for locks in any case.
+    private func start(
+        _ call: Int, _ kind: RedisRun.Kind, in group: Int, timeout: Nanoseconds? = nil
+    ) {
+        guard let keyspace = port.keyspace else {
+            return stream.fail(
+                call: call, "ERR unavailable this node has not learned the routing yet")
         }
+        if var transaction = stream.calls[call].transaction {
+            // Fewer replies always fit.
+            if transaction.steps.count > 3 { transaction.needsReplies = true }
+            return keyspace.carryOut(transaction, timeout: RedisPort.timeout, then: ended)
+        }
+        while jobs.count <= call { jobs.append(RedisJob(self, number: jobs.count)) }
+        // Otherwise the call is divided, so that one locked key doesn't hold up the others.
+        jobs[call].waitsForLocks = timeout != nil || stream.calls[call].isSingle
+        startDepth += 1
+        defer { startDepth -= 1 }
+        let hasBegun = port.start(
+            stream.calls[call], kind, in: group, isLocal: stream.allowsLocalReads,
+            timeout: timeout ?? RedisPort.timeout, jobs[call])
+        if !hasBegun { follow(call) }
     }
 
     /// Starts a call again soon whose keys have moved to another group, so that it had no effect.
     private func follow(_ call: Int) {
-        guard port.loop.now - runStart < RedisPort.timeout.rawValue else { return giveUp(call) }
-        port.delays.add(RedisPort.pauseMilliseconds) { [self] in
-            // Otherwise the node has shut down in the meantime.
-            guard stream.isRunning else { return }
+        guard port.loop.now - runStart < RedisPort.timeout.rawValue, let keyspace = port.keyspace
+        else { return giveUp(call) }
+        keyspace.after(.milliseconds(RedisPort.pauseMilliseconds)) { [self] in
             startRest(of: call)
             callEnded()
         }
@@ -231,48 +247,31 @@ final class RedisConnection: TCPConnectionDelegate {
             ? stream.calls[call].group : stream.group(ofCall: call) { port.group(of: $0) }
     }
 
-    func completed(_ call: Int, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer) {
-        if case .done = outcome {
-            complete(call, reply)
-        } else {
-            let error = KraftError(outcome, group: nil)
-            if error?.code == .staleRoute {
-                port.learn()
-                follow(call)
-            } else {
-                stream.fail(
-                    call: call, RedisPort.text(error, isWrite: stream.mayChangeKeys))
-            }
-        }
-        callEnded()
-    }
-
-    private func complete(_ call: Int, _ reply: UnsafeRawBufferPointer) {
-        if KeyValueStore.isLocked(reply: reply) {
+    /// A call has been carried out.
+    ///
+    /// - `reply`: nil if `read` has answered it.
+    func ended(_ call: Int, reply: UnsafeRawBufferPointer?) {
+        if let reply, KeyValueStore.isLocked(reply: reply) {
             repeatLocked(call)
-        } else if stream.complete(call: call, reply: reply) {
+        } else if let reply, stream.complete(call: call, reply: reply) {
             startRest(of: call)
         }
+        callEnded()
     }
 
-    /// Another node has carried out a call.
-    func ended(_ call: Int, _ outcome: GroupCalls.Outcome) {
-        // The node may have shut down in the meantime.
-        guard stream.isRunning else { return }
-        switch outcome {
-        case .done(let reply): complete(call, reply)
-        case .failed(GroupCalls.lockedForTooLong): skipLocked(call)
-        case .failed(let error) where error.hasPrefix("TRYAGAIN"): follow(call)
-        case .failed(let error): stream.fail(call: call, error)
+    func ended(_ call: Int, _ error: KraftError) {
+        if error.code == .staleRoute {
+            follow(call)
+        } else if error.isOfLock {
+            skipLocked(call)
+        } else {
+            stream.fail(call: call, RedisPort.text(error, isWrite: stream.mayChangeKeys))
         }
         callEnded()
-        port.turnEnds()
     }
 
     /// A transaction has ended.
-    func ended(_ outcome: Transaction.Outcome) {
-        // The node may have shut down in the meantime.
-        guard stream.isRunning else { return }
+    private func ended(_ outcome: Transaction.Outcome) {
         switch outcome {
         case .committed(let replies): stream.complete(transaction: replies)
         case .refused: stream.refuseTransaction()
@@ -280,32 +279,19 @@ final class RedisConnection: TCPConnectionDelegate {
             stream.fail(call: 0, RedisPort.text(error, isWrite: stream.mayChangeKeys))
         }
         callEnded()
-        port.turnEnds()
     }
 
-    func readReady(_ call: Int, _ slot: GroupSlot) {
-        read(call, slot)
-        callEnded()
-    }
+    func payload(of call: Int) -> [UInt8] { stream.calls[call].payload }
 
-    private func read(_ call: Int, _ slot: GroupSlot) {
-        let isDone = port.driver.withMachine(of: slot, KeyValueStore.self) { store -> Bool in
-            while true {
-                // A transaction may be committed but not have reached some of these keys yet.
-                if store.hasLocks, !stream.allowsLocalReads, isLocked(call, in: store) {
-                    guard stream.divide(call: call) else { return false }
-                    continue
-                }
-                let hasMore = stream.answer(
-                    call: call, from: store, at: port.driver.time(of: slot))
-                if !hasMore { return true }
+    /// Answers a call's commands from the replica on this node. False if the next one has to wait for a lock.
+    func read(_ call: Int, from store: borrowing KeyValueStore, at now: GroupTime) -> Bool {
+        while true {
+            // A transaction may be committed but not have reached some of these keys yet.
+            if store.hasLocks, !stream.allowsLocalReads, isLocked(call, in: store) {
+                guard stream.divide(call: call) else { return false }
+                continue
             }
-        }
-        switch isDone {
-        case true?: break
-        case false?: repeatLocked(call)
-        case nil:
-            stream.fail(call: call, "ERR unavailable the group's state is being restored here")
+            if !stream.answer(call: call, from: store, at: now) { return true }
         }
     }
 
@@ -317,42 +303,29 @@ final class RedisConnection: TCPConnectionDelegate {
 
     /// Retries a call that was blocked by a transaction's locks.
     private func repeatLocked(_ call: Int) {
-        guard port.driver.acceptsRequests else {
-            return stream.fail(call: call, "ERR unavailable the node is shutting down")
-        }
         if stream.divide(call: call) { return startRest(of: call) }
         guard let kind = stream.kind, let group = group(of: call) else { return giveUp(call) }
         let end = runStart + RedisPort.timeout.rawValue
         guard port.loop.now < end else { return skipLocked(call) }
         // With less time, it might be proposed, and its outcome would be unknown.
         let timeout = max(Nanoseconds(end - port.loop.now), .seconds(1))
-        port.repeatLocked(
-            stream.calls[call], kind, in: group, timeout: timeout, place: place, number: call)
+        start(call, kind, in: group, timeout: timeout)
     }
 
     /// A transaction has locked a command's key for too long. The commands behind it may be luckier.
     private func skipLocked(_ call: Int) {
         // But if another node has the group, each of them may wait for as long.
         guard port.loop.now - runStart < 2 * RedisPort.timeout.rawValue else {
-            return stream.fail(call: call, GroupCalls.lockedForTooLong)
+            return stream.fail(call: call, RedisConnection.lockedForTooLong)
         }
         let hasMore =
-            stream.divide(call: call) || stream.fail(commandOf: call, GroupCalls.lockedForTooLong)
+            stream.divide(call: call)
+            || stream.fail(commandOf: call, RedisConnection.lockedForTooLong)
         if hasMore { startRest(of: call) }
     }
 
-    /// The node shuts down, so no call will be completed.
-    func abandon() {
-        guard stream.isRunning else { return }
-        stream.failRest(
-            stream.mayChangeKeys
-                ? "UNKNOWNOUTCOME the node shut down while the command was in progress"
-                : "ERR unavailable the node is shutting down")
-        callEnded()
-    }
-
     private func callEnded() {
-        guard !stream.isRunning else { return }
+        guard startDepth == 0, !stream.isRunning else { return }
         guard !isClosed else { return port.remove(self) }
         port.touch(self)
         advance()

@@ -25,19 +25,14 @@ final class RedisPort: LoopServer, @unchecked Sendable {
     private static let routingAgeNanoseconds: UInt64 = 100_000_000
     private static let endPatienceNanoseconds: UInt64 = 1_000_000_000
     /// How stale the state may be that a client with `READONLY` scans.
-    private static let stalenessLimit = Nanoseconds(.seconds(3_600))
+    private static let stalenessLimit = Duration.seconds(3_600)
     /// Further clients are told that there are too many. The rest of the connections is for that.
     private static let clientLimit = KraftServer.connectionLimit * 15 / 16
-    /// The lower bits of a token hold the number of the connection's call.
-    private static let callBits: UInt64 = 16
 
     let driver: NodeDriver
     let loop: EventLoop
     private let node: NodeID
-    private let directory: RoutingDirectory
-    private let others: GroupCalls
-    private let transactions: Transactions
-    private var tokenStart: RequestToken = 0
+    private let store: StoreKeyspace
     private var listener: TCPListener?
     /// Unchecked, like `touched` and `turnRouter`: accesses can't overlap, and each request makes
     /// several.
@@ -45,7 +40,6 @@ final class RedisPort: LoopServer, @unchecked Sendable {
     private var freePlaces: [Int] = []
     @exclusivity(unchecked) private var touched: [RedisConnection] = []
     private var sweeper: LoopTimer?
-    private var hasEnded = false
     /// The routing for this turn, if it was needed.
     @exclusivity(unchecked) private var turnRouter: KraftRouting.Router?
     /// The groups that had keys at this version of the routing.
@@ -63,11 +57,9 @@ final class RedisPort: LoopServer, @unchecked Sendable {
 
     /// Throws if it can't listen on the address.
     init(
-        _ driver: NodeDriver, node: NodeID, _ directory: RoutingDirectory, _ others: GroupCalls,
-        _ transactions: Transactions, listen address: NetworkAddress
+        _ driver: NodeDriver, node: NodeID, _ store: StoreKeyspace, listen address: NetworkAddress
     ) throws(LoopError) {
-        (self.driver, self.node, self.directory, loop) = (driver, node, directory, driver.loop)
-        (self.others, self.transactions) = (others, transactions)
+        (self.driver, self.node, self.store, loop) = (driver, node, store, driver.loop)
         (delays, openedAt) = (Delays(driver.loop), driver.loop.now)
         var limits = TCPListener.Limits()
         limits.connections = KraftServer.connectionLimit
@@ -75,7 +67,7 @@ final class RedisPort: LoopServer, @unchecked Sendable {
         listener = try TCPListener(loop, address, limits: limits) { [unowned self] socket in
             accept(socket)
         }
-        tokenStart = driver.add(self)
+        _ = driver.add(self)
     }
 
     var boundPort: UInt16 { listener?.bound.port ?? 0 }
@@ -144,7 +136,7 @@ final class RedisPort: LoopServer, @unchecked Sendable {
     /// copy has many references.
     private var router: KraftRouting.Router? {
         _read {
-            if turnRouter == nil { turnRouter = directory.current }
+            if turnRouter == nil { turnRouter = store.current?.router }
             yield turnRouter
         }
     }
@@ -158,7 +150,7 @@ final class RedisPort: LoopServer, @unchecked Sendable {
         // doesn't know yet that keys have moved.
         if loop.now - learnedAt > RedisPort.routingAgeNanoseconds {
             learnedAt = loop.now
-            learn()
+            store.current?.learn()
             turnRouter = nil
         }
         return groups
@@ -186,93 +178,37 @@ final class RedisPort: LoopServer, @unchecked Sendable {
     /// While this stays the same, so do the groups' numbers.
     var routing: Epoch? { router?.version }
 
-    /// The immediate result of starting a call.
-    enum Start {
-        /// The end will be reported to the connection.
-        case underWay
-        /// A read may run now.
-        case ready(GroupSlot)
-        /// The keys are in another group now.
-        case moved
-        case refused(String)
-    }
+    /// Nil if this node doesn't know the routing yet.
+    var keyspace: LoopKeyspace? { store.current }
 
+    /// Starts a call to the group with this number, which `job` is told the end of. False if there is no such group.
     func start(
-        _ call: RedisRun.Call, _ kind: RedisRun.Kind, in group: Int, isLocal: Bool, place: Int,
-        number: Int
-    ) -> Start {
-        guard driver.acceptsRequests else { return .refused("the node is shutting down") }
-        if var transaction = call.transaction {
-            // Fewer replies always fit.
-            if transaction.steps.count > 3 { transaction.needsReplies = true }
-            transactions.carryOut(transaction, timeout: RedisPort.timeout) {
-                [unowned self] outcome in connections[place]?.ended(outcome)
-            }
-            return .underWay
+        _ call: RedisRun.Call, _ kind: RedisRun.Kind, in group: Int, isLocal: Bool,
+        timeout: Nanoseconds, _ job: RedisJob
+    ) -> Bool {
+        guard let keyspace, let owners = router?.owners, owners.indices.contains(group) else {
+            return false
         }
-        guard let owners = router?.owners, owners.indices.contains(group) else { return .moved }
-        let owner = owners[group]
-        guard let slot = driver.slot(of: owner.group, holding: KeyValueStore.self),
-            isLocal || !call.isForLeader
-        else {
-            passOn(call, kind, to: owner, timeout: RedisPort.timeout, place: place, number: number)
-            return .underWay
+        let route = Route(group: owners[group].group, epoch: owners[group].epoch)
+        (job.needsLeader, job.isPatient) = (false, false)
+        guard kind == .reads else {
+            keyspace.propose(call.payload, to: route, place: group, timeout: timeout, job)
+            return true
         }
-        let token = tokenStart | UInt64(place) << RedisPort.callBits | UInt64(number)
-        let deadline = driver.now + RedisPort.timeout
-        switch kind {
-        // Other clients get their turn between the steps of a long scan.
-        case .reads where isLocal && call.isForLeader:
-            driver.read(
-                slot, .bounded(RedisPort.stalenessLimit), route: owner.epoch, token: token,
-                deadline: deadline)
-        case .reads where isLocal:
-            guard driver.serves(owner.epoch, slot) else {
-                learn()
-                return .moved
-            }
-            return .ready(slot)
-        case .reads:
-            driver.read(slot, .lease, route: owner.epoch, token: token, deadline: deadline)
-        case .writes:
-            call.payload.withUnsafeBytes {
-                driver.propose(slot, $0, route: owner.epoch, token: token, deadline: deadline)
-            }
-        case .transaction: preconditionFailure("a transaction isn't a call to one group")
+        var consistency: ReadConsistency = isLocal ? .local : .lease
+        if call.isForLeader, isLocal, keyspace.holds(route.group) {
+            // Other clients get their turn between the steps of a long scan.
+            consistency = .bounded(RedisPort.stalenessLimit)
+        } else if call.isForLeader {
+            // The group will soon have a leader again, and a scan of many groups shouldn't fail because of that.
+            (consistency, job.needsLeader, job.isPatient) = (.lease, true, true)
         }
-        return .underWay
+        keyspace.read(route, place: group, consistency, timeout: timeout, job)
+        return true
     }
-
-    private func passOn(
-        _ call: RedisRun.Call, _ kind: RedisRun.Kind, to owner: KraftRouting.Router.Owner,
-        timeout: Nanoseconds, place: Int, number: Int
-    ) {
-        let reads = call.isForLeader ? GroupCalls.Kind.leaderReads : .reads
-        let passed = GroupCalls.Call(
-            group: owner.group, epoch: owner.epoch, kind: kind == .writes ? .writes : reads,
-            payload: call.payload, waitsForLocks: call.isSingle)
-        others.carryOut(passed, timeout: timeout) { [unowned self] outcome in
-            connections[place]?.ended(number, outcome)
-        }
-    }
-
-    /// Carries out a single command again that had no effect, because a transaction has locked one of its
-    /// keys. `GroupCalls` waits until they are free.
-    func repeatLocked(
-        _ call: RedisRun.Call, _ kind: RedisRun.Kind, in group: Int, timeout: Nanoseconds,
-        place: Int, number: Int
-    ) {
-        // Otherwise the node is shutting down, and the call will be abandoned.
-        guard driver.acceptsRequests, let owners = router?.owners else { return }
-        passOn(call, kind, to: owners[group], timeout: timeout, place: place, number: number)
-    }
-
-    /// A group has refused a route: learns the new ones from the groups here.
-    func learn() { directory.learn(driver.claims) }
 
     /// The answer for a request that failed. A read has no effect that could be unknown.
-    static func text(_ error: KraftError?, isWrite: Bool) -> String {
-        guard let error else { return "ERR unavailable" }
+    static func text(_ error: KraftError, isWrite: Bool) -> String {
         // What Redis says while keys move. Clients of a cluster try again by themselves.
         if error.code == .staleRoute { return "TRYAGAIN the key's group was split" }
         guard error.code == .outcomeUnknown, isWrite else {
@@ -292,24 +228,11 @@ final class RedisPort: LoopServer, @unchecked Sendable {
 
     // MARK: LoopServer
 
-    private func connection(of token: RequestToken) -> (RedisConnection, call: Int)? {
-        guard !hasEnded, let connection = connections[Int(token >> RedisPort.callBits)] else {
-            return nil
-        }
-        return (connection, Int(token & (1 << RedisPort.callBits - 1)))
-    }
-
     func completed(
         _ token: RequestToken, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
-    ) {
-        guard let (connection, call) = connection(of: token) else { return }
-        connection.completed(call, outcome, reply: reply)
-    }
+    ) {}
 
-    func readReady(_ token: RequestToken, _ slot: GroupSlot) {
-        guard let (connection, call) = connection(of: token) else { return }
-        connection.readReady(call, slot)
-    }
+    func readReady(_ token: RequestToken, _ slot: GroupSlot) {}
 
     func received(_ message: [UInt8], from node: NodeID) {}
     func disconnected(from node: NodeID) {}
@@ -323,11 +246,8 @@ final class RedisPort: LoopServer, @unchecked Sendable {
         turnRouter = nil
     }
 
-    func abandoned() {
-        for connection in connections { connection?.abandon() }
-        hasEnded = true
-        turnEnds()
-    }
+    /// All calls have ended by now.
+    func abandoned() { turnEnds() }
 
     // MARK: The end
 

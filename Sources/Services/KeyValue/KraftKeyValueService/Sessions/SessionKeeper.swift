@@ -19,7 +19,7 @@ final class SessionKeeper: Sendable {
     private static let pauseWhenFull: Duration = .seconds(1)
 
     private let manager: KraftMultiRaft
-    private let directory: RoutingDirectory
+    private let store: StoreKeyspace
     private let relay: Relay
     private let state = Mutex(State())
     private let wakeUps = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
@@ -32,15 +32,15 @@ final class SessionKeeper: Sendable {
         var isStopped = false
     }
 
-    init(manager: KraftMultiRaft, directory: RoutingDirectory, relay: Relay) {
+    init(manager: KraftMultiRaft, store: StoreKeyspace, relay: Relay) {
         self.manager = manager
-        self.directory = directory
+        self.store = store
         self.relay = relay
     }
 
     /// Those that have keys. When others get some, they get the sessions, too.
     private var groups: [GroupName] {
-        guard let router = directory.current else { return [] }
+        guard let router = store.current?.router else { return [] }
         return router.holders.map { router.owners[$0].group }
     }
 
@@ -80,12 +80,11 @@ final class SessionKeeper: Sendable {
         var errors: [KraftError]
         while true {
             errors = await inAllGroups { [self] group throws(KraftError) in
-                try await open(token, in: group, deadline: deadline)
+                try await carryOut(.open(token), in: group, timeout: deadline - .now)
             }
             guard errors.isEmpty else { break }
             // A group that was split before the session came to it has not passed it on.
-            let claims = await manager.claims()
-            guard directory.learn(claims) else { break }
+            guard await onLoop({ $0.learn() }) == true else { break }
         }
         guard let error = errors.first(where: { $0.code == .overloaded }) ?? errors.first else {
             state.withLock { $0.plan.opened(token, now: .now) }
@@ -96,22 +95,6 @@ final class SessionKeeper: Sendable {
         throw KraftError(
             code, "the session could not be opened in all groups: \(error.message)",
             group: error.group, leader: error.leader)
-    }
-
-    private func open(
-        _ token: SessionToken, in name: GroupName, deadline: ContinuousClock.Instant
-    ) async throws(KraftError) {
-        while true {
-            do throws(KraftError) {
-                return try await carryOut(
-                    .open(token), in: name, timeout: max(.zero, deadline - .now))
-            } catch {
-                // Opening the same session again is harmless.
-                guard error.code == .outcomeUnknown, deadline > .now, !Task.isCancelled else {
-                    throw error
-                }
-            }
-        }
     }
 
     private func takeBack(_ token: SessionToken) async {
@@ -125,21 +108,29 @@ final class SessionKeeper: Sendable {
     private func carryOut(
         _ work: SessionWork, in name: GroupName, timeout: Duration
     ) async throws(KraftError) {
-        let group: Group<KeyValueStore>
-        do throws(KraftError) { group = try manager.group(name.string) } catch {
-            guard error.code == .notFound else { throw error }
-            return try await passOn(work, to: name, timeout: timeout, instead: error)
+        guard let keyspace = store.current else { return }
+        guard await onLoop({ $0.format < FormatVersion(4) && !$0.holds(name) }) == true else {
+            return try await keyspace.change(work.change, in: name, timeout: timeout)
         }
-        try await group.carryOut(work, timeout: timeout)
+        try await passOn(work, to: name, timeout: timeout)
     }
 
+    private func onLoop(_ body: @escaping @Sendable (LoopKeyspace) -> Bool) async -> Bool? {
+        guard let keyspace = store.current else { return nil }
+        return await withCheckedContinuation { continuation in
+            let isTaken = keyspace.execute { continuation.resume(returning: body(keyspace)) }
+            if !isTaken { continuation.resume(returning: nil) }
+        }
+    }
+
+    /// Nodes of format 3 are asked over HTTP.
     private func passOn(
-        _ work: SessionWork, to name: GroupName, timeout: Duration, instead error: KraftError
+        _ work: SessionWork, to name: GroupName, timeout: Duration
     ) async throws(KraftError) {
         let request = ServerRequest(
             method: "POST", path: "/v1/groups/\(PercentCoding.encode(name.string.utf8))/sessions",
             parameters: QueryParameters(), body: Array(work.json.text.utf8))
-        var fault = HTTPFault.inGroup(name, .unavailable, error.message)
+        var fault = HTTPFault.inGroup(name, .unavailable, "no such group on this node")
         fault.elsewhere = .anyHolder
         do throws(HTTPFault) {
             let answer = try await relay.pass(

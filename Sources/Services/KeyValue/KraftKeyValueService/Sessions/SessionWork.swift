@@ -36,16 +36,12 @@ enum SessionWork: Equatable, Sendable {
         case .close(let id): ["close": .string("\(id)")]
         }
     }
-}
 
-extension Group {
-    /// Does the work in this group.
-    func carryOut(_ work: SessionWork, timeout: Duration) async throws(KraftError) {
-        switch work {
-        case .open(let token):
-            try await openSession(token.id, ttl: token.timeToLive, timeout: timeout)
-        case .touch(let ids): _ = try await touchSessions(ids, timeout: timeout)
-        case .close(let id): try await closeSession(id, timeout: timeout)
+    var change: SessionChange {
+        switch self {
+        case .open(let token): .open(token.id, ttlMilliseconds: token.ttlMilliseconds)
+        case .touch(let ids): .touch(ids)
+        case .close(let id): .close(id)
         }
     }
 }

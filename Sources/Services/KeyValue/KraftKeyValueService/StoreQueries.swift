@@ -49,3 +49,14 @@ extension KeyValueStore: LockingStateMachine {
         return .failed(KraftError(.badRequest, "the query can't be decoded"))
     }
 }
+
+extension KeyValueStore.Answer {
+    /// Reads the answer to `StoreQuery.get`.
+    init(get reply: UnsafeRawBufferPointer) {
+        var reader = ByteReader(reply)
+        self =
+            (try? reader.read(UInt64.self)).map {
+                .value(Array(reply.dropFirst(8)), version: LogIndex($0))
+            } ?? .missing
+    }
+}

@@ -1,0 +1,118 @@
+import KraftHTTP
+import KraftKeyValue
+import KraftMultiRaft
+import KraftServer
+
+/// One HTTP request on a key, from its start to its answer. Loop-confined, and used again for later requests.
+final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
+    private struct Open {
+        var request: LoopRequest
+        /// Nil for writes.
+        var read: (key: KeyValueStore.Key, isLocal: Bool)?
+        var session: SessionToken?
+        var preconditions: Preconditions?
+        /// What the replica on this node has answered.
+        var found: KeyValueStore.Answer?
+    }
+
+    private unowned let loop: KeyLoop
+    // Unchecked: accesses can't overlap, and each request makes several.
+    @exclusivity(unchecked) private var current: Open?
+    @exclusivity(unchecked) private var encoded = ByteWriter()
+    @exclusivity(unchecked) private var body: [UInt8] = []
+
+    init(_ loop: KeyLoop) { self.loop = loop }
+
+    func start(
+        _ work: KeyRequest, _ request: LoopRequest, _ session: SessionUse? = nil,
+        _ preconditions: Preconditions? = nil, in keyspace: LoopKeyspace
+    ) {
+        current = Open(request: request, session: session?.token, preconditions: preconditions)
+        let timeout = Nanoseconds(request.timeout)
+        encoded.removeAll()
+        switch work {
+        case .read(let key, let consistency):
+            current?.read = (key, consistency == .local)
+            return keyspace.read(key.bytes, consistency, timeout: timeout, self)
+        case .write(let write): write.encode(into: &encoded)
+        case .guardedWrite(let write): write.encode(into: &encoded)
+        }
+        let command = encoded.bytes
+        // Each connection would keep the memory of its longest value.
+        if command.count > 4 << 10 { encoded = ByteWriter() }
+        keyspace.propose(
+            command, on: work.key.bytes, in: session.map { .given($0.tag) } ?? .pooled,
+            timeout: timeout, self)
+    }
+
+    // MARK: Reading
+
+    override func read(_ store: borrowing KeyValueStore, at now: GroupTime) -> Bool {
+        guard let (key, isLocal) = current?.read else { return false }
+        let found = store.answer(isLocal ? .getPast(key, locksAfter: .zero) : .get(key), at: now)
+        if case .locked = found { return false }
+        current?.found = found
+        return true
+    }
+
+    override func encodedQuery() -> [UInt8] {
+        [StoreQuery.get.rawValue] + (current?.read?.key.bytes ?? [])
+    }
+
+    // MARK: Answers
+
+    override func succeeded(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {
+        guard let job = current.take(), let group else { return }
+        if job.read != nil { return answerRead(job, reply, group, index) }
+        if let session = job.session { loop.sessions.used(session) }
+        var reader = ByteReader(reply)
+        guard node.isNone, case .written(let version)? = try? KeyValueStore.Reply(from: &reader)
+        else { return answer(job, HTTPAnswer(reply, group: group, index: index)) }
+        // The most frequent answer to a write: what `KeyRequest.answer` gives, without its strings.
+        body.removeAll(keepingCapacity: true)
+        body.append(contentsOf: #"{"group":""#.utf8)
+        body.append(contentsOf: group.string.utf8)
+        body.append(contentsOf: #"","index":"#.utf8)
+        body.append(decimal: index.rawValue)
+        body.append(contentsOf: #","version":"#.utf8)
+        body.append(decimal: version.rawValue)
+        body.append(UInt8(ascii: "}"))
+        job.request.answer(body: body) {
+            $0.add("Content-Type: application/json\r\nETag: \"", version.rawValue, "\"\r\n")
+        }
+    }
+
+    private func answerRead(
+        _ job: Open, _ reply: UnsafeRawBufferPointer, _ group: GroupName, _ index: LogIndex
+    ) {
+        let found = job.found ?? KeyValueStore.Answer(get: reply)
+        if case .value(let value, let version) = found, job.preconditions == nil, node.isNone {
+            // The most frequent answer to a read.
+            return job.request.answer(body: value) { headers in
+                headers.add("Content-Type", "application/octet-stream")
+                headers.add("Kraft-Group", group.string)
+                headers.add("Kraft-Index: ", index.rawValue, "\r\n")
+                headers.add("Kraft-Version: ", version.rawValue, "\r\n")
+                headers.add("ETag: \"", version.rawValue, "\"\r\n")
+            }
+        }
+        do throws(HTTPFault) {
+            answer(job, try KeyRequest.answer(found, group: group, index: index))
+        } catch {
+            answer(job, .fault(error))
+        }
+    }
+
+    override func failed(_ error: KraftError) {
+        guard let job = current.take() else { return }
+        guard error.code != .notFound else { return job.request.runTask() }
+        job.request.answer(.fault(.ofKey(error, address: loop.address(of:))))
+    }
+
+    private func answer(_ job: Open, _ answer: HTTPAnswer) {
+        var answer = answer
+        if !node.isNone { answer.headers.append(.init(name: "Kraft-Forwarded", value: "\(node)")) }
+        job.request.answer(
+            job.preconditions?.applied(to: answer, isRead: job.read != nil) ?? answer)
+    }
+}
