@@ -27,8 +27,7 @@ public final class KeyValueService: KraftService {
     public func settle(_ router: Router) async throws(KraftError) {
         store.settle(
             try await kraft.adoptKeyspace(
-                KeyValueService.keyspace, first: router, of: KeyValueStore.self
-            ).table)
+                KeyValueService.keyspace, first: router, of: KeyValueStore.self))
     }
 
     /// Waits until the service has started. Nil if it has no Redis port.
