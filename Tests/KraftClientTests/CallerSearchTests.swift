@@ -186,7 +186,9 @@ struct CallerSearchTests {
                         }
                     }
                     call.isPatient = random.chance(500)
-                    keyspace.propose(command, on: [key], timeout: .seconds(2), call)
+                    keyspace.propose(
+                        command, on: [key], in: random.pick(.pooled, .pooledIfForwarded),
+                        timeout: .seconds(2), call)
                     let read = ClosureCall { outcome in
                         guard case .failure(let error) = outcome else { return }
                         #expect(error.code == .unavailable, "seed \(seed)")

@@ -126,9 +126,7 @@ package final class Caller: @unchecked Sendable {
         }
         guard contact.isTracking else { return track(contact, for: call) }
         let replica = network.replica(of: contact)
-        if case .pooled = call.progress.session, call.attempt.tag == nil, replica != .leader,
-            !(replica == .absent && call.staysHere)
-        {
+        if needsTicket(call, replica) {
             guard enterSession(call, contact) else { return }
         }
         guard canServe(call, replica) else { return askNext(call, contact) }
@@ -141,6 +139,15 @@ package final class Caller: @unchecked Sendable {
         if call.progress.isCancelled { return .cancelled(call.group) }
         if let table = call.attempt.contact?.table, table.isClosed { return table.deletion }
         return network.obstacleToCalls
+    }
+
+    private func needsTicket(_ call: GroupCall, _ replica: ReplicaRole) -> Bool {
+        switch call.progress.session {
+        case .none, .given: return false
+        case .pooledIfForwarded: if replica == .leader { return false }
+        case .pooled: break
+        }
+        return call.progress.ticket == nil && !(replica == .absent && call.staysHere)
     }
 
     private func canServe(_ call: GroupCall, _ replica: ReplicaRole) -> Bool {

@@ -5,8 +5,11 @@
 open class GroupCall: @unchecked Sendable {
     /// How a command takes effect only once, although it is sent again.
     public enum Session {
-        /// In a session of this node or client, unless this node leads the group. Then no answer can get lost.
+        /// In a session of this node or client.
         case pooled
+        /// The same, unless this node leads the group. That is cheaper, but if it loses the lead just then, the outcome
+        /// may be unknown.
+        case pooledIfForwarded
         /// In the caller's own session. A reply that says that the key is locked ends the call, because the session
         /// remembers it.
         case given(SessionTag)

@@ -95,7 +95,7 @@ final class TransactionRun {
     private func session(of command: TransactionCommand) -> GroupCall.Session {
         if let session { return command.endsTransaction ? .given(session) : .none }
         // Like any other command to one group, it is repeated until its reply arrives.
-        if case .atomic = command { return .pooled }
+        if case .atomic = command { return isPatient ? .pooled : .pooledIfForwarded }
         return .none
     }
 

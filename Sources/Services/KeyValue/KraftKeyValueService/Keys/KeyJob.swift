@@ -41,7 +41,7 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
         // Each connection would keep the memory of its longest value.
         if command.count > 4 << 10 { encoded = ByteWriter() }
         keyspace.propose(
-            command, on: work.key.bytes, in: session.map { .given($0.tag) } ?? .pooled,
+            command, on: work.key.bytes, in: session.map { .given($0.tag) } ?? .pooledIfForwarded,
             timeout: timeout, self)
     }
 

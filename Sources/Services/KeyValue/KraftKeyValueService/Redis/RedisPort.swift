@@ -192,7 +192,9 @@ final class RedisPort: LoopServer, @unchecked Sendable {
         let route = Route(group: owners[group].group, epoch: owners[group].epoch)
         (job.needsLeader, job.isPatient) = (false, false)
         guard kind == .reads else {
-            keyspace.propose(call.payload, to: route, place: group, timeout: timeout, job)
+            keyspace.propose(
+                call.payload, to: route, place: group, in: .pooledIfForwarded, timeout: timeout, job
+            )
             return true
         }
         var consistency: ReadConsistency = isLocal ? .local : .lease
