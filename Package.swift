@@ -91,7 +91,6 @@ let package = Package(
         module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting"], busy),
         module("Sources/Values/KraftMachines", ["KraftBase", "CXXHash"], busy),
         module("Sources/Values/KraftEngine", ["KraftMachines", deque], engine),
-        module("Sources/Values/KraftDeprecated", ["KraftMachines"]),
         module("Sources/Values/KraftDirectory", ["KraftEngine"]),
         module("Sources/Values/KraftHTTP", []),
 
@@ -101,7 +100,7 @@ let package = Package(
         module(
             "Sources/Runtime/KraftMultiRaft",
             [
-                "KraftDirectory", "KraftKeyspaces", "KraftLoop", "KraftDeprecated",
+                "KraftDirectory", "KraftKeyspaces", "KraftLoop",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "Metrics", package: "swift-metrics"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),

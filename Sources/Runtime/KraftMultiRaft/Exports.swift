@@ -3,4 +3,4 @@
 @_exported import KraftRouting
 @_exported import RaftCore
 
-@_exported import typealias KraftDeprecated.CommittedBatch
+@_exported import typealias KraftDirectory.CommittedBatch
