@@ -184,7 +184,7 @@ let package = Package(
             swiftSettings: ours),
         .testTarget(
             name: "KraftMultiRaftTests",
-            dependencies: ["Kraft", "KraftMultiRaft", "KraftKeyValue", "KraftClient"],
+            dependencies: ["Kraft", "KraftKeyValue", "KraftClient", "KraftHarness"],
             exclude: ["README.md"], swiftSettings: waiting),
         .testTarget(
             name: "KraftClientTests",

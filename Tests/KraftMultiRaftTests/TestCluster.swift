@@ -1,5 +1,5 @@
 import Foundation
-import KraftLoop
+import KraftHarness
 import KraftMultiRaft
 import Logging
 import Synchronization
@@ -87,24 +87,15 @@ final class TestCluster: Sendable {
     /// Ports that are free, from below those that the system gives to outgoing connections, and from
     /// which other tests start nodes (20,000 and above): nobody takes them by chance meanwhile.
     static func freeAddresses(_ count: Int) async throws -> [NodeID: String] {
-        let loop = try EventLoop()
-        try loop.start()
-        let found = Found()
-        await withCheckedContinuation { continuation in
-            loop.execute {
-                while found.count < count {
-                    let address = "127.0.0.1:\(nextPort())"
-                    guard let parsed = NetworkAddress(address),
-                        let listener = try? TCPListener(loop, parsed, accept: { _ in nil })
-                    else { continue }
-                    listener.close()
-                    found.add(address)
-                }
-                loop.stop { continuation.resume() }
-            }
+        var addresses: [NodeID: String] = [:]
+        for _ in 0..<10_000 where addresses.count < count {
+            let port = nextPort()
+            guard let listener = Loopback.listen(on: UInt16(port)) else { continue }
+            close(listener)
+            addresses[NodeID(UInt32(addresses.count + 1))] = "127.0.0.1:\(port)"
         }
-        loop.join()
-        return found.addresses
+        try #require(addresses.count == count, "no free ports")
+        return addresses
     }
 
     private static func nextPort() -> Int {
@@ -178,16 +169,6 @@ final class TestCluster: Sendable {
 }
 
 private let portCounter = Atomic(0)
-
-private final class Found: Sendable {
-    private let list = Mutex([String]())
-    var count: Int { list.withLock { $0.count } }
-    func add(_ address: String) { list.withLock { $0.append(address) } }
-    var addresses: [NodeID: String] {
-        let pairs = list.withLock { $0.enumerated().map { (NodeID(UInt32($0 + 1)), $1) } }
-        return Dictionary(uniqueKeysWithValues: pairs)
-    }
-}
 
 /// Waits until something holds, by looking again and again; fails after half a minute.
 func eventually(

@@ -6,7 +6,10 @@ package enum Loopback {
     /// A listener that doesn't block. Port 0 picks a free port. Nil if the port is taken.
     package static func listen(on port: UInt16) -> Int32? {
         open(port, isBlocking: false) { descriptor, address, size in
-            bind(descriptor, address, size) == 0 && Foundation.listen(descriptor, 64) == 0
+            var one: Int32 = 1
+            setsockopt(
+                descriptor, SOL_SOCKET, SO_REUSEADDR, &one, socklen_t(MemoryLayout<Int32>.size))
+            return bind(descriptor, address, size) == 0 && Foundation.listen(descriptor, 64) == 0
         }
     }
 

@@ -1,3 +1,5 @@
+import Synchronization
+
 /// What a node is asked by whoever takes or restores a backup of many groups.
 enum BackupRequest: Codable, BinaryCodable, Sendable {
     /// The marks of the groups that the node leads.
@@ -113,36 +115,21 @@ func outcome<Value>(
 }
 
 extension Array where Element: Sendable {
-    /// Runs `body` for all elements, at most `limit` at a time. The results have the order of the
-    /// elements. After an error no more are begun.
+    /// Like `mapAtOnce`, but after an error no more elements are begun.
     package func map<Value: Sendable>(
         atOnce limit: Int, _ body: @escaping @Sendable (Element) async throws(KraftError) -> Value
     ) async throws(KraftError) -> [Value] {
-        try await withTaskGroup(of: (Int, Result<Value, KraftError>).self) {
-            tasks -> Result<[Value], KraftError> in
-            var values = [Value?](repeating: nil, count: count)
-            var failure: KraftError?
-            var begun = 0
-            var running = 0
-            while true {
-                while begun < count, running < limit, failure == nil {
-                    let (place, element) = (begun, self[begun])
-                    tasks.addTask {
-                        let result = await outcome { () async throws(KraftError) in
-                            try await body(element)
-                        }
-                        return (place, result)
-                    }
-                    (begun, running) = (begun + 1, running + 1)
-                }
-                guard let (place, result) = await tasks.next() else { break }
-                running -= 1
-                switch result {
-                case .success(let value): values[place] = value
-                case .failure(let error): failure = failure ?? error
-                }
+        let failure = Mutex<KraftError?>(nil)
+        let values = await mapAtOnce(limit: limit) { element -> Value? in
+            guard failure.withLock({ $0 == nil }) else { return nil }
+            do throws(KraftError) {
+                return try await body(element)
+            } catch {
+                failure.withLock { $0 = $0 ?? error }
+                return nil
             }
-            return failure.map { .failure($0) } ?? .success(values.compactMap { $0 })
-        }.get()
+        }
+        if let error = failure.withLock({ $0 }) { throw error }
+        return values.compactMap { $0 }
     }
 }
