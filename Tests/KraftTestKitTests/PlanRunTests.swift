@@ -27,8 +27,14 @@ import Testing
         #expect(sum(" done") > 0 && sum("killed") > 0)
         #expect(counts["nodes dead for good"] > 0 || _isDebugAssertConfiguration())
         // The two seeds of a debug build are too few for that.
-        for kind in ["split", "merge", "leave"] where PlanRunTests.count > 2 {
-            #expect(counts["\(kind) done"] > 0, "\(kind)")
+        let kinds = ["split", "merge", "leave", "create", "createKeyspace", "deleteKeyspace"]
+        let events = [
+            "automatic splits", "automatic merges", "slices after the first", "disks emptied",
+            "readmissions", "names used again", "deletions of groups", "keyspaces made again",
+            "writes to the second keyspace",
+        ]
+        for event in kinds.map({ "\($0) done" }) + events where PlanRunTests.count > 2 {
+            #expect(counts[event] > 0, "\(event)")
         }
     }
 

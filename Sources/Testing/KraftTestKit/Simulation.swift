@@ -19,7 +19,7 @@ import RaftCore
 public final class Simulation<Machine: StateMachine> {
     public let seed: UInt64
     public var options: SimulationOptions
-    public let groupNames: [GroupName]
+    public internal(set) var groupNames: [GroupName]
     /// The invariants that were broken so far. The first violation stops the simulation.
     @exclusivity(unchecked) public internal(set) var violations: [Violation] = []
     private var isApplying = false
@@ -312,6 +312,8 @@ struct GroupWish {
     /// Incremented each time the group is created again.
     var incarnation: UInt64 = 1
     var isWanted = true
+    /// Whether a split may give its name to another group after it was removed.
+    var isReusable = false
     /// Whether a change of its members was requested.
     var isChanged = false
     /// The oracles' number for this incarnation, once a node has created it.

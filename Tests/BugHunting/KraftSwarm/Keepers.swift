@@ -4,66 +4,66 @@ import KraftRouting
 import KraftTestKit
 import RaftCore
 
-/// What the nodes of a `PlanRun` do about the directory, as `DirectoryKeeper` does it on real nodes: they tell
-/// the directory's leader about their groups, take over its table, and delete groups that were removed.
+/// The shell around each node's `Conductor` in a `PlanRun`. It carries the effects out, and decides nothing.
 ///
-/// The directory's leader also carries out what the steward says, one errand after the other. It is killed now
-/// and then before, during and after each kind of errand.
+/// The directory's leader is killed now and then before, during and after each kind of effect.
 final class Keepers {
     /// What a node has in memory.
-    private struct Desk {
-        var table = DirectoryTable()
-        /// Only on the directory's leader.
-        var office: Office?
-    }
-
-    private struct Office {
-        var term: Term
-        var steward: Steward
-        /// The last errands aren't all done.
+    private final class Desk {
+        let node: NodeID
+        var conductor = Conductor()
+        /// A round is under way.
         var isBusy = false
+
+        init(_ node: NodeID) { self.node = node }
     }
 
     static let directory = GroupName.directory.string
-    /// The steward's time passes so many times as fast, because a run would take minutes otherwise.
+    /// The conductors' time passes so many times as fast, because a run would take minutes otherwise.
     private static let haste: UInt64 = 5
     /// How long the directory or a group may take to answer.
     private static let patience = Nanoseconds.milliseconds(500)
+    /// A command of the log stands for so much data.
+    private static let commandSize = Conductor.Size(keyCount: 500, byteCount: 128)
+    private static let commandsPerSlice = 8
 
     private let simulation: Simulation<ClusterMachine>
     /// As the cluster was founded.
     private let router: Router
-    private let policy: PlacementPolicy
+    private let serves: (NodeID) -> [GroupName]
     private let datacenterCount: Int
     private var random: SeededRandom
     private var desks: [Desk]
     /// Nodes that haven't joined the cluster yet, or have left it.
     private(set) var outsiders: [NodeID]
-    private(set) var counts = Counts(Keepers.deaths)
+    private(set) var counts = Counts(
+        ["automatic splits", "automatic merges", "slices after the first", "readmissions"]
+            + Keepers.deaths)
     /// Of 1,000 moments, at how many the directory's leader is killed.
     private let deathPermille: Int
     private var deathsLeft = 8
     private var lastNumber: UInt64 = 0
     /// When something was last to be done, and what.
     private(set) var lastErrand = (time: Nanoseconds.zero, what: "nothing")
+    /// The newest table that any node has had.
+    private(set) var newest = DirectoryTable()
+    /// Sees the groups of a node at each of its rounds.
+    var watch: (NodeID, [GroupStatus]) -> Void = { _, _ in }
 
     init(
-        _ simulation: Simulation<ClusterMachine>, _ router: Router, _ policy: PlacementPolicy,
-        outsiders: [NodeID], random: SeededRandom
+        _ simulation: Simulation<ClusterMachine>, _ router: Router, outsiders: [NodeID],
+        random: SeededRandom, serves: @escaping (NodeID) -> [GroupName]
     ) {
         var random = random
         datacenterCount = random.number(in: 1...3)
         deathPermille = random.pick(0, 30, 100, 300)
-        self.random = random
-        self.simulation = simulation
-        self.router = router
-        self.policy = policy
-        self.outsiders = outsiders
-        desks = simulation.nodeIDs.map { _ in Desk() }
+        (self.random, self.simulation, self.router) = (random, simulation, router)
+        (self.outsiders, self.serves) = (outsiders, serves)
+        desks = simulation.nodeIDs.map(Desk.init)
     }
 
     func start() {
-        for node in simulation.nodeIDs { work(on: node) }
+        for node in simulation.nodeIDs { tick(node) }
     }
 
     /// From now on, nobody kills the directory's leader.
@@ -71,7 +71,7 @@ final class Keepers {
 
     func join(_ node: NodeID) { outsiders.removeAll { $0 == node } }
 
-    private func place(of node: NodeID) -> Int { Int(node.rawValue) - 1 }
+    private func desk(of node: NodeID) -> Desk { desks[Int(node.rawValue) - 1] }
     private var now: Instant { Instant(nanoseconds: simulation.now.rawValue * Keepers.haste) }
 
     // MARK: Looking
@@ -83,175 +83,122 @@ final class Keepers {
         }
     }
 
-    /// What a node knows from the table about the keyspace.
-    func claims(on node: NodeID) -> [Claim] {
-        desks[place(of: node)].table.claims(of: DirectoryEntries.keyspace)
-    }
+    func conductor(of node: NodeID) -> Conductor { desk(of: node).conductor }
 
-    /// Whether all nodes of the cluster, except a dead one, have this version of the table.
-    func isKnown(_ version: Epoch, except dead: NodeID?) -> Bool {
-        simulation.nodeIDs.allSatisfy {
-            outsiders.contains($0) || $0 == dead || desks[place(of: $0)].table.version == version
+    // MARK: Rounds
+
+    private func tick(_ node: NodeID) {
+        let pause = Conductor.tick.rawValue / Keepers.haste
+        simulation.after(Nanoseconds(random.number(in: pause...pause * 2))) { [self] in
+            // What a dead node had in memory is gone.
+            if !simulation.isRunning(node) { desks[Int(node.rawValue) - 1] = Desk(node) }
+            look(desk(of: node))
+            tick(node)
         }
     }
 
-    /// What a plan waits for, as the directory's leader says it.
-    func reason(for plan: KraftDirectory.Plan, in directory: Directory) -> String {
-        let office = simulation.leader(of: Keepers.directory).flatMap {
-            desks[place(of: $0)].office
+    private func look(_ desk: Desk) {
+        let node = desk.node
+        let replica = simulation.machine(of: Keepers.directory, on: node)?.directory
+        guard let format = simulation.format(on: node), !desk.isBusy, !simulation.isPaused(node),
+            !outsiders.contains(node),
+            desk.conductor.isDue(at: now, replicaVersion: replica?.table.version)
+        else { return }
+        var peers = simulation.peers(of: node)
+        for place in peers.indices { peers[place].hasLeft = outsiders.contains(peers[place].node) }
+        var seen = Conductor.Observation(
+            node: node, address: "node-\(node)",
+            datacenter: "dc\(Int(node.rawValue) % datacenterCount)", format: format, hasRoom: true,
+            peers: peers,
+            groups: simulation.groupNames.compactMap { simulation.status(of: $0.string, on: node) })
+        (seen.serves, seen.router) = (serves(node), router)
+        for group in seen.groups where group.role == .leader {
+            let count = simulation.machine(of: group.name.string, on: node)?.log.ids.count ?? 0
+            seen.sizes[group.name] = .init(
+                keyCount: count * Keepers.commandSize.keyCount,
+                byteCount: count * Keepers.commandSize.byteCount)
         }
-        guard let office else { return "the directory's leader to know the cluster" }
-        return directory.nextAction(for: plan, office.steward.reports).waitsFor ?? "nothing"
+        watch(node, seen.groups)
+        desk.isBusy = true
+        run(desk.conductor.look(seen, at: now)[...], desk)
     }
 
-    // MARK: Each node
-
-    private func work(on node: NodeID) {
-        simulation.after(.milliseconds(random.number(in: 150...250))) { [self] in
-            look(on: node)
-            work(on: node)
-        }
-    }
-
-    private func look(on node: NodeID) {
-        let place = place(of: node)
-        guard simulation.isRunning(node) else {
-            // What it had in memory is gone.
-            desks[place] = Desk()
+    /// Carries effects out one after the other, unless the node dies.
+    private func run(_ effects: ArraySlice<Conductor.Effect>, _ desk: Desk) {
+        let node = desk.node
+        guard let effect = effects.first, simulation.isRunning(node), self.desk(of: node) === desk
+        else {
+            desk.isBusy = false
             return
         }
-        guard !simulation.isPaused(node), !outsiders.contains(node) else { return }
-        let groups = simulation.groupNames.compactMap {
-            simulation.status(of: $0.string, on: node)
+        func next(_ more: [Conductor.Effect] = []) { run(effects.dropFirst() + more, desk) }
+        switch effect {
+        case .report(let bytes):
+            return send(bytes, from: node) { next(desk.conductor.take(answer: $0)) }
+        case .readDirectory:
+            simulation.read(
+                on: node, group: Keepers.directory, .directory, timeout: Keepers.patience
+            ) {
+                [self] outcome in
+                var directory: Directory?
+                if case .done(_, .directory(let read)) = outcome { directory = read }
+                next(desk.conductor.take(directory, at: now))
+            }
+            return
+        case .propose(let command): return record(command, desk) { next() }
+        case .expel(let leaver, let command):
+            if !outsiders.contains(leaver) { outsiders.append(leaver) }
+            guard !dies(node, .after, Keepers.expulsion) else {
+                desk.isBusy = false
+                return
+            }
+            return record(command, desk) { next() }
+        case .readmit(let stranger):
+            counts.count("readmissions")
+            simulation.readmit(stranger.node, store: stranger.store, on: node)
+        case .order(let orders):
+            for order in orders where !give(order, on: node) { break }
+        case .found(let name, _, let voters): simulation.found(name, voters: voters, on: node)
+        case .delete(let name, let id, let isReplaced):
+            guard simulation.status(of: name.string, on: node)?.id == id else { break }
+            simulation.removeGroup(name.string, on: node, isReplaced: isReplaced)
+        case .learn(let table): if table.version > newest.version { newest = table }
+        case .log(let reason): simulation.note(reason)
+        case .close, .limitMigrations, .leaders: break
         }
-        let news = news(of: groups, on: node)
-        let directory = groups.first { $0.name == .directory }
-        if let directory, directory.role == .leader {
-            lead(news, on: node, directory.term)
-        } else {
-            desks[place].office = nil
-            tell(news, from: node)
-        }
-        for group in groups where desks[place].table.isRemoved(group.id) {
-            simulation.removeGroup(group.name.string, on: node)
-        }
+        next()
     }
 
-    private func news(of groups: [GroupStatus], on node: NodeID) -> NodeNews {
-        NodeNews(
-            NodeReport(node, groups: groups.map(\.name)),
-            groups.filter { $0.role == .leader || $0.leader.isNone }.map { group in
-                var report = GroupReport(group)
-                report.givesTo = group.handsOver.map { handOver in
-                    groups.first { $0.id == handOver.to }?.name ?? group.name
-                }
-                report.isDivisible = middle(of: group.name.string, on: node) != nil
-                return report
-            })
-    }
-
-    /// Tells the directory's leader, which answers with the changes of the table.
-    private func tell(_ news: NodeNews, from node: NodeID) {
+    /// Brings a report to the directory's leader, and its answer back. Both take time.
+    private func send(_ report: [UInt8], from node: NodeID, then: @escaping ([UInt8]?) -> Void) {
         guard let leader = simulation.leader(of: Keepers.directory),
             simulation.peers(of: node).contains(where: { $0.node == leader && $0.isAlive })
-        else { return }
-        let (here, there) = (place(of: node), place(of: leader))
+        else { return then(nil) }
         simulation.after(.microseconds(random.number(in: 100...20_000))) { [self] in
-            guard simulation.isRunning(leader), !simulation.isPaused(leader),
-                desks[there].office != nil
-            else { return }
-            desks[there].office?.steward.take(news.node, news.groups, at: now)
-            let changes = desks[there].table.changes(since: desks[here].table.version)
-            // If the changes don't fit, the whole table comes next time.
-            if !desks[here].table.take(changes) { desks[here].table = DirectoryTable() }
-        }
-    }
-
-    // MARK: The directory's leader
-
-    private func lead(_ news: NodeNews, on node: NodeID, _ term: Term) {
-        let place = place(of: node)
-        if desks[place].office?.term != term {
-            desks[place].office = Office(term: term, steward: Steward(now: now))
-        }
-        guard desks[place].office?.isBusy == false else { return }
-        desks[place].office?.isBusy = true
-        desks[place].office?.steward.take(news.node, news.groups, at: now)
-        for peer in simulation.peers(of: node)
-        where peer.isAlive && !outsiders.contains(peer.node) {
-            desks[place].office?.steward.hear(peer.node, at: now)
-        }
-        simulation.read(
-            on: node, group: Keepers.directory, .directory, timeout: Keepers.patience
-        ) { [self] outcome in
-            guard isInOffice(node, term) else { return }
-            if case .done(_, .directory(let directory)) = outcome {
-                arrange(directory, on: node, term)
-            } else {
-                desks[place].office?.isBusy = false
+            guard simulation.isRunning(leader), !simulation.isPaused(leader) else {
+                return then(nil)
             }
+            let answer = try? desk(of: leader).conductor.answer(report: report, at: now)
+            simulation.after(.microseconds(random.number(in: 100...20_000))) { then(answer) }
         }
     }
 
-    private func isInOffice(_ node: NodeID, _ term: Term) -> Bool {
-        simulation.isRunning(node) && desks[place(of: node)].office?.term == term
-    }
-
-    private func arrange(_ directory: Directory, on node: NodeID, _ term: Term) {
-        let place = place(of: node)
-        desks[place].table = directory.table
-        var errands = Steward.Errands()
-        errands.commands = entries(missingIn: directory, on: node)
-        // What the steward decides depends on these.
-        if errands.commands.isEmpty,
-            let next = desks[place].office?.steward.next(directory, at: now)
-        {
-            errands = next
-        }
-        for reason in errands.reasons { simulation.note(reason) }
-        if let what = errands.orders.first.map({ "\($0)" })
-            ?? errands.commands.first.map({ "\($0)" })
-        {
-            lastErrand = (simulation.now, what)
-        }
-        record(errands.commands[...], then: errands.orders, directory, on: node, term)
-    }
-
-    private func entries(missingIn directory: Directory, on node: NodeID) -> [DirectoryCommand] {
-        let reports = desks[place(of: node)].office?.steward.reports ?? Reports()
-        let nodes = simulation.nodeIDs.map { id in
-            DirectoryEntries.Node(
-                id: id, address: "node-\(id)", http: "",
-                datacenter: "dc\(Int(id.rawValue) % datacenterCount)",
-                hasLeft: outsiders.contains(id), hasReported: reports.node(id) != nil)
-        }
-        var entries = DirectoryEntries.missing(in: directory, nodes, reports, router)
-        // As an operator would do when the cluster is founded.
-        if directory.table.policy != policy { entries.append(.setPolicy(policy)) }
-        return entries
-    }
-
-    /// Records the commands one after the other, then gives the orders.
-    private func record(
-        _ commands: ArraySlice<DirectoryCommand>, then orders: [Action.Order],
-        _ directory: Directory, on node: NodeID, _ term: Term
-    ) {
-        guard let command = commands.first else {
-            for order in orders { guard give(order, on: node) else { return } }
-            desks[place(of: node)].office?.isBusy = false
+    private func record(_ command: DirectoryCommand, _ desk: Desk, then: @escaping () -> Void) {
+        let node = desk.node
+        lastErrand = (simulation.now, "\(command)")
+        guard !dies(node, .before, command.step) else {
+            desk.isBusy = false
             return
         }
-        guard !dies(node, .before, command.step) else { return }
-        if case .end(let id, .done) = command, case .leave(let leaver)? = directory.plan(id)?.goal,
-            !outsiders.contains(leaver)
-        {
-            // It has no replicas any more. Nobody talks to it from now on.
-            outsiders.append(leaver)
-            guard !dies(node, .after, Keepers.expulsion) else { return }
-        }
-        propose(command, on: node) { [self] _ in
-            guard isInOffice(node, term), !dies(node, .after, command.step) else { return }
-            record(commands.dropFirst(), then: orders, directory, on: node, term)
+        propose(command, on: node) { [self] reply in
+            if case .begin(let goal) = command, case .done? = reply {
+                counts.count("automatic \(goal.kind)s")
+            }
+            if simulation.isRunning(node), dies(node, .after, command.step) {
+                desk.isBusy = false
+                return
+            }
+            then()
         }
         _ = dies(node, .during, command.step)
     }
@@ -271,80 +218,100 @@ final class Keepers {
 
     // MARK: Orders
 
-    /// Returns false if the node dies before it can go on.
+    /// Sends an order to any node that has its groups. Returns false if the sender dies meanwhile.
     private func give(_ order: Action.Order, on node: NodeID) -> Bool {
+        lastErrand = (simulation.now, "\(order)")
         guard !dies(node, .before, order.step) else { return false }
-        guard let request = carryOut(order) else { return true }
-        watch(request) { [self] in _ = dies(node, .after, order.step) }
+        let hosts = simulation.nodeIDs.filter {
+            !outsiders.contains($0) && statuses(of: order.groups, on: $0) != nil
+        }
+        guard let host = random.element(hosts) else { return true }
+        carryOut(OrderRun(order), desk(of: host)) { [self] in _ = dies(node, .after, order.step) }
         return !dies(node, .during, order.step)
     }
 
-    private func watch(_ request: RequestID, then: @escaping () -> Void) {
-        simulation.after(.milliseconds(5)) { [self] in
-            if simulation.isEnded(request) { then() } else { watch(request, then: then) }
-        }
+    /// Nil unless the node is at work and has all these groups.
+    private func statuses(of groups: [GroupName], on node: NodeID) -> [GroupStatus]? {
+        let found = groups.compactMap { simulation.status(of: $0.string, on: node) }
+        return found.count == groups.count && !simulation.isPaused(node) ? found : nil
     }
 
-    /// Asks the group's leader, or a node that has both groups. Nil if nobody can be asked. The steward gives
-    /// orders without an effect again.
-    private func carryOut(_ order: Action.Order) -> RequestID? {
-        let name = order.group.string
-        let leader = simulation.leader(of: name)
-        switch order {
-        case .change(_, let change):
-            return leader.map {
-                simulation.changeMembers(of: name, change, on: $0, timeout: Keepers.patience)
+    private func carryOut(_ run: OrderRun, _ desk: Desk, then: @escaping () -> Void) {
+        let (node, name, time) = (desk.node, run.order.group.string, Keepers.patience)
+        guard self.desk(of: node) === desk, let groups = statuses(of: run.order.groups, on: node),
+            let step = try? run.next(groups, firstPart: router.part(of:))
+        else { return }
+        let request: RequestID
+        switch step {
+        case .track(let group, let part, let epoch):
+            let request = simulation.own(part, by: group.string, at: epoch, on: node, timeout: time)
+            return after(request) { [self] in
+                if simulation.isDone(request) { carryOut(run, desk, then: then) }
             }
-        case .transfer(_, _, let heir):
-            return leader.map {
-                simulation.transfer(name, to: heir, on: $0, timeout: Keepers.patience)
-            }
-        case .split(_, let position, let child):
-            guard let leader, let child else { return nil }
-            return split(name, at: position, into: child.string, on: leader)
-        case .merge(_, let receiver): return move(nil, from: name, to: receiver.string)
-        case .move(let part, _, let receiver):
-            return move(part, from: name, to: receiver.string)
-        // The steward turns it into a command.
-        case .remove, .own, .carve: return nil
+        case .findMiddle(let part):
+            var run = run
+            let keys = keys(in: part, of: name, on: node)
+            guard (try? run.take(middle: keys.count > 1 ? keys[keys.count / 2] : nil)) != nil
+            else { return }
+            return carryOut(run, desk, then: then)
+        case .change(let change):
+            request = simulation.changeMembers(of: name, change, on: node, timeout: time)
+        case .transfer(let heir):
+            request = simulation.transfer(name, to: heir, on: node, timeout: time)
+        case .own(let part, let epoch, let least):
+            request = simulation.own(
+                part, by: name, at: epoch, atLeast: least, on: node, timeout: time)
+        case .split(let part, let child, let epoch):
+            simulation.allow(child)
+            request = simulation.split(
+                name, off: part, into: child.string, at: epoch, on: node, timeout: time)
+        case .move(let part, _):
+            let borders = keys(in: part, of: name, on: node).enumerated()
+                .filter { ($0.offset + 1) % Keepers.commandsPerSlice == 0 }.map(\.element)
+            let slices = try? SlicedMove(
+                part, from: groups[0], to: groups[1], borders: borders,
+                until: now + OrderRun.moveTime)
+            if let slices { move(slices, run.order.groups, desk, then: then) }
+            return
         }
+        after(request, then)
     }
 
-    /// - `position`: nil for the median.
-    private func split(
-        _ name: String, at position: [UInt8]?, into child: String, on leader: NodeID
-    ) -> RequestID? {
-        guard let (owned, epoch) = simulation.owned(by: name, on: leader),
-            let start = position ?? middle(of: name, on: leader),
-            let rest = KeyPart(.key, from: start),
-            case let part = owned.intersection(rest), !part.isEmpty, part != owned
-        else { return nil }
-        return simulation.split(
-            name, off: part, into: child, at: epoch, on: leader, timeout: Keepers.patience)
-    }
-
-    /// Nil if the group has too few keys to be split there.
-    private func middle(of name: String, on node: NodeID) -> [UInt8]? {
-        let ids = simulation.machine(of: name, on: node)?.log.ids ?? []
-        return ids.count > 1 ? AuditLog.key(of: ids.sorted()[ids.count / 2]) : nil
-    }
-
-    /// - `part`: nil for all keys.
     private func move(
-        _ part: KeyPart?, from giver: String, to receiver: String
-    ) -> RequestID? {
-        var nodes = simulation.nodeIDs
-        random.shuffle(&nodes)
-        for node in nodes {
-            guard let (owned, epoch) = simulation.owned(by: giver, on: node),
-                let (_, receiverEpoch) = simulation.owned(by: receiver, on: node),
-                case let part = part?.intersection(owned) ?? owned, !part.isEmpty
-            else { continue }
-            return simulation.give(
-                part, of: giver, at: epoch, to: receiver, at: receiverEpoch, on: node,
-                timeout: Keepers.patience)
+        _ slices: SlicedMove, _ names: [GroupName], _ desk: Desk, then: @escaping () -> Void
+    ) {
+        var slices = slices
+        guard self.desk(of: desk.node) === desk, let groups = statuses(of: names, on: desk.node),
+            let step = try? slices.next(groups[0], groups[1], at: now)
+        else { return }
+        switch step {
+        case .done: then()
+        case .wait(let pause, _):
+            simulation.after(pause) { [self] in move(slices, names, desk, then: then) }
+        case .give(let part):
+            let request = simulation.give(
+                part, of: names[0].string, at: groups[0].epoch, to: names[1].string,
+                at: groups[1].epoch, on: desk.node, timeout: Keepers.patience)
+            after(request) { [self] in
+                if simulation.isDone(request) {
+                    if slices.percent > 0 { counts.count("slices after the first") }
+                    slices.gave()
+                }
+                move(slices, names, desk, then: then)
+            }
         }
-        return nil
+    }
+
+    /// Ascending.
+    private func keys(in part: KeyPart, of name: String, on node: NodeID) -> [[UInt8]] {
+        let ids = simulation.machine(of: name, on: node)?.log.ids ?? []
+        return ids.sorted().map(AuditLog.key(of:)).filter { part.contains($0) }
+    }
+
+    private func after(_ request: RequestID, _ then: @escaping () -> Void) {
+        simulation.after(SlicedMove.pollTime) { [self] in
+            if simulation.isEnded(request) { then() } else { after(request, then) }
+        }
     }
 
     // MARK: Deaths

@@ -9,20 +9,32 @@ import RaftCore
 ///
 /// In the end all plans must have ended, and the steward must have nothing left to do. Each group must have its
 /// replicas on nodes that are there for it, each key one owner, and all groups together what clients were told.
-/// In some seeds a node dies for good, and all this must hold without it.
+/// In some seeds a node dies for good, and all this must hold without it. In others a node's disk is emptied.
+///
+/// The cluster is founded with one keyspace. The operator creates and deletes a second one, `books`.
 package final class PlanRun {
     private let plan: KraftTestKit.Plan
     private let simulation: Simulation<ClusterMachine>
     private let injector: FaultInjector<ClusterMachine>
     private let keepers: Keepers
-    /// As the cluster was founded, and as clients know it.
-    private let firstRouter: Router
-    private var router: Router
+    private let policy: PlacementPolicy
+    private let booksRouter: Router
+    private let clients: [PlanClients]
     private var random: SeededRandom
     private var counts = Counts(
-        ["writes", "joins", "nodes dead for good"]
+        [
+            "writes", "joins", "nodes dead for good", "disks emptied", "names used again",
+            "deletions of groups", "keyspaces made again", "writes to the second keyspace",
+        ]
             + Goal.Kind.allCases.flatMap { kind in PlanRun.ends.map { "\(kind) \($0)" } })
     private var usedNames: Int
+    private var reusedNames: Set<GroupName> = []
+    /// The epochs that were seen of each group with a name.
+    private var epochs: [GroupName: [GroupID: ClosedRange<Epoch>]] = [:]
+    /// A node whose program lacks the second keyspace.
+    private let stranger: NodeID?
+    /// Whether a node loses its data, by its death or its disk.
+    private let hasLoss: Bool
     private var isStopped = false
     /// A node that is away until the faults end, so that its replicas are replaced.
     private var absentee: NodeID?
@@ -31,18 +43,23 @@ package final class PlanRun {
     private var hasSentNodeAway = false
     /// Before that the steward may have been quiet only because it couldn't work.
     private var calmBegan = Nanoseconds.zero
-    private var lastID: UInt64 = 0
-    private var acknowledged: [UInt64] = []
 
-    /// Of the keyspace's groups, and of those to come.
-    private static let names = (0..<24).compactMap { GroupName("part-\($0)") }
+    private static let books = name("books")
     private static let ends = ["begun", "done", "cancelled", "failed"]
-    private static let clientCount = 3
     /// How many nodes the plans need that are left in the end. No group wants more replicas.
     private static let leastNodes = 3
     /// If the steward orders nothing for this long, it has nothing left to do. It repeats an order without
     /// effect after two seconds of the simulation.
     private static let quietTime = Nanoseconds.seconds(3)
+
+    private static func name(_ text: String) -> GroupName {
+        guard let name = GroupName(text) else { preconditionFailure("illegal name: \(text)") }
+        return name
+    }
+
+    static func keyspace(of group: GroupName) -> GroupName {
+        group.string.hasPrefix("\(books).") ? books : DirectoryEntries.keyspace
+    }
 
     public init(seed: UInt64, log: ((String) -> Void)? = nil) {
         var random = SeededRandom(seed: seed, stream: 4_000)
@@ -51,27 +68,36 @@ package final class PlanRun {
         plan.duration = min(plan.duration, .seconds(6))
         plan.options.limits.commandSizeBytes = random.pick(2 << 10, 12 << 10)
         plan.faults.removeAll { !$0.fault.isOfKeyspaces }
-        let first = Array(PlanRun.names.prefix(random.number(in: 1...4)))
+        let first = (0..<random.number(in: 1...4)).map { PlanRun.name("part-\($0)") }
         // Faults concern these and the directory. The others don't exist in the beginning.
         plan.groups = first.count + 1
         let router = PlanRun.router(first)
         simulation = Simulation(
             seed: seed, nodes: plan.nodes,
-            groups: [Keepers.directory] + PlanRun.names.map(\.string), options: plan.options,
+            groups: [Keepers.directory] + first.map(\.string), options: plan.options,
             voters: { $0 == .directory || first.contains($0) ? [1, 2, 3] : [] },
             makeMachine: { ClusterMachine(isDirectory: $0 == .directory) })
         simulation.log = log
         simulation.bootCrashPermille = plan.bootCrashPermille
         injector = FaultInjector(simulation, plan)
         var policy = PlacementPolicy()
-        policy.isDividing = false
+        policy.isDividing = random.chance(500)
+        (policy.splitSizeBytes, policy.mergeAfter) = (4 << 10, .seconds(3))
         policy.replaceAfter = random.pick(.seconds(10), .seconds(300))
         death = PlanRun.death(seed: seed, plan)
-        if death != nil { policy.replaceAfter = min(policy.replaceAfter, .seconds(40)) }
+        hasLoss = death != nil || seed % 4 == 1
+        let stranger = !hasLoss && plan.nodes > 4 ? simulation.nodeIDs.last : nil
+        if hasLoss { policy.replaceAfter = min(policy.replaceAfter, .seconds(40)) }
         keepers = Keepers(
-            simulation, router, policy, outsiders: simulation.nodeIDs.filter { $0 > 3 },
-            random: SeededRandom(seed: seed, stream: 4_001))
-        (self.plan, firstRouter, self.router, self.random) = (plan, router, router, random)
+            simulation, router, outsiders: simulation.nodeIDs.filter { $0 > 3 },
+            random: SeededRandom(seed: seed, stream: 4_001)
+        ) { [DirectoryEntries.keyspace] + ($0 == stranger ? [] : [PlanRun.books]) }
+        booksRouter = PlanRun.router((1...2).map { PlanRun.name("\(PlanRun.books).\($0)") })
+        clients = [
+            PlanClients(DirectoryEntries.keyspace, number: 0, router, simulation, keepers),
+            PlanClients(PlanRun.books, number: 1, booksRouter, simulation, keepers),
+        ]
+        (self.plan, self.policy, self.stranger, self.random) = (plan, policy, stranger, random)
         usedNames = first.count
     }
 
@@ -102,7 +128,7 @@ package final class PlanRun {
 
     public func run() -> SeedReport {
         keepAlive()
-        account()
+        keepers.watch = { [unowned self] in watch($0, $1) }
         keepers.start()
         injector.start()
         operate()
@@ -111,12 +137,18 @@ package final class PlanRun {
             counts.count("nodes dead for good")
             simulation.after(death.time) { [self] in simulation.destroy(death.node) }
         }
-        for _ in 0..<PlanRun.clientCount { act() }
+        if hasLoss, death == nil { emptyDisk(of: random.pick(1, 2, 3)) }
+        for keyspace in [0, 0, 0, 1] { clients[keyspace].act() }
         simulation.run(for: plan.duration)
         calmDown()
         judge()
         for plan in keepers.table.map({ Array($0.plans) }) ?? [] { count(plan) }
-        counts.count("writes", acknowledged.count)
+        counts.count("writes", clients[0].acknowledged.count)
+        counts.count("writes to the second keyspace", clients[1].acknowledged.count)
+        counts.count("names used again", epochs.values.count { $0.count > 1 })
+        if keepers.newest.keyspace(PlanRun.books)?.firstEpoch ?? .first > .first {
+            counts.count("keyspaces made again")
+        }
         counts += keepers.counts
         let report = SeedReport(simulation, counts)
         simulation.close()
@@ -143,29 +175,51 @@ package final class PlanRun {
 
     private func sendAway(_ node: NodeID) {
         simulation.after(.milliseconds(random.number(in: 500...2_000))) { [self] in
-            guard !isStopped else { return }
+            guard simulation.now < plan.duration else { return }
             absentee = node
             simulation.crash(node)
         }
     }
 
-    /// The first groups begin to keep track of their keys. Before that, none can move.
-    private func account() {
-        simulation.after(.milliseconds(200)) { [self] in
-            for (group, part) in firstRouter.parts {
-                guard let leader = simulation.leader(of: group.string),
-                    simulation.owned(by: group.string, on: leader) == nil
-                else { continue }
-                simulation.own(part, by: group.string, on: leader)
+    private func emptyDisk(of node: NodeID) {
+        simulation.after(.milliseconds(random.number(in: 300...1_500))) { [self] in
+            guard !isStopped else { return }
+            if simulation.emptyDisk(of: node) {
+                counts.count("disks emptied")
+            } else {
+                emptyDisk(of: node)
             }
-            account()
+        }
+    }
+
+    /// What must hold at all times: a name and an epoch mean one group, and a node has only replicas
+    /// that its program can open.
+    private func watch(_ node: NodeID, _ groups: [GroupStatus]) {
+        for group in groups {
+            if node == stranger, PlanRun.keyspace(of: group.name) == PlanRun.books {
+                simulation.report((.interface, "node \(node) can't open \(group.name), but has it"))
+            }
+            guard group.owned != nil else { continue }
+            let old = epochs[group.name]?[group.id] ?? group.epoch...group.epoch
+            let seen = min(old.lowerBound, group.epoch)...max(old.upperBound, group.epoch)
+            epochs[group.name, default: [:]][group.id] = seen
+            if epochs[group.name]?.contains(where: {
+                // The later group must have the later epochs, or routers wouldn't learn of it.
+                $0.key != group.id
+                    && ($0.value.overlaps(seen)
+                        || $0.value.lowerBound > seen.upperBound
+                            && keepers.newest.isRemoved($0.key)
+                            && keepers.newest.group(group.name)?.id == group.id)
+            }) == true {
+                simulation.report((.ownership, "\(group.name) has the epochs of an earlier group"))
+            }
         }
     }
 
     // MARK: The operator
 
     private func operate() {
-        simulation.after(.milliseconds(random.number(in: 50...500))) { [self] in
+        simulation.after(.milliseconds(random.number(in: 20...250))) { [self] in
             guard !isStopped else { return }
             if let directory = keepers.table,
                 directory.table.keyspace(DirectoryEntries.keyspace) != nil
@@ -177,8 +231,15 @@ package final class PlanRun {
     }
 
     private func operate(_ directory: Directory) {
+        let table = directory.table
+        // As an operator would do when the cluster is founded.
+        if table.policy != policy { propose(.setPolicy(policy)) }
+        if table.keyspace(PlanRun.books) == nil, random.chance(500) {
+            let new = NewKeyspace(PlanRun.books, first: booksRouter, settings: settings())
+            propose(.begin(.createKeyspace(new)))
+        }
         let command: DirectoryCommand?
-        switch random.below(12) {
+        switch random.below(16) {
         case 0:
             if let node = random.element(keepers.outsiders) { join(node, directory) }
             return
@@ -188,13 +249,44 @@ package final class PlanRun {
         case 2:
             let plan = random.element(directory.plans.filter(\.isRunning))
             command = plan.map { .end($0.id, .cancelled) }
+        case 3:
+            command = random.element(table.keyspaces.map(\.name)).map {
+                .setKeyspace($0, settings())
+            }
+        case 4 where random.chance(500): command = .begin(.deleteKeyspace(PlanRun.books))
+        case 5:
+            let home = "dc\(random.below(3))"
+            command = random.element(table.groups.map(\.name)).map { .setHome($0, home) }
         default: command = goal(for: directory).map { .begin($0) }
         }
         if let command { propose(command) }
     }
 
+    /// With the larger size, groups that were split by themselves are merged again.
+    private func settings() -> KeyspaceSettings {
+        KeyspaceSettings(
+            copies: hasLoss ? nil : random.pick(nil, 2, 3),
+            splitSizeBytes: random.pick(2 << 10, 1 << 20), isDividing: random.pick(nil, true))
+    }
+
+    /// For a group that is split off another one: that of a removed group, if there is one.
+    private func newName(besides other: GroupName, _ table: DirectoryTable) -> GroupName {
+        let isBook = PlanRun.keyspace(of: other) == PlanRun.books
+        let free = simulation.groupNames.first { name in
+            !isBook && name.string.hasPrefix("part-") && table.group(name) == nil
+                && table.wasRemoved(name) && !reusedNames.contains(name)
+        }
+        usedNames += 1
+        let name =
+            free ?? PlanRun.name(isBook ? "\(PlanRun.books).0.\(usedNames)" : "part-\(usedNames)")
+        if free != nil { reusedNames.insert(name) }
+        return name
+    }
+
     private func propose(_ command: DirectoryCommand) {
-        guard let leader = simulation.leader(of: Keepers.directory) else { return }
+        guard let leader = simulation.leader(of: Keepers.directory),
+            let format = simulation.format(on: leader), command.format <= format
+        else { return }
         simulation.note("an operator wants: \(command)")
         keepers.propose(command, on: leader) { _ in }
     }
@@ -218,27 +310,47 @@ package final class PlanRun {
         guard let node = random.element(active), let owner = random.element(owners),
             let group = random.element(table.groups.map(\.name))
         else { return nil }
-        switch random.below(10) {
-        case 0, 1, 2:
-            guard usedNames < PlanRun.names.count else { return nil }
-            usedNames += 1
+        let keyspace = PlanRun.keyspace(of: owner)
+        let others = owners.filter { PlanRun.keyspace(of: $0) == keyspace }
+        let borders = [random.next(), random.next()].sorted().map { AuditLog.key(of: $0) }
+        let range = KeyPart(.key, from: borders[0], to: borders[1])
+        switch random.below(13) {
+        case 0, 1:
             let key = AuditLog.key(of: random.next())
             let isThere = table.group(owner)?.part?.contains(position: key) ?? false
-            return .split(owner, at: isThere ? key : nil, into: PlanRun.names[usedNames - 1])
-        case 3: return .merge(owner, into: random.pick(owners))
-        case 4:
-            let borders = [random.next(), random.next()].sorted().map { AuditLog.key(of: $0) }
-            return KeyPart(.key, from: borders[0], to: borders[1]).map {
-                .move($0, from: owner, to: random.pick(owners))
-            }
+            return .split(owner, at: isThere ? key : nil, into: newName(besides: owner, table))
+        case 2, 3: return .merge(owner, into: random.pick(others))
+        case 10, 11:
+            var nodes = active.filter { $0 != stranger }
+            random.shuffle(&nodes)
+            let replicas = nodes.prefix(
+                hasLoss || random.chance(500) ? 0 : random.number(in: 1...3))
+            return try? directory.creation(
+                of: newName(besides: owner, table), in: keyspace,
+                part: random.chance(300) ? nil : range, replicas: Array(replicas))
+        case 12:
+            let goal = table.groups.lazy.compactMap { [simulation] group -> Goal? in
+                let name = group.name.string
+                let log =
+                    simulation.groupNames.contains(group.name)
+                    ? simulation.leader(of: name).flatMap { simulation.machine(of: name, on: $0) }?
+                        .log : nil
+                return log.flatMap {
+                    try? directory.deletion(of: group.name, keyCount: $0.ids.count)
+                }
+            }.first { _ in true }
+            if goal != nil { counts.count("deletions of groups") }
+            return goal
+        case 4: return range.map { .move($0, from: owner, to: random.pick(others)) }
         case 5:
+            simulation.allow(group)
             let members = simulation.members(of: group.string)
             guard let old = random.element(members) else { return nil }
             let others = active.filter { !members.contains($0) }
             return .migrate(group, from: old, to: random.element(others) ?? node)
-        case 6 where death != nil: return .copies(group, PlanRun.leastNodes)
+        case 6 where hasLoss: return .copies(group, PlanRun.leastNodes)
         case 6: return .copies(group, random.number(in: 1...PlanRun.leastNodes))
-        case 7 where death != nil:
+        case 7 where hasLoss:
             guard active.count > PlanRun.leastNodes, !hasSentNodeAway else { return nil }
             hasSentNodeAway = true
             return .leave(node)
@@ -248,75 +360,22 @@ package final class PlanRun {
         }
     }
 
-    // MARK: Clients
-
-    private func act() {
-        simulation.after(.milliseconds(random.number(in: 5...80))) { [self] in
-            guard !isStopped else { return }
-            if random.chance(250), let id = random.element(acknowledged) {
-                read(id)
-            } else {
-                write()
-            }
-        }
-    }
-
-    private func write() {
-        // An odd factor gives each number its own id, and spreads them over all keys.
-        lastID += 1
-        let id = lastID &* 0x9E37_79B9_7F4A_7C15
-        let (route, node) = address(of: id)
-        simulation.propose(
-            on: node, group: route.group.string,
-            .write(AuditLog.Command(id: id, padding: random.below(64))), timeout: .seconds(2),
-            route: route.epoch
-        ) { [self] outcome in
-            if outcome.isDone { acknowledged.append(id) }
-            goOn(outcome.isRefused)
-        }
-    }
-
-    private func read(_ id: UInt64) {
-        let (route, node) = address(of: id)
-        simulation.read(
-            on: node, group: route.group.string, .contains(id),
-            freshness: random.chance(500) ? .lease : .linearizable, timeout: .seconds(2),
-            route: route.epoch
-        ) { [self] outcome in
-            if case .done(_, .contains(false)) = outcome {
-                simulation.report(
-                    (.acknowledgement, "a read of \(route.group) on node \(node) misses \(id)"))
-            }
-            goOn(outcome.isRefused)
-        }
-    }
-
-    private func address(of id: UInt64) -> (Route, NodeID) {
-        let route = router.route(AuditLog.key(of: id))
-        let holders = simulation.holders(of: route.group.string)
-        return (route, random.element(holders) ?? random.pick(simulation.nodeIDs))
-    }
-
-    /// Whoever was refused asks some node for a newer table.
-    private func goOn(_ isRefused: Bool) {
-        if isRefused {
-            let node = random.pick(simulation.nodeIDs)
-            for claims in [keepers.claims(on: node), simulation.claims(on: node)] {
-                if let newer = try? router.learning(claims) { router = newer }
-            }
-        }
-        act()
-    }
-
     // MARK: The end
 
     private func calmDown() {
         guard simulation.violations.isEmpty else { return }
         simulation.note("the calm begins")
-        isStopped = true
         absentee = nil
-        keepers.spareLeaders()
         injector.endFaults()
+        // Under heavy faults few plans get far. Those that build on each other need some calm.
+        if plan.seed % 3 == 0 {
+            simulation.run(for: .seconds(1))
+            injector.startGroups()
+            simulation.run(for: .seconds(4))
+        }
+        isStopped = true
+        for keyspace in clients { keyspace.isStopped = true }
+        keepers.spareLeaders()
         calmBegan = simulation.now
         simulation.run(for: .seconds(1))
         injector.startGroups()
@@ -336,12 +395,27 @@ package final class PlanRun {
                 for node in nodes where node.mode == .maintenance {
                     propose(.setMode(node.id, .active))
                 }
-                if holders(directory.table).count < PlanRun.leastNodes {
+                if holders(directory.table).count(where: { $0 != stranger }) < PlanRun.leastNodes {
                     for node in keepers.outsiders { join(node, directory) }
                 }
+                giveUpBooksIfLost(directory)
             }
             provideNodes()
         }
+    }
+
+    /// A keyspace that is founded while nodes are away may be too small to survive a node's death.
+    private func giveUpBooksIfLost(_ directory: Directory) {
+        let isLost = directory.table.groups.contains { group in
+            guard group.keyspace == PlanRun.books, let death else { return false }
+            simulation.allow(group.name)
+            let members = simulation.members(of: group.name.string)
+            let voters = members.isEmpty ? group.founders : members
+            return voters.count < 3 && voters.contains(death.node)
+        }
+        guard isLost else { return }
+        let creation = directory.plans.first { $0.isRunning && $0.goal.kind == .createKeyspace }
+        propose(creation.map { .end($0.id, .cancelled) } ?? .begin(.deleteKeyspace(PlanRun.books)))
     }
 
     /// The nodes that are there for replicas in the end.
@@ -356,7 +430,8 @@ package final class PlanRun {
         guard table.group(.directory) != nil, table.keyspace(DirectoryEntries.keyspace) != nil
         else { return "the directory doesn't list all groups" }
         if let plan = directory.plans.first(where: \.isRunning) {
-            let reason = keepers.reason(for: plan, in: directory)
+            let leader = simulation.leader(of: Keepers.directory).map(keepers.conductor(of:))
+            let reason = leader?.office?.step(of: plan).waitsFor ?? "nothing"
             return "plan \(plan.id), \(plan.goal), still waits for \(reason)"
         }
         // A node that would leave too few living ones waits for the dead one, and then stays.
@@ -370,8 +445,11 @@ package final class PlanRun {
         guard simulation.now.rawValue - since > PlanRun.quietTime.rawValue else {
             return "the steward doesn't come to rest: \(errand)"
         }
-        guard keepers.isKnown(table.version, except: death?.node) else {
-            return "some node has an old table"
+        for node in simulation.nodeIDs
+        where !keepers.outsiders.contains(node) && node != death?.node
+            && keepers.conductor(of: node).table != table
+        {
+            return "node \(node) has an old table"
         }
         for group in table.groups {
             if let problem = problem(with: group, table) { return problem }
@@ -389,7 +467,8 @@ package final class PlanRun {
 
     private func problem(with group: GroupRecord, _ table: DirectoryTable) -> String? {
         let name = group.name.string
-        let active = holders(table)
+        let active = holders(table).filter { $0 != stranger || group.keyspace != PlanRun.books }
+        simulation.allow(group.name)
         let members = simulation.kinds(of: name)
         let isRight =
             members.count == min(group.copies, active.count)
@@ -406,11 +485,13 @@ package final class PlanRun {
 
     /// A replica of a group that the directory doesn't list.
     private func leftover(_ table: DirectoryTable) -> String? {
-        for name in PlanRun.names where table.group(name) == nil {
+        for name in simulation.groupNames where table.group(name) == nil {
             for node in simulation.nodeIDs where !keepers.outsiders.contains(node) {
                 // One that was away when the others were deleted may wait for them for ever.
                 guard let replica = simulation.status(of: name.string, on: node),
-                    replica.handsOver == nil, replica.splitOff == nil
+                    replica.handsOver == nil, replica.splitOff == nil,
+                    // So does one that was split off while its keyspace was deleted.
+                    table.isRemoved(replica.id) || PlanRun.keyspace(of: name) != PlanRun.books
                 else { continue }
                 return "node \(node) keeps its replica of \(name), which is gone"
             }
@@ -418,25 +499,9 @@ package final class PlanRun {
         return nil
     }
 
-    /// The directory lists what the groups say, and these are together one log that was never split.
     private func judge() {
         guard simulation.violations.isEmpty, let table = keepers.table?.table else { return }
-        var parts: [(Claim, AuditLog)] = []
-        for claim in table.claims(of: DirectoryEntries.keyspace) {
-            let name = claim.group.string
-            guard let leader = simulation.leader(of: name),
-                let (part, epoch) = simulation.owned(by: name, on: leader),
-                let machine = simulation.machine(of: name, on: leader),
-                part == claim.part, epoch == claim.epoch
-            else {
-                simulation.report((.ownership, "\(name) owns other keys than the directory says"))
-                return
-            }
-            parts.append((claim, machine.log))
-        }
-        for finding in AuditLog.findings(in: parts, acknowledged: acknowledged) {
-            simulation.report(finding)
-        }
+        for keyspace in clients { keyspace.judge(table) }
         simulation.inspectDisks()
     }
 }

@@ -56,6 +56,36 @@ extension Simulation {
         return true
     }
 
+    /// Cuts a node's power and empties its disk, if each group can do without the node, and all others
+    /// know its folder. Returns whether that was done. They refuse it until `readmit`.
+    package func emptyDisk(of id: NodeID) -> Bool {
+        let node = nodes[position(of: id)]
+        guard canSpare(node), !hasDecayed, let box = node.box,
+            box.engine.slots.allSatisfy({ box.engine.glance(at: $0).lastIndex > .zero }),
+            peers(of: id).allSatisfy({ $0.isConnected && $0.isAlive })
+        else { return false }
+        crash(id)
+        node.disk.rollBack(to: SimulatedDisk(random: diskRandom))
+        (decayingNode, rolledBack) = (node.position, node.position)
+        note("the disk of node \(id) is emptied")
+        trace(node, 48, 2)
+        return true
+    }
+
+    /// One node lets another one in again, with this data folder.
+    package func readmit(_ stranger: NodeID, store: UInt64, on id: NodeID) {
+        let node = nodes[position(of: id)]
+        guard node.isUp, !node.isPaused, !node.isFenced else { return }
+        let token = begin(.readmission, on: node, group: 0)
+        do throws(KraftError) {
+            try node.box?.engine.readmit(
+                stranger, address: "", store: store, token: token, now: instant(node))
+        } catch {
+            end(Int(token) - 1, .unknown)
+        }
+        touch(node)
+    }
+
     /// An engine on what is certainly durable on a disk.
     private func reopened(_ disk: SimulatedDisk, of node: SimulatedNode<Machine>) -> EngineBox? {
         var copy = disk.copy(random: diskRandom)
@@ -82,15 +112,7 @@ extension Simulation {
                     continue
                 }
                 rolledBack = node.position
-                let token = begin(.readmission, on: other, group: 0)
-                do throws(KraftError) {
-                    try other.box?.engine.readmit(
-                        node.id, address: "", store: stranger.store, token: token,
-                        now: instant(other))
-                } catch {
-                    end(Int(token) - 1, .unknown)
-                }
-                touch(other)
+                readmit(node.id, store: stranger.store, on: other.id)
                 break
             }
             letIn(node)

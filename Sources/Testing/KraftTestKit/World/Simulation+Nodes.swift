@@ -93,16 +93,20 @@ extension Simulation {
         }
     }
 
-    func open(_ group: Int, on node: SimulatedNode<Machine>) {
+    func open(_ group: Int, voters: [NodeID]? = nil, on node: SimulatedNode<Machine>) {
         guard let box = node.box else { return }
         let token = begin(.open, on: node, group: group)
         do throws(KraftError) {
             let machine = makeMachine(groupNames[group])
             let slot = try box.engine.openGroup(
-                groupNames[group], voters: wishes[group].voters, deadline: machine.nextDeadline,
+                groupNames[group], voters: voters ?? wishes[group].voters,
+                deadline: machine.nextDeadline,
                 token: token, now: instant(node))
             let track = oracles.track(of: box.engine.id(of: slot))
-            if box.engine.status(of: slot).incarnation == wishes[group].incarnation {
+            if wishes[group].isReusable {
+                // A node that was away may open an earlier group of this name.
+                wishes[group].track = max(wishes[group].track ?? track, track)
+            } else if box.engine.status(of: slot).incarnation == wishes[group].incarnation {
                 wishes[group].track = track
             }
             node.add(

@@ -224,6 +224,11 @@ extension Simulation {
     /// `Engine.mayRemove`.
     @discardableResult
     public func removeGroup(_ group: String, on node: NodeID) -> RequestID {
+        removeGroup(group, on: node, isReplaced: false)
+    }
+
+    @discardableResult
+    package func removeGroup(_ group: String, on node: NodeID, isReplaced: Bool) -> RequestID {
         let node = nodes[position(of: node)]
         let group = position(of: group)
         let token = begin(.remove, on: node, group: group)
@@ -232,7 +237,7 @@ extension Simulation {
             end(place.place, .refused(.nodeStopped))
             return place
         }
-        guard box.engine.mayRemove(replica.slot) else {
+        guard box.engine.mayRemove(replica.slot, isReplaced: isReplaced) else {
             end(place.place, .refused(.conflict))
             return place
         }
@@ -240,7 +245,8 @@ extension Simulation {
         node.removedGroups.append(group)
         oracles.durability.remove(replica.track)
         trace(node, 53, UInt64(group))
-        box.engine.removeGroup(replica.slot, token: token, now: instant(node))
+        box.engine.removeGroup(
+            replica.slot, isReplaced: isReplaced, token: token, now: instant(node))
         touch(node)
         return place
     }

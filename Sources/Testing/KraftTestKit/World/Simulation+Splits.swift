@@ -43,7 +43,7 @@ extension Simulation {
     ) -> RequestID {
         note("\(group) is to give keys to \(receiver), asked on node \(node)")
         let name = groupNames[position(of: receiver)]
-        let id = nodes.compactMap { node in
+        let id = ([nodes[position(of: node)]] + nodes).compactMap { node in
             node.box.flatMap { box in box.engine.slot(of: name).map { box.engine.id(of: $0) } }
         }.first
         let known = receiverEpoch ?? owned(by: receiver, on: node)?.epoch ?? .first

@@ -93,12 +93,19 @@ extension Directory {
         if exists, !table.hadKeyspace(name) { return adopt(new, reports) }
         let active = living.filter { table.node($0.id)?.mode == .active && $0.hasRoom }
         let hosts = active.filter { $0.serves(name) }.map(\.id)
-        let count = max(1, min(new.record.settings.copies ?? table.policy.copies, active.count))
+        let copies = new.record.settings.copies ?? table.policy.copies
+        let count = max(1, min(copies, active.count))
         guard hosts.count >= count else {
             return .wait(.planned, for: "\(count) nodes to open \(name); \(hosts.count) have")
         }
+        // A group that begins too small needs each of its nodes. Those that are away for a moment fill
+        // it up, as long as the others are a majority.
+        let absent = table.nodes.filter { node in
+            (node.mode == .active || node.mode == .maintenance) && !hosts.contains(node.id)
+                && reports.node(node.id)?.serves(name) ?? false
+        }.map(\.id).prefix(min(copies - count, count - 1))
         let founders = new.groups.indices.map { group in
-            (0..<count).map { hosts[(group + $0) % hosts.count] }.sorted()
+            ((0..<count).map { hosts[(group + $0) % hosts.count] } + absent).sorted()
         }
         return .record(.foundKeyspace(new, founders: founders))
     }
@@ -126,13 +133,27 @@ extension Directory {
         return .record(.foundKeyspace(found, founders: []))
     }
 
+    /// Whether a group that isn't listed belonged to a keyspace that was deleted. It was split off at the
+    /// last moment. Nodes keep it, but no plan waits for it to be listed.
+    func isOrphan(_ group: GroupReport) -> Bool {
+        guard let name = group.keyspace, name != DirectoryEntries.keyspace else { return false }
+        return table.keyspace(name).map { group.epoch < $0.firstEpoch } ?? table.hadKeyspace(name)
+    }
+
     func delete(keyspace name: GroupName, _ reports: Reports) -> PlanStep {
         guard table.keyspace(name) != nil else { return .done }
         // Nodes delete only groups that were listed, and none that another group waits for.
         for group in table.groups where group.keyspace == name {
+            guard group.founders.isEmpty else {
+                let able = group.founders.compactMap(reports.node).count {
+                    $0.silence == nil && $0.serves(name)
+                }
+                let isHeard = group.founders.allSatisfy { reports.node($0) != nil }
+                if isHeard, able <= group.founders.count / 2 { continue }
+                return .wait(.planned, for: "\(group.name) to have a leader")
+            }
             guard let report = reports.group(group.name) else {
-                if group.founders.isEmpty { return .wait(.planned, for: "news of \(group.name)") }
-                continue
+                return .wait(.planned, for: "news of \(group.name)")
             }
             guard !report.leader.isNone, reports.node(report.leader)?.silence == nil else {
                 continue

@@ -332,6 +332,7 @@ extension Directory {
         let unlisted = reports.groups.first { group in
             table.group(group.name) == nil && !table.isRemoved(group.id)
                 && !(group.owned?.isEmpty ?? false) && group.member(node) != nil
+                && !isOrphan(group)
         }
         if let unlisted {
             return .wait(.planned, for: "the directory to list \(unlisted.name)")

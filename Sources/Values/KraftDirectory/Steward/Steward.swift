@@ -265,6 +265,10 @@ public struct Steward: Sendable {
                         ?? .end(plan.id, expiry.outcome(at: step)))
             case (.order(let order), nil):
                 if pending[order.group] == nil { wanted.append((order, plan)) }
+            case (.record(.removeKeyspace(let name)), nil)
+            where pending.contains(where: { table.group($0.group)?.keyspace == name }):
+                // A split that is on its way would leave a group behind.
+                break
             case (.record(let command), nil): errands.commands.append(command)
             case (.wait, nil): break
             }

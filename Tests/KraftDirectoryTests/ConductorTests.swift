@@ -1,0 +1,195 @@
+import KraftRouting
+import RaftCore
+import Testing
+
+@testable import KraftDirectory
+@testable import KraftEngine
+
+extension GroupStatus {
+    /// A group on the nodes 1 to 3, as its leader sees it.
+    init(_ name: GroupName, _ id: UInt64, owning owned: KeyPart? = nil) {
+        self.init(
+            slot: GroupSlot(rawValue: 0), name: name, id: GroupID(id), incarnation: 1,
+            epoch: .first,
+            owned: owned, state: .running, role: .leader, term: Term(1), leader: 1,
+            commitIndex: .zero, appliedIndex: .zero, firstIndex: .zero, lastIndex: .zero,
+            members: [], isJoint: false, isMembershipCommitted: true, committedConfiguration: .zero,
+            replicas: [], isQuiesced: false)
+    }
+}
+
+/// Node 1 leads the directory, and node 2 reports to it.
+private struct Pair {
+    var directory = smallDirectory()
+    var (leader, follower) = (Conductor(), Conductor())
+    var now = Instant.zero
+    var seen = Conductor.Observation(
+        node: 2, address: "host2:7001", datacenter: "east", format: .newest, hasRoom: true,
+        peers: [],
+        groups: [])
+
+    /// A round of each. Returns the follower's effects.
+    mutating func round() throws -> [Conductor.Effect] {
+        now = now + .seconds(1)
+        var own = seen
+        (own.node, own.address, own.groups) = (1, "host1:7001", [GroupStatus(.directory, 9)])
+        #expect(leader.look(own, at: now) == [.readDirectory])
+        _ = leader.take(directory, at: now)
+        return follower.take(answer: try leader.answer(report: report(), at: now))
+    }
+
+    mutating func report() -> [UInt8] {
+        guard case .report(let bytes)? = follower.look(seen, at: now).first else { return [] }
+        return bytes
+    }
+}
+
+@Suite struct ConductorTests {
+    @Test func `a node gets the table, and deletes only groups that it lists as removed`() throws {
+        var pair = Pair()
+        pair.directory.take(.createGroup(GroupShape("old", id: GroupID(7)), copies: 3))
+        pair.directory.take(.removeGroup("old", GroupID(7)))
+        pair.seen.groups = [GroupStatus("old", 7), GroupStatus("unlisted", 8)]
+        let effects = try pair.round()
+        #expect(pair.follower.table == pair.directory.table)
+        #expect(effects.contains(.learn(pair.directory.table)))
+        #expect(effects.filter(\.isDeletion) == [.delete("old", GroupID(7), isReplaced: false)])
+        pair.directory.take(.createGroup(GroupShape("old", id: GroupID(10)), copies: 3))
+        #expect(
+            try pair.round().filter(\.isDeletion) == [.delete("old", GroupID(7), isReplaced: true)])
+    }
+
+    @Test func `a deleted keyspace is closed, and the table is never empty meanwhile`() throws {
+        var pair = Pair()
+        pair.directory.take(.foundKeyspace(books(), founders: [[1, 2], [1, 3]]))
+        pair.seen.serves = ["books"]
+        #expect(try pair.round().contains(.found("books.1", keyspace: "books", voters: [1, 2])))
+        let before = pair.follower.table
+        pair.directory.take(.removeKeyspace("books"))
+        #expect(try !pair.round().contains(.close(keyspace: "books")))
+        #expect(pair.follower.table == before)
+        #expect(pair.follower.isDue(at: pair.now + Conductor.tick, replicaVersion: nil))
+        #expect(try pair.round().contains(.close(keyspace: "books")))
+        #expect(pair.follower.table == pair.directory.table)
+    }
+
+    @Test func `a node reports once a second, and sooner if its replica has news`() throws {
+        var pair = Pair()
+        _ = try pair.round()
+        let (soon, version) = (pair.now + Conductor.tick, pair.follower.table.version)
+        #expect(!pair.follower.isDue(at: soon, replicaVersion: version))
+        #expect(pair.follower.isDue(at: soon, replicaVersion: version.next))
+        #expect(pair.follower.isDue(at: pair.now + .seconds(1), replicaVersion: nil))
+    }
+
+    @Test func `in format 3 a report says nothing that a released node would refuse`() throws {
+        var pair = Pair()
+        pair.seen.serves = ["kv", "books"]
+        pair.seen.format = FormatVersion(3)
+        // The table's version, the report's format, the node, room, no groups, no reports of groups.
+        #expect(pair.report() == [0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 1, 0, 0])
+        pair.seen.format = FormatVersion(4)
+        _ = try pair.round()
+        let profile = pair.leader.office?.steward.reports.node(2)?.profile
+        #expect(profile == .init(serves: ["books", "kv"], datacenter: "east"))
+    }
+
+    @Test func `only the leader takes reports, and only sound ones`() throws {
+        var pair = Pair()
+        let report = pair.report()
+        func code(_ report: [UInt8]) -> KraftError.Code? {
+            do throws(KraftError) { _ = try pair.leader.answer(report: report, at: .zero) } catch {
+                return error.code
+            }
+            return nil
+        }
+        #expect(code(report) == .notFound)
+        _ = try pair.round()
+        #expect(code(report) == nil && code(report.dropLast()) == .badRequest)
+    }
+
+    @Test func `orders, goals and commands survive their bytes, and damage doesn't trap`() {
+        let keys = part(from: "c", to: "f")
+        let change = MembershipChange(add: [.init(4, .witness), .init(5, .voter)], remove: [1])
+        check([
+            Action.Order.change("a", change), .transfer("a", from: 1, to: 2), .split("a"),
+            .split("a", at: [7], into: "b"), .merge("a", into: "b"),
+            .move(keys, from: "a", to: "b"),
+            .remove("a", GroupID(3)), .own("a", keys, atLeast: Epoch(70_000)),
+            .carve(keys, from: "a", into: "b"),
+        ])
+        let settings = KeyspaceSettings(copies: 5, mergeAfter: .seconds(1), isDividing: false)
+        check([
+            DirectoryCommand.begin(.create("c", keys, from: "a", on: [1, 2])),
+            .begin(.createKeyspace(books(settings))), .begin(.deleteKeyspace("books")),
+            .setKeyspace("kv", settings), .foundKeyspace(books(), founders: [[1], [2, 3]]),
+            .removeKeyspace("books"), .pin("a", anchors: 2),
+        ])
+    }
+
+    private func check<Value: BinaryCodable & Equatable>(_ values: [Value]) {
+        for value in values {
+            let bytes = bytesOf(value)
+            #expect(valueOf(bytes) == value)
+            for place in bytes.indices {
+                #expect(valueOf(Array(bytes[..<place])) as Value? == nil)
+                var damaged = bytes
+                damaged[place] ^= 0x81
+                #expect(valueOf(damaged) != value)
+            }
+        }
+    }
+
+    @Test func `an order makes its groups track their keys, and a split finds the median`() throws {
+        let owned = part(from: "", to: "m")
+        var run = OrderRun(.split("a"))
+        #expect(
+            try run.next([GroupStatus("a", 1)]) { _ in owned } == .track("a", owned, at: .first))
+        let tracked = [GroupStatus("a", 1, owning: owned)]
+        #expect(try run.next(tracked) { _ in nil } == .findMiddle(owned))
+        #expect(throws: KraftError.self) { try run.take(middle: nil) }
+        try run.take(middle: Array("f".utf8))
+        let split = OrderRun.Step.split(part(from: "f", to: "m"), into: "a.2", at: .first)
+        #expect(try run.next(tracked) { _ in nil } == split)
+        let move = OrderRun(.move(part(from: "k"), from: "a", to: "b"))
+        let both = tracked + [GroupStatus("b", 2, owning: part(from: "m"))]
+        #expect(try move.next(both) { _ in nil } == .move(part(from: "k", to: "m"), to: "b"))
+    }
+
+    @Test func `keys go slice by slice, until they are refused too often or the time is over`()
+        throws
+    {
+        var giver = GroupStatus("a", 1, owning: part(from: "", to: "m"))
+        let receiver = GroupStatus("b", 2, owning: part(from: "m"))
+        let end = Instant.zero + .seconds(10)
+        var move = try SlicedMove(
+            part(from: "c", to: "m"), from: giver, to: receiver, borders: [Array("h".utf8)],
+            bytesPerSecond: SlicedMove.sliceSizeBytes, until: end)
+        #expect(try move.next(giver, receiver, at: .zero) == .give(part(from: "c", to: "h")))
+        giver.owned = giver.owned?.subtracting(part(from: "c", to: "h"))
+        #expect(try move.next(giver, receiver, at: .zero) == .wait(.seconds(1), for: nil))
+        #expect(try move.next(giver, receiver, at: .zero) == .give(part(from: "h", to: "m")))
+        #expect(throws: SlicedMove.cancelled("a")) { try move.next(giver, receiver, at: end) }
+        for _ in 0..<8 { move.gave() }
+        #expect(throws: KraftError.self) { try move.next(giver, receiver, at: .zero) }
+        giver.owned = part(from: "", to: "c")
+        #expect(try move.next(giver, receiver, at: .zero) == .done)
+    }
+}
+
+extension Conductor.Effect {
+    fileprivate var isDeletion: Bool { if case .delete = self { true } else { false } }
+}
+
+func bytesOf(_ value: some BinaryCodable) -> [UInt8] {
+    var writer = ByteWriter()
+    value.encode(into: &writer)
+    return writer.bytes
+}
+
+func valueOf<Value: BinaryCodable>(_ bytes: [UInt8]) -> Value? {
+    bytes.withUnsafeBytes {
+        var reader = ByteReader($0)
+        return try? Value(from: &reader)
+    }
+}
