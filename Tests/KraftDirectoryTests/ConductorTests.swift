@@ -123,7 +123,7 @@ private struct Pair {
             DirectoryCommand.begin(.create("c", keys, from: "a", on: [1, 2])),
             .begin(.createKeyspace(books(settings))), .begin(.deleteKeyspace("books")),
             .setKeyspace("kv", settings), .foundKeyspace(books(), founders: [[1], [2, 3]]),
-            .removeKeyspace("books"), .pin("a", anchors: 2),
+            .endFounding("books.1"), .removeKeyspace("books"), .pin("a", anchors: 2),
         ])
     }
 

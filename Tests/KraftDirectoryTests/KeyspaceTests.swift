@@ -66,6 +66,9 @@ extension Scene {
         scene.publish()
         #expect(scene.step(plan) == .done && scene.directory.table.isReady(keyspace: "books"))
         #expect(scene.directory.table.group("books.2")?.id == GroupID(12))
+        scene.change("books.1") { $0.members[2].progress = .unknown }
+        scene.publish()
+        #expect(scene.directory.table.groups.map(\.founders).suffix(2) == [[2, 4], []])
     }
 
     @Test func `a node that is away for a moment is a founder, if there are too few others`() {
@@ -131,7 +134,9 @@ extension Scene {
         scene.foundBooks(KeyspaceSettings(splitSizeBytes: 2_000))
         for name: GroupName in ["a", "books.1"] { scene.change(name) { $0.sizeBytes = 3_000 } }
         #expect(scene.orders == [.split("books.1")])
+        let overruled = scene.begin(.copies("books.1", 2))
         scene.directory.take(.setKeyspace("books", KeyspaceSettings(copies: 4)))
+        #expect(scene.step(overruled).next == .end(.cancelled))
         #expect(scene.orders.isEmpty)
         scene.serve(["books"], on: [5])
         let change = MembershipChange(add: [.init(5, .voter)])

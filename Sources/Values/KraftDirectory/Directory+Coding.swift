@@ -143,6 +143,7 @@ extension DirectoryCommand: BinaryCodable {
         case join = 1
         case setMode, setPolicy, createKeyspace, createGroup, removeGroup, publish, setHome, begin,
             end, renew, publishKeepingPins, setKeyspace, foundKeyspace, removeKeyspace, pin
+        case endFounding
     }
 
     public func encode(into writer: inout ByteWriter) {
@@ -199,6 +200,9 @@ extension DirectoryCommand: BinaryCodable {
             begin(.foundKeyspace)
             keyspace.encode(into: &writer)
             writer.write(list: founders) { $0.write($1) }
+        case .endFounding(let name):
+            begin(.endFounding)
+            writer.write(name)
         case .removeKeyspace(let name):
             begin(.removeKeyspace)
             writer.write(name)
@@ -254,6 +258,7 @@ extension DirectoryCommand: BinaryCodable {
                 try reader.readNodes()
             }
             self = .foundKeyspace(keyspace, founders: founders)
+        case .endFounding: self = .endFounding(try reader.readName())
         case .removeKeyspace: self = .removeKeyspace(try reader.readName())
         case .pin: self = .pin(try reader.readName(), anchors: try reader.readCompact(upTo: .max))
         }

@@ -64,6 +64,11 @@ public struct Directory: Hashable, Sendable {
         case .end(let id, let outcome): return try end(id, outcome)
         case .setKeyspace(let name, let settings): return try set(settings, of: name)
         case .foundKeyspace(let keyspace, let founders): try found(keyspace, founders)
+        case .endFounding(let name):
+            var group = try group(name)
+            guard !group.founders.isEmpty, !group.isUnfounded else { return false }
+            group.founders = []
+            table.put(group)
         case .removeKeyspace(let name):
             try check(.deleteKeyspace(name))
             table.remove(keyspace: name)
@@ -218,7 +223,7 @@ public struct Directory: Hashable, Sendable {
         guard !table.isRemoved(id) else {
             throw Refusal(.conflict, "that group \(name) was removed")
         }
-        (group.id, group.incarnation, group.founders) = (id, incarnation, [])
+        (group.id, group.incarnation) = (id, incarnation)
         table.put(group)
         return true
     }

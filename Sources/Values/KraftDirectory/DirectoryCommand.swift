@@ -32,6 +32,8 @@ public enum DirectoryCommand: Hashable, Sendable {
     ///
     /// - `founders`: the first voters of each group; empty if the groups exist.
     case foundKeyspace(NewKeyspace, founders: [[NodeID]])
+    /// All members of one of a keyspace's first groups have it.
+    case endFounding(GroupName)
     /// Removes a keyspace with all its groups, for `Goal.deleteKeyspace`.
     case removeKeyspace(GroupName)
     /// Placement doesn't merge the group away, for `Goal.create`.
@@ -43,7 +45,7 @@ public enum DirectoryCommand: Hashable, Sendable {
     public var format: FormatVersion {
         switch self {
         case .begin(let goal): goal.format
-        case .publishKeepingPins, .setKeyspace, .foundKeyspace, .removeKeyspace, .pin:
+        case .publishKeepingPins, .setKeyspace, .foundKeyspace, .endFounding, .removeKeyspace, .pin:
             FormatVersion(4)
         // Nodes of format 3 would place its replicas on nodes that can't open it.
         case .createGroup(let group, _) where !group.name.isInternal: FormatVersion(4)

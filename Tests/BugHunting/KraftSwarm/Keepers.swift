@@ -222,7 +222,8 @@ final class Keepers {
     private func give(_ order: Action.Order, on node: NodeID) -> Bool {
         lastErrand = (simulation.now, "\(order)")
         guard !dies(node, .before, order.step) else { return false }
-        let hosts = simulation.nodeIDs.filter {
+        let reached = [node] + simulation.peers(of: node).filter(\.isAlive).map(\.node)
+        let hosts = reached.filter {
             !outsiders.contains($0) && statuses(of: order.groups, on: $0) != nil
         }
         guard let host = random.element(hosts) else { return true }

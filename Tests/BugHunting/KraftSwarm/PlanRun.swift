@@ -40,6 +40,7 @@ package final class PlanRun {
     private var absentee: NodeID?
     /// The node that dies for good, and when. No group is made so small that it needs that node.
     private let death: (node: NodeID, time: Nanoseconds)?
+    private var emptied: NodeID?
     private var hasSentNodeAway = false
     /// Before that the steward may have been quiet only because it couldn't work.
     private var calmBegan = Nanoseconds.zero
@@ -68,6 +69,10 @@ package final class PlanRun {
         plan.duration = min(plan.duration, .seconds(6))
         plan.options.limits.commandSizeBytes = random.pick(2 << 10, 12 << 10)
         plan.faults.removeAll { !$0.fault.isOfKeyspaces }
+        death = PlanRun.death(seed: seed, plan)
+        hasLoss = death != nil || seed % 4 == 1
+        // The groups' clocks are right only while most nodes are there and know the time.
+        if hasLoss, plan.nodes < 5 { plan.faults.removeAll { $0.fault == .wallClockJump } }
         let first = (0..<random.number(in: 1...4)).map { PlanRun.name("part-\($0)") }
         // Faults concern these and the directory. The others don't exist in the beginning.
         plan.groups = first.count + 1
@@ -84,8 +89,6 @@ package final class PlanRun {
         policy.isDividing = random.chance(500)
         (policy.splitSizeBytes, policy.mergeAfter) = (4 << 10, .seconds(3))
         policy.replaceAfter = random.pick(.seconds(10), .seconds(300))
-        death = PlanRun.death(seed: seed, plan)
-        hasLoss = death != nil || seed % 4 == 1
         let stranger = !hasLoss && plan.nodes > 4 ? simulation.nodeIDs.last : nil
         if hasLoss { policy.replaceAfter = min(policy.replaceAfter, .seconds(40)) }
         keepers = Keepers(
@@ -186,6 +189,7 @@ package final class PlanRun {
             guard !isStopped else { return }
             if simulation.emptyDisk(of: node) {
                 counts.count("disks emptied")
+                emptied = node
             } else {
                 emptyDisk(of: node)
             }
@@ -269,13 +273,17 @@ package final class PlanRun {
             splitSizeBytes: random.pick(2 << 10, 1 << 20), isDividing: random.pick(nil, true))
     }
 
+    private func freeName(_ table: DirectoryTable) -> GroupName? {
+        simulation.groupNames.first { name in
+            name.string.hasPrefix("part-") && table.group(name) == nil && table.wasRemoved(name)
+                && !reusedNames.contains(name)
+        }
+    }
+
     /// For a group that is split off another one: that of a removed group, if there is one.
     private func newName(besides other: GroupName, _ table: DirectoryTable) -> GroupName {
         let isBook = PlanRun.keyspace(of: other) == PlanRun.books
-        let free = simulation.groupNames.first { name in
-            !isBook && name.string.hasPrefix("part-") && table.group(name) == nil
-                && table.wasRemoved(name) && !reusedNames.contains(name)
-        }
+        let free = isBook ? nil : freeName(table)
         usedNames += 1
         let name =
             free ?? PlanRun.name(isBook ? "\(PlanRun.books).0.\(usedNames)" : "part-\(usedNames)")
@@ -314,7 +322,8 @@ package final class PlanRun {
         let others = owners.filter { PlanRun.keyspace(of: $0) == keyspace }
         let borders = [random.next(), random.next()].sorted().map { AuditLog.key(of: $0) }
         let range = KeyPart(.key, from: borders[0], to: borders[1])
-        switch random.below(13) {
+        let isNameFree = freeName(table) != nil && keyspace != PlanRun.books
+        switch isNameFree && random.chance(500) ? random.pick(0, 10) : random.below(13) {
         case 0, 1:
             let key = AuditLog.key(of: random.next())
             let isThere = table.group(owner)?.part?.contains(position: key) ?? false
@@ -376,6 +385,10 @@ package final class PlanRun {
         isStopped = true
         for keyspace in clients { keyspace.isStopped = true }
         keepers.spareLeaders()
+        simulation.after(.seconds(2)) { [self] in
+            let roomy = KeyspaceSettings(splitSizeBytes: 1 << 20, isDividing: true)
+            if plan.seed % 2 == 0 { propose(.setKeyspace(DirectoryEntries.keyspace, roomy)) }
+        }
         calmBegan = simulation.now
         simulation.run(for: .seconds(1))
         injector.startGroups()
@@ -477,7 +490,12 @@ package final class PlanRun {
             let nodes = members.map { "\($0.kind) \($0.node)" }
             return "\(name) has \(nodes) instead of \(group.copies) voters on \(active)"
         }
-        guard simulation.strays(of: name).isEmpty else {
+        // A node that has left with an emptied disk talks to nobody.
+        guard
+            simulation.strays(of: name).allSatisfy({
+                $0 == emptied && keepers.outsiders.contains($0)
+            })
+        else {
             return "a former member keeps its replica of \(name)"
         }
         return simulation.isInStep(name) ? nil : "the replicas of \(name) differ"

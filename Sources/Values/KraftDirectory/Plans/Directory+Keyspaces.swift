@@ -80,7 +80,7 @@ extension Directory {
     func create(_ new: NewKeyspace, _ reports: Reports) -> PlanStep {
         let name = new.name
         guard table.keyspace(name) == nil else {
-            let late = table.groups.first { $0.keyspace == name && !$0.founders.isEmpty }
+            let late = table.groups.first { $0.keyspace == name && $0.isUnfounded }
             return late.map { .wait(.committing, for: "\($0.name) to have a leader") } ?? .done
         }
         var living: [NodeReport] = []
@@ -144,7 +144,7 @@ extension Directory {
         guard table.keyspace(name) != nil else { return .done }
         // Nodes delete only groups that were listed, and none that another group waits for.
         for group in table.groups where group.keyspace == name {
-            guard group.founders.isEmpty else {
+            guard !group.isUnfounded else {
                 let able = group.founders.compactMap(reports.node).count {
                     $0.silence == nil && $0.serves(name)
                 }

@@ -11,7 +11,7 @@ extension Directory {
     /// - `keepsPins`: false while some nodes may not know `DirectoryCommand.publishKeepingPins`.
     public func news(in reports: Reports, keepsPins: Bool = true) -> [DirectoryCommand] {
         var changes: [Change] = []
-        var commands = renewals(in: reports)
+        var commands = renewals(in: reports) + foundings(in: reports)
         for report in reports.groups {
             guard changes.count < Directory.newsLimit else { break }
             guard let owned = report.owned else { continue }
@@ -43,9 +43,18 @@ extension Directory {
         reports.groups.compactMap { report in
             guard let known = table.group(report.name), known.id != report.id,
                 known.incarnation < report.incarnation, !report.leader.isNone,
-                known.founders.isEmpty || report.owned != nil
+                !known.isUnfounded || report.owned != nil
             else { return nil }
             return .renew(report.name, report.id, incarnation: report.incarnation)
+        }
+    }
+
+    private func foundings(in reports: Reports) -> [DirectoryCommand] {
+        table.groups.compactMap { group in
+            guard !group.founders.isEmpty, let report = reports.group(group.name),
+                report.id == group.id, report.members.allSatisfy({ $0.progress == .current })
+            else { return nil }
+            return .endFounding(group.name)
         }
     }
 

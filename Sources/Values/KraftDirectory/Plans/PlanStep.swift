@@ -309,7 +309,11 @@ extension Directory {
     }
 
     private func copies(of name: GroupName, _ wanted: Int, _ reports: Reports) -> PlanStep {
-        guard table.group(name) != nil else { return .fail("\(name) no longer exists") }
+        guard let record = table.group(name) else { return .fail("\(name) no longer exists") }
+        // Its keyspace has got another number since.
+        guard record.copies == wanted else {
+            return PlanStep(phase: .complete, next: .end(.cancelled))
+        }
         guard let group = reports.group(name) else {
             return .wait(.planned, for: "news of \(name)")
         }

@@ -198,7 +198,7 @@ public struct Steward: Sendable {
 
     /// The first groups of a keyspace begin to keep track of their keys, at the epoch that is listed.
     private mutating func account(at now: Instant, _ errands: inout Errands) {
-        for group in table.groups where !group.founders.isEmpty && pending[group.name] == nil {
+        for group in table.groups where group.isUnfounded && pending[group.name] == nil {
             guard let part = group.part, let report = reports.group(group.name),
                 report.owned == nil, !report.leader.isNone
             else { continue }

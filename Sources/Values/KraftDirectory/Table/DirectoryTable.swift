@@ -53,7 +53,7 @@ public struct DirectoryTable: Hashable, Sendable {
 
     /// Whether the keyspace is listed, and all its first groups have begun to serve.
     public func isReady(keyspace name: GroupName) -> Bool {
-        keyspace(name) != nil && groups.allSatisfy { $0.keyspace != name || $0.founders.isEmpty }
+        keyspace(name) != nil && groups.allSatisfy { $0.keyspace != name || !$0.isUnfounded }
     }
 
     /// The policy for the groups of a keyspace; that of the cluster for nil.

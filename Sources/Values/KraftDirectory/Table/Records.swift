@@ -50,11 +50,15 @@ public struct GroupRecord: Hashable, Sendable {
     public var copies: Int
     /// The datacenter of its clients; empty if nobody said so.
     public var home = ""
-    /// The nodes that are to create it. Empty once it serves, and `id` is its real one.
+    /// The nodes that are to create it. Empty once all members have it: only a leader invites others,
+    /// and there may be none without them.
     public internal(set) var founders: [NodeID] = []
     /// Somebody has chosen its nodes, so its replicas move only if they must.
     public internal(set) var isAnchored = false
     public internal(set) var version = Epoch(0)
+
+    /// Whether it has never served. Then `id` isn't its real one.
+    var isUnfounded: Bool { incarnation == 0 && !founders.isEmpty }
 
     /// Whether placement may merge it into the group before it. `publish` takes the pin from a
     /// group whose border moves, so the name must also be like those that placement gives.
