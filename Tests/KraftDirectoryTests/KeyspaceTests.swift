@@ -42,7 +42,8 @@ extension Scene {
         directory.take(.foundKeyspace(books(settings), founders: [[1, 2, 3], [1, 2, 3]]))
         claim("books.1", 11, part(from: "", to: "m"))
         claim("books.2", 12, part(from: "m"))
-        publish()
+        // The groups' ids, and then the end of their founding.
+        for _ in 0..<2 { publish() }
     }
 
     fileprivate var orders: [Action.Order] {
@@ -99,6 +100,10 @@ extension Scene {
         scene.change("books.1") { $0.isSplitting = true }
         #expect(scene.step(plan).waitsFor == "the keys of books.1 to come to rest")
         scene.change("books.1") { $0.isSplitting = false }
+        scene.reports.forget("books.2")
+        scene.say(4, ["books.2"])
+        #expect(scene.step(plan).waitsFor == "news of books.2")
+        scene.reports.set(silence: .seconds(6), of: 4)
         scene.record(plan)
         #expect(scene.step(plan) == .done && scene.directory.table.isRemoved(GroupID(11)))
         scene.directory.take(.foundKeyspace(books(), founders: [[1], [2]]))

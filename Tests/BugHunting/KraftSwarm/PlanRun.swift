@@ -305,6 +305,8 @@ package final class PlanRun {
         guard !isLeaving, directory.table.node(node).map({ $0.mode == .left }) ?? true else {
             return
         }
+        // Leaving is only pretended here, so the others still expect the folder that it had.
+        guard node != emptied else { return }
         simulation.note("node \(node) joins")
         counts.count("joins")
         keepers.join(node)

@@ -153,6 +153,12 @@ extension Directory {
                 return .wait(.planned, for: "\(group.name) to have a leader")
             }
             guard let report = reports.group(group.name) else {
+                let isLost = table.nodes.allSatisfy { node in
+                    node.mode == .left
+                        || reports.node(node.id).map { $0.silence != nil || !$0.holds(group.name) }
+                            ?? false
+                }
+                if isLost { continue }
                 return .wait(.planned, for: "news of \(group.name)")
             }
             guard !report.leader.isNone, reports.node(report.leader)?.silence == nil else {
