@@ -48,7 +48,7 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
 	chaos-bank chaos-placement soak mutants dialogues check clean \
-	releases add-release upgrade
+	example-cluster releases add-release upgrade
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -127,6 +127,11 @@ snippets: build ## checks that the Swift code in the documentation compiles
 
 example: setup ## tests Examples/FeatureFlags, runs three nodes and kills one
 	@scripts/example
+
+example-cluster: setup ## runs Examples/Accounts: it grows, loses a node, splits and drains
+	@scripts/setup jq
+	swift build $(CONFIG) --product accounts
+	@Examples/Accounts/grow-and-shrink $(BIN)/accounts
 
 bench: setup ## measures all targets, or BENCH_ARGS="writes --groups 48 --in-flight 16 --payload 16"
 	swift build $(CONFIG) --product kraft-bench

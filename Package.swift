@@ -127,6 +127,11 @@ let package = Package(
                 .product(name: "Yams", package: "Yams", condition: .when(traits: ["Tools"])),
             ]),
 
+        // A program like any other: it imports only products.
+        .executableTarget(
+            name: "accounts", dependencies: ["Kraft", "KraftServer"], path: "Examples/Accounts",
+            exclude: ["README.md", "grow-and-shrink"], swiftSettings: ours),
+
         // The simulator: the same engine on simulated network, disk and clock.
         module("Sources/Testing/KraftTestKit", ["KraftEngine"]),
 

@@ -1,33 +1,37 @@
 import Kraft
 
-/// A replicated counter: adds numbers, and answers the sum.
-struct Tally: StateMachine, Sendable {
-    private var sum: Int64 = 0
+/// Balances by account. Splits, merges, snapshots and transactions come with `RecordStateMachine`.
+struct Balances: RecordStateMachine {
+    struct Deposit: Codable, BinaryCodable { var account: String, amount: Int }
+    var records = Records<Int>()
 
-    mutating func apply(_ command: Int64, at context: ApplyContext) -> Int64 {
-        sum &+= command
-        return sum
+    static func key(of deposit: Deposit) -> String { deposit.account }
+    mutating func apply(_ deposit: Deposit, at context: ApplyContext) -> Int {
+        records[deposit.account, default: 0] += deposit.amount
+        return records[deposit.account, default: 0]
     }
-    enum Query: Sendable { case sum }
-    func answer(_ query: Query) -> Int64 { sum }
-    func digest() -> UInt64 { UInt64(bitPattern: sum) }
-    func snapshot() -> EncodedSnapshot<Int64> { EncodedSnapshot(sum) }
-    mutating func restore(from pieces: inout SnapshotPieces) throws { sum = try pieces.decode() }
+    func answer(_ account: String) -> Int? { records[account] }
 }
 
-/// One node of a cluster: two groups on one loop, one connection per peer and one log.
-func runNode(_ id: NodeID, folder: String, peers: [NodeID: String]) async throws -> Int64 {
+/// One node. The first ones name each other in `peers`; later ones `join` them, and get their share.
+func runNode(
+    _ id: NodeID, folder: String, listen: String, peers: [NodeID: String] = [:], join: [String] = []
+) async throws -> Int? {
     let kraft = try KraftMultiRaft(
-        .init(node: id, dataDirectory: folder, listen: peers[id] ?? "127.0.0.1:0", peers: peers))
+        .init(
+            node: id, dataDirectory: folder, listen: listen, peers: peers, join: join,
+            placement: .automatic))
     try await kraft.start()
-    let visits = try await kraft.createGroup("visits") { Tally() }
-    let orders = try await kraft.createGroup("orders") { Tally() }
+    let accounts = try await kraft.keyspace("accounts", .range(borders: ["h", "p"]), copies: 3) {
+        Balances()
+    }
 
-    let sum = try await visits.propose(1)  // durable on a majority, and applied
-    _ = await orders.propose([2, 3, 4])  // many at once: one hop, one result each
-    let now = try await visits.read(.sum, .linearizable)
-    print("node \(id): \(sum) after ours, \(now) now")
+    _ = try await accounts.propose(.init(account: "ada", amount: 8))  // durable on a majority
+    try await accounts.transaction([  // in two groups: both or neither
+        .init(account: "ada", amount: -5), .init(account: "sam", amount: 5),
+    ])
+    let balance = try await accounts.read("ada")  // linearizable
 
     await kraft.shutdown()  // hands leaders over, flushes, closes
-    return now
+    return balance
 }

@@ -12,13 +12,21 @@ struct ReadmeTests {
         let readme = try String(
             contentsOf: here.appending(path: "../../README.md"), encoding: .utf8)
         #expect(readme.contains("```swift\n" + program + "```\n"))
+        let example = try String(
+            contentsOf: here.appending(path: "../../Examples/Accounts/main.swift"), encoding: .utf8)
+        let machine = program.components(separatedBy: "\n/// ")[1]
+        #expect(machine.contains("struct Balances") && example.contains(machine))
     }
 
     @Test("does what it says, and finds its log when it is run again")
     func runs() async throws {
         let cluster = try await TestCluster(nodes: 1)
         let folder = "\(cluster.folder)/first"
-        #expect(try await runNode(1, folder: folder, peers: cluster.addresses) == 1)
-        #expect(try await runNode(1, folder: folder, peers: cluster.addresses) == 2)
+        let address = try #require(cluster.addresses[1])
+        for balance in [3, 6] {
+            #expect(
+                try await runNode(1, folder: folder, listen: address, peers: [1: address])
+                    == balance)
+        }
     }
 }

@@ -12,6 +12,8 @@
 @_exported import struct KraftBase.MovedBytes
 @_exported import protocol KraftBase.RequestTypes
 @_exported import struct KraftBase.SessionID
+@_exported import struct KraftDirectory.KeyspaceSettings
+@_exported import struct KraftDirectory.PlacementPolicy
 @_exported import class KraftEngine.Block
 @_exported import enum KraftEngine.ChangeState
 @_exported import struct KraftEngine.ConnectionID
@@ -40,11 +42,8 @@
 @_exported import class KraftKeyspaces.Keyspace
 @_exported import class KraftKeyspaces.KeyspaceSession
 @_exported import class KraftKeyspaces.LoopKeyspace
-@_exported import struct KraftKeyspaces.SpanningTransaction
-@_exported import enum KraftMultiRaft.EncodedAnswer
-@_exported import protocol KraftMultiRaft.LockingStateMachine
-@_exported import class KraftMultiRaft.MachineRead
 @_exported import enum KraftKeyspaces.ReadConsistency
+@_exported import struct KraftKeyspaces.SpanningTransaction
 // State machines
 @_exported import struct KraftMachines.ApplyContext
 @_exported import struct KraftMachines.CommittedBatch
@@ -65,18 +64,24 @@
 // Membership
 @_exported import struct KraftMultiRaft.ChangeID
 @_exported import struct KraftMultiRaft.ChangeStatus
+@_exported import struct KraftMultiRaft.ClusterHealth
+@_exported import struct KraftMultiRaft.ClusterPlan
+@_exported import enum KraftMultiRaft.EncodedAnswer
 @_exported import struct KraftMultiRaft.Group
 @_exported import class KraftMultiRaft.GroupBackup
 @_exported import struct KraftMultiRaft.GroupOptions
 @_exported import class KraftMultiRaft.GroupSession
 @_exported import class KraftMultiRaft.KeyMove
+@_exported import struct KraftMultiRaft.KraftCluster
 @_exported import struct KraftMultiRaft.KraftConfiguration
 // Events, status and metrics
 @_exported import enum KraftMultiRaft.KraftEvent
 @_exported import struct KraftMultiRaft.KraftEvents
 // Nodes and groups
 @_exported import class KraftMultiRaft.KraftMultiRaft
+@_exported import protocol KraftMultiRaft.LockingStateMachine
 @_exported import struct KraftMultiRaft.MachineProvider
+@_exported import class KraftMultiRaft.MachineRead
 @_exported import struct KraftMultiRaft.NodeStatus
 @_exported import struct KraftMultiRaft.RestoreReport
 // Transports

@@ -37,9 +37,19 @@ extension KraftConfiguration {
         for seed in join {
             try check(NetworkAddress(seed) != nil, "join: \(seed) is not host:port")
         }
+        try check(
+            datacenter.map(KraftConfiguration.isDatacenter) ?? true,
+            KraftConfiguration.datacenterRule)
         try validatePeers()
         try engine.validate()
         try validateAdapters()
+    }
+
+    package static let datacenterRule = "datacenter: 1 to 64 of A-Z a-z 0-9 . _ -"
+
+    package static func isDatacenter(_ text: String) -> Bool {
+        (1...64).contains(text.count)
+            && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0)) }
     }
 
     private func validatePeers() throws(KraftError) {

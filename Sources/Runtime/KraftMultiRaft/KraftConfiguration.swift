@@ -31,6 +31,11 @@ public struct KraftConfiguration: Sendable {
     /// `initializeCluster` has been called on one of the nodes. Set it in production, so that a node that
     /// comes back with an empty disk can't begin a second cluster.
     public var awaitsInitialization = false
+    /// Who decides which nodes hold and lead the groups of keyspaces. Give all nodes the same.
+    public var placement = Placement.manual
+    /// Where the node is: 1 to 64 of `A-Z a-z 0-9 . _ -`. Automatic placement spreads the replicas of
+    /// each group over as many datacenters as it can.
+    public var datacenter: String?
     /// Makes the state machines of groups that add this node while it runs. If nil, such a group
     /// stores entries and votes here, but applies nothing until `createGroup` provides its machine.
     public var machines: MachineProvider?
@@ -82,5 +87,28 @@ public struct KraftConfiguration: Sendable {
         self.dataDirectory = dataDirectory
         self.listen = listen
         self.peers = peers
+    }
+
+    /// For a cluster that may arrange itself. Its first nodes name each other in `peers`, and later ones
+    /// name some of the members in `join`.
+    public init(
+        node: NodeID, dataDirectory: String, listen: String, peers: [NodeID: String] = [:],
+        join: [String] = [], placement: Placement
+    ) {
+        self.init(node: node, dataDirectory: dataDirectory, listen: listen, peers: peers)
+        (self.join, self.placement) = (join, placement)
+    }
+
+    /// Who decides which nodes hold and lead groups.
+    public struct Placement: Hashable, Sendable {
+        private let name: String
+
+        /// The program, with `voters` and `changeMembers`.
+        public static let manual = Placement(name: "manual")
+        /// The cluster. It spreads replicas and leaders, replaces those of dead nodes, and splits and
+        /// merges groups. Its first nodes keep a directory for that, in the group `kraft.directory`.
+        public static let automatic = Placement(name: "automatic")
+        /// The node takes part if a server on another node announces a directory, and founds none.
+        package static let asOthers = Placement(name: "asOthers")
     }
 }

@@ -1,3 +1,4 @@
+import KraftDirectory
 import ServiceLifecycle
 import Synchronization
 
@@ -31,6 +32,8 @@ public final class KraftMultiRaft: Service, Sendable {
     let configuration: KraftConfiguration
     let hub = EventHub()
     package let keyspaces = Keyspaces()
+    package let agent = DirectoryAgent()
+    let ownPlans = OwnPlans()
     let lifecycle = Mutex(Lifecycle.idle)
     private let startWaiters = StartWaiters()
     /// The fence of the node that runs, or ran; nil before the first start.
@@ -39,8 +42,17 @@ public final class KraftMultiRaft: Service, Sendable {
     /// Checks the configuration, without side effects. Throws `configuration`.
     public init(_ configuration: KraftConfiguration) throws(KraftError) {
         try configuration.validate()
+        var configuration = configuration
+        if configuration.placement != .manual {
+            let directory = MachineProvider { $0 == .directory ? Directory() : nil }
+            configuration.machines = configuration.machines.map(directory.or) ?? directory
+        }
         self.configuration = configuration
         keyspaces.belong(to: self)
+        keyspaces.serveCluster { [weak self] group, call, timeout throws(KraftError) in
+            guard let self else { throw .notRunning() }
+            return try await cluster.answer(call, about: group, timeout)
+        }
     }
 
     /// Starts the node, serves until graceful shutdown or cancellation, and shuts it down. Throws
@@ -81,6 +93,7 @@ public final class KraftMultiRaft: Service, Sendable {
         }
         leaveStart(result)
         _ = try result.get()
+        if configuration.placement != .manual { agent.start(self) }
     }
 
     /// Whether this caller has to start the node; false if it is running.
@@ -160,6 +173,7 @@ public final class KraftMultiRaft: Service, Sendable {
     /// Hands over leadership, flushes and closes. Takes at most ten seconds.
     public func shutdown() async {
         guard let node = await enterShutdown() else { return }
+        agent.stop()
         await node.end()
         hub.close()
         let waiters = lifecycle.withLock { lifecycle in

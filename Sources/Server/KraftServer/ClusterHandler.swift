@@ -9,17 +9,14 @@ final class ClusterHandler: Sendable {
     private let dispatcher: Dispatcher
     private let relay: Relay
     private let services: [any KraftService]
-    private let keeper: DirectoryKeeper
     private let book: AddressBook
     /// Not the directory's: how often clients ask must not change what placement measures.
-    private let rates = Mutex(RateMeter())
+    private let rates = Mutex(CommandRates())
     private let startingLogs = Mutex(StartingLogs())
 
-    init(
-        _ server: KraftServer, _ services: [any KraftService], _ keeper: DirectoryKeeper
-    ) {
+    init(_ server: KraftServer, _ services: [any KraftService]) {
         (manager, book, relay) = (server.kraft, server.book, server.relay)
-        (dispatcher, self.services, self.keeper) = (server.dispatcher, services, keeper)
+        (dispatcher, self.services) = (server.dispatcher, services)
     }
 
     var routes: [HTTPRoute] {
@@ -42,6 +39,13 @@ final class ClusterHandler: Sendable {
             HTTPRoute("POST", "/v1/groups/{group}/transfer") {
                 try await self.transfer($0.group(), TransferBody($0.body), timeout: $0.timeout)
             },
+            HTTPRoute("POST", "/v1/groups/{group}/step-down") {
+                try $0.checkNoFields()
+                return try await self.stepDown($0.group())
+            },
+            HTTPRoute("POST", "/v1/groups/{group}/elect") {
+                try await self.elect($0.group(), ElectBody($0.body).node)
+            },
             HTTPRoute("POST", "/v1/groups/{group}/snapshot") {
                 try $0.checkNoFields()
                 return try await self.snapshot($0.group(), timeout: $0.timeout)
@@ -59,15 +63,18 @@ final class ClusterHandler: Sendable {
     }
 
     /// How many commands the groups here have applied per second since the last reading.
-    private func readRates() async -> [GroupName: Double] {
+    private func readRates() async -> CommandRates {
         let counters = await manager.metrics().mapValues(\.commandsApplied)
-        return rates.withLock { $0.look(counters, now: .now) }
+        return rates.withLock { rates in
+            rates.look(counters, at: .loopClock)
+            return rates
+        }
     }
 
     private func view() async -> ClusterView {
         ClusterView(
             status: await manager.status(), http: book.own, epoch: mainTable?.router.version,
-            table: await keeper.newestTable(),
+            table: await manager.cluster.table(),
             directoryLeader: manager.keyspaces.leader(of: .directory),
             nowUnixMilliseconds: Int64(Date().timeIntervalSince1970 * 1_000))
     }
@@ -91,7 +98,7 @@ final class ClusterHandler: Sendable {
             throw fault
         }
         let groups = await manager.status().groups
-        let (rates, sizes) = (await readRates(), await manager.sizes(of: groups.map(\.name)))
+        let (rates, sizes) = (await readRates(), await manager.stateSizes(of: groups.map(\.name)))
         var view = ShardingView(router: table.router, groups: [:], leader: manager.keyspaces.leader)
         for group in groups {
             view.groups[group.name] = ShardingView.Shard(
@@ -133,9 +140,10 @@ final class ClusterHandler: Sendable {
 
     /// - `routed`: the group's keys according to the routing, for groups that don't track them.
     private func view(_ status: GroupStatus, routed: KeyPart?) async -> GroupView {
-        GroupView(
+        let home = await manager.cluster.table().group(status.name)?.home
+        return GroupView(
             status: status, digest: try? await manager.digest(of: status.name.string),
-            owned: status.owned ?? routed)
+            owned: status.owned ?? routed, home: home == "" ? nil : home)
     }
 
     func transfer(
@@ -152,6 +160,41 @@ final class ClusterHandler: Sendable {
             throw await .ofGroup(error, name, isRouted: manager.isRouted(name), book)
         }
         return .json(["group": .string(name.string), "leader": .node(body.to)])
+    }
+
+    /// Makes the current leader step down, whichever node that is. Answers once the leader has
+    /// begun to.
+    func stepDown(_ name: GroupName) async throws(HTTPFault) -> HTTPAnswer {
+        var leader = manager.node
+        do throws(KraftError) {
+            leader = try await manager.status(of: name.string).leader
+            guard !leader.isNone else {
+                throw KraftError(.unavailable, "the group has no leader", group: name)
+            }
+            if leader == manager.node { try await manager.stepDown(name.string) }
+        } catch {
+            throw await .ofGroup(error, name, isRouted: manager.isRouted(name), book)
+        }
+        guard leader == manager.node else { throw elsewhere(leader, name) }
+        return .json(["group": .string(name.string), "node": .node(leader)])
+    }
+
+    /// Makes a node campaign: this one, unless another is named. Answers once the node has begun
+    /// to. If the node leads the group, it steps down instead and lets others campaign first.
+    func elect(_ name: GroupName, _ node: NodeID?) async throws(HTTPFault) -> HTTPAnswer {
+        if let node, node != manager.node { throw elsewhere(node, name) }
+        do throws(KraftError) {
+            try await manager.forceElection(name.string)
+        } catch {
+            throw await .ofGroup(error, name, isRouted: manager.isRouted(name), book)
+        }
+        return .json(["group": .string(name.string), "node": .node(manager.node)])
+    }
+
+    private func elsewhere(_ node: NodeID, _ name: GroupName) -> HTTPFault {
+        var fault = HTTPFault.inGroup(name, .unavailable, "only node \(node) can do this")
+        fault.elsewhere = .node(node)
+        return fault
     }
 
     /// Takes a snapshot of this node's replica.
@@ -183,7 +226,7 @@ final class ClusterHandler: Sendable {
     }
 
     func health() async -> HTTPAnswer {
-        .json(HealthView(await manager.status(), shortages: keeper.shortages).json)
+        .json(await manager.cluster.health().json)
     }
 
     /// Succeeds if this node answers and its disk can be trusted.
@@ -196,7 +239,7 @@ final class ClusterHandler: Sendable {
 
     func readiness() async throws(HTTPFault) -> HTTPAnswer {
         let status = await manager.status()
-        let health = HealthView(status)
+        let health = ClusterHealth(status)
         guard health.isReady else {
             throw HTTPFault(.unavailable, health.reasons.first ?? "not ready")
         }
@@ -220,7 +263,8 @@ final class ClusterHandler: Sendable {
 
     func metrics() async -> HTTPAnswer {
         let text = MetricsText(
-            await manager.status(), groups: await manager.metrics(), shortages: keeper.shortages
+            await manager.status(), groups: await manager.metrics(),
+            incomplete: manager.agent.shortages.count
         ).text
         return .text(text, contentType: MetricsText.contentType)
     }

@@ -49,8 +49,8 @@ public final class KraftServer: Service, Sendable {
             throw KraftError(.conflict, "a server runs only once")
         }
         try await kraft.waitUntilStarted()
-        let arrangement = ArrangementRoutes(self)
-        let cluster = ClusterHandler(self, services, arrangement.keeper)
+        let arrangement = ArrangementRoutes(self, services)
+        let cluster = ClusterHandler(self, services)
         dispatcher.begin(
             with: cluster.routes + arrangement.routes + BackupHandler(self).routes,
             serviceCount: services.count)
@@ -67,10 +67,14 @@ public final class KraftServer: Service, Sendable {
             return (port, port.boundPort)
         }
         relay.attach(port)
-        defer { relay.attach(nil) }
+        kraft.agent.setCourier(EarlierNodes(self).deliver)
+        defer {
+            relay.attach(nil)
+            kraft.agent.setCourier(nil)
+        }
         // Not children of this task: they go on while the services drain.
         let work = Task {
-            do { try await serve(arrangement, startsServices: listensFirst) } catch {
+            do { try await serve(startsServices: listensFirst) } catch {
                 ender.finish(throwing: error)
             }
         }
@@ -88,10 +92,9 @@ public final class KraftServer: Service, Sendable {
         if let failure { throw failure }
     }
 
-    private func serve(_ arrangement: ArrangementRoutes, startsServices: Bool) async throws {
+    private func serve(startsServices: Bool) async throws {
         let (failures, fail) = AsyncThrowingStream<Never, any Error>.makeStream()
-        try await withThrowingTaskGroup { tasks in
-            tasks.addTask { await arrangement.run() }
+        try await withThrowingTaskGroup(of: Void.self) { tasks in
             for service in services {
                 if startsServices { dispatcher.add(try await service.start(on: self)) }
                 tasks.addTask {

@@ -1,3 +1,5 @@
+import KraftMultiRaft
+
 /// Something that a ``KraftServer`` offers to its clients, such as a store of keys or a queue.
 ///
 /// ```swift
@@ -22,10 +24,16 @@ public protocol KraftService: Sendable {
     /// Finishes what is under way, in a second or two. The HTTP port takes no more requests, and the node
     /// still runs.
     func drain() async
+
+    /// Deletes all data of a group by ordinary commands, for `DELETE /v1/groups/{name}?discard=true`. Returns
+    /// false, the default, and does nothing if the group isn't the service's.
+    func discard(_ group: GroupName, deadline: ContinuousClock.Instant) async throws -> Bool
 }
 
 extension KraftService {
     public func run() async throws {}
     public func obstacle() async -> String? { nil }
     public func drain() async {}
+    public func discard(_ group: GroupName, deadline: ContinuousClock.Instant) async throws -> Bool
+    { false }
 }

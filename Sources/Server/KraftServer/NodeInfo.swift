@@ -52,24 +52,12 @@ public struct NodeInfo: Hashable, Sendable {
         }
         hasDirectory = fields["directory"] == "1"
         datacenter = fields["datacenter"].flatMap {
-            NodeInfo.isDatacenter($0) ? String($0) : nil
+            KraftConfiguration.isDatacenter(String($0)) ? String($0) : nil
         }
-        version = fields["version"].flatMap { NodeInfo.isDatacenter($0) ? String($0) : nil }
+        version = fields["version"].flatMap {
+            KraftConfiguration.isDatacenter(String($0)) ? String($0) : nil
+        }
         isManualByDefault = fields["manual"] == "1"
-    }
-
-    /// Whether a datacenter can have this name.
-    public static func isDatacenter(_ text: some StringProtocol) -> Bool {
-        (1...64).contains(text.utf8.count)
-            && text.utf8.allSatisfy { byte in
-                switch byte {
-                case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-                    UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "."), UInt8(ascii: "-"),
-                    UInt8(ascii: "_"):
-                    true
-                default: false
-                }
-            }
     }
 
     /// Strict, because the address becomes part of a URL.

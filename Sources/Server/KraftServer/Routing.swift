@@ -1,10 +1,8 @@
 import KraftMultiRaft
 
 extension KraftMultiRaft {
-    /// Whether keys are mapped to a group of this name, so that it must exist somewhere.
-    func isRouted(_ group: GroupName) -> Bool {
-        router(of: group)?.owners.contains { $0.group == group } ?? false
-    }
+    /// Whether a group must exist somewhere.
+    func isRouted(_ group: GroupName) -> Bool { cluster.mustExist(group) }
 
     /// The routing of the keyspace that a group belongs to.
     func router(of group: GroupName) -> Router? { keyspaces.table(of: group)?.router }
@@ -15,10 +13,20 @@ extension KraftMultiRaft {
             router.holders.map { router.owners[$0].group }
         }
     }
+}
 
-    func sizes(of groups: [GroupName]) async -> [GroupName: GroupMeters.Size] {
-        await stateSizes(of: groups).mapValues {
-            .init(keyCount: $0.keyCount, byteCount: $0.byteCount)
-        }
+extension HTTPFault {
+    /// The answer to an error of a request about a group. A group in the routing is never
+    /// `not_found`, because it must exist somewhere. If this node doesn't hold it, others may.
+    package static func ofGroup(
+        _ error: KraftError, _ name: GroupName, isRouted: Bool, _ book: AddressBook
+    ) async -> HTTPFault {
+        var error = error
+        if error.group == nil { error.group = name }
+        guard error.code == .notFound else { return await book.fault(error) }
+        var fault = HTTPFault.inGroup(name, .notFound, error.message)
+        if isRouted { fault = .inGroup(name, .unavailable, error.message) }
+        fault.elsewhere = .anyHolder
+        return fault
     }
 }

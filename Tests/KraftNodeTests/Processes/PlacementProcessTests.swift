@@ -365,6 +365,47 @@ extension ProcessTests {
             }
         }
 
+        @Test("a tenant gets a group of its own, and its name is free again when it is deleted")
+        func tenant() async throws {
+            let flags = Self.flags + ["--router", "range"]
+            try await TestCluster.with(nodes: 1, groups: 1, flags: flags) { cluster in
+                func create() async throws -> Answer {
+                    try await cluster.post(
+                        "/v1/groups", #"{"name":"tenant","prefix":"t"}"#, to: 1,
+                        query: "?timeout_ms=30000")
+                }
+                func command(_ arguments: String...) async throws -> Int32 {
+                    try await NodeProcess(
+                        ["group"] + arguments + ["--url", try cluster.url(1), "--timeout", "30000"]
+                    ).waitForExit()
+                }
+                for key in ["t1", "u1"] { _ = try await cluster.put(key, "v", to: 1) }
+                let created = try await create()
+                #expect(created.status == 201, "\(created.text)")
+                #expect(
+                    try await cluster.get("t1", from: 1).headers.first(name: "Kraft-Group")
+                        == "tenant")
+                #expect(try await create().status == 409)
+                #expect(try await command("home", "tenant", "eu") == 0)
+                #expect(try await cluster.group("tenant", on: 1)["home"] == "eu")
+
+                let refused = try await cluster.send(.delete, "/v1/groups/tenant", to: 1)
+                #expect(
+                    refused.status == 409 && refused.text.contains("holds 1 keys"),
+                    "\(refused.text)")
+                #expect(try await command("delete", "tenant", "--discard") == 0)
+                #expect(try await cluster.group("tenant", on: 1).status == 404)
+                #expect(try await cluster.get("t1", from: 1).status == 404)
+                // The last group keeps its data.
+                #expect(try await command("delete", "kv-0", "--discard") == 70)
+
+                #expect(
+                    try await command("create", "tenant", "--start", "u", "--replicas", "1") == 0)
+                let moved = try await cluster.get("u1", from: 1)
+                #expect(moved.text == "v" && moved.headers.first(name: "Kraft-Group") == "tenant")
+            }
+        }
+
         @Test("clients can't speak for nodes")
         func forged() async throws {
             try await TestCluster.with(nodes: 1, flags: Self.flags) { cluster in

@@ -1,7 +1,6 @@
-import Foundation
-import KraftDirectory
 import Testing
 
+@testable import KraftDirectory
 @testable import KraftEngine
 @testable import KraftMultiRaft
 @testable import KraftServer
@@ -45,11 +44,39 @@ private func entries(_ count: UInt32, hasLeft: NodeID? = nil) -> [DirectoryEntri
     }
 }
 
+private func observe(_ status: NodeStatus) -> Conductor.Observation {
+    Conductor.Observation(
+        node: status.node, address: "", datacenter: nil, format: .newest, hasRoom: true,
+        peers: status.peers, groups: status.groups)
+}
+
+@Suite("A node's way out of its groups")
+struct DepartureTests {
+    @Test("is over when the members without it are committed")
+    func over() {
+        var status = group(names[0], states: ["replicate"])
+        #expect(status.isWithout(3) && !status.isWithout(1))
+        status.isMembershipCommitted = false
+        #expect(!status.isWithout(3))
+    }
+
+    @Test("leaves its leaderships to voters with data, those first that are known to follow")
+    func heirs() {
+        var status = group(
+            names[0], states: ["replicate", "unreachable", "replicate", "replicate", "replicate"])
+        status.replicas[2].kind = .learner
+        status.replicas[3].kind = .witness
+        #expect(status.heirs(of: 1) == [5, 2])
+        status.replicas = [status.replicas[0], status.replicas[3]]
+        #expect(status.heirs(of: 1).isEmpty)
+    }
+}
+
 @Suite struct NodeNewsTests {
     @Test func `a node reports whom it misses, and who claims to be somebody else`() {
         var status = node([], absent: 3)
         status.peers[1].stranger = Stranger(store: 9, address: "h:9")
-        let report = NodeNews(status).node
+        let report = observe(status).news(CommandRates(), DirectoryTable()).node
         #expect(report.missing == [3])
         #expect(report.strangers == [.init(3, store: 9, address: "h:9")])
     }
@@ -58,20 +85,19 @@ private func entries(_ count: UInt32, hasLeft: NodeID? = nil) -> [DirectoryEntri
         var led = group(names[0])
         led.leaving = [2]
         led.change = EntryPosition(index: LogIndex(9), term: Term(3))
-        let news = NodeNews(
-            node([led, group(names[1], leader: 2)]),
-            GroupMeters(
-                requestsPerSecond: [names[0]: 12.5],
-                sizes: [names[0]: .init(keyCount: 1, byteCount: 4_096)]))
+        var (seen, rates) = (observe(node([led, group(names[1], leader: 2)])), CommandRates())
+        seen.sizes[names[0]] = .init(keyCount: 1, byteCount: 4_096)
+        rates.look([names[0]: 0], at: .zero)
+        rates.look([names[0]: 25], at: Instant.zero + .seconds(2))
+        let news = seen.news(rates, DirectoryTable())
         #expect(news.node.groups == names)
         let report = try #require(news.groups.first)
         #expect(news.groups.count == 1)
         #expect(report.isChanging && report.load.now == 12 && report.sizeBytes == 4_096)
         #expect(!report.isDivisible)
         func isDivisible(_ keyCount: Int, _ byteCount: Int) -> Bool? {
-            var meters = GroupMeters()
-            meters.sizes[names[0]] = .init(keyCount: keyCount, byteCount: byteCount)
-            return NodeNews(node([led]), meters).groups.first?.isDivisible
+            seen.sizes[names[0]] = .init(keyCount: keyCount, byteCount: byteCount)
+            return seen.news(rates, DirectoryTable()).groups.first?.isDivisible
         }
         // A single key can't be divided, and a few only because they are large.
         #expect(isDivisible(1, 100 << 20) == false && isDivisible(2, 100 << 20) == true)
@@ -81,6 +107,19 @@ private func entries(_ count: UInt32, hasLeft: NodeID? = nil) -> [DirectoryEntri
         led.replicas[2].state = "snapshot"
         led.replicas[2].snapshot = MovedBytes(30, of: 120)
         #expect(GroupReport(led).members[2].progress == .snapshot(percent: 25))
+    }
+
+    @Test("rates are the mean between two looks, and nothing without a look before")
+    func rates() {
+        let name = GroupName("a")!
+        var rates = CommandRates()
+        let looks: [(count: UInt64, milliseconds: UInt64, rate: Double?)] = [
+            (100, 0, nil), (300, 2_000, 100), (900, 2_100, 100), (5, 4_000, nil),
+        ]
+        for look in looks {
+            rates.look([name: look.count], at: Instant.zero + .milliseconds(look.milliseconds))
+            #expect(rates[name] == look.rate)
+        }
     }
 }
 
@@ -163,17 +202,16 @@ private func entries(_ count: UInt32, hasLeft: NodeID? = nil) -> [DirectoryEntri
         for command in DirectoryEntries.missing(in: directory, entries(3), reports, router) {
             _ = directory.apply(command)
         }
-        var shortages = Shortages()
-        let begun = Date(timeIntervalSince1970: 1_000)
-        shortages.look(node(names.map { group($0) }), directory.table, at: begun)
-        #expect(shortages.groups.isEmpty)
-        for seconds in 1...2 {
-            shortages.look(
-                node(names.map { group($0) }, absent: 3), directory.table,
-                at: begun + TimeInterval(seconds))
+        let whole = node(names.map { group($0) })
+        var shortages = observe(whole).shortages(directory.table, after: [], at: .zero)
+        #expect(shortages.isEmpty)
+        for seconds: UInt64 in 1...2 {
+            shortages = observe(node(whole.groups, absent: 3)).shortages(
+                directory.table, after: shortages, at: Instant.zero + .seconds(seconds))
         }
-        #expect(shortages.since == begun + 1 && shortages.canEnd)
-        let health = HealthView(node(names.map { group($0) }), shortages: shortages)
+        let health = ClusterHealth(
+            whole, shortages: shortages, at: Instant.zero + .seconds(3), unixMilliseconds: 1_003_000
+        )
         #expect(health.incomplete == 2 && health.verdict == .degraded)
         #expect(health.reasons.last == "2 groups have too few replicas: a has 2 of 3")
         #expect(health.json.text.contains(#""incomplete_since_unix_ms":1001000"#))

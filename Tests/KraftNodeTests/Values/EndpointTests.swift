@@ -84,8 +84,7 @@ struct EndpointTests {
     @Test(
         "the contract's other paths are not implemented",
         arguments: [
-            "GET /", "POST /v1/groups",
-            "DELETE /v1/groups/a",
+            "GET /",
             "GET /v1/groups/a/explain", "POST /v1/queues/q/enqueue", "GET /v1/queues/q/stats",
             "PUT /v1/vectors/c/1", "POST /v1/vectors/c/search",
         ])

@@ -1,7 +1,7 @@
-import KraftMultiRaft
 import Testing
 
 @testable import KraftEngine
+@testable import KraftMultiRaft
 @testable import KraftServer
 
 private func fault<Value>(_ body: () throws -> Value) -> String {
@@ -54,19 +54,17 @@ struct MembersBodyTests {
 
     @Test("tell how many replicas with a vote the group has afterwards")
     func copies() throws {
-        let group = HTTPAnswer.json([
-            "replicas": [
-                ["node": 1, "kind": "voter"], ["node": 2, "kind": "voter"],
-                ["node": 3, "kind": "voter"], ["node": 4, "kind": "learner"],
-            ]
-        ])
-        let changes: [(String, Int64)] = [
+        let members: [GroupStatus.Member] = [
+            .init(node: 1, kind: .voter), .init(node: 2, kind: .voter),
+            .init(node: 3, kind: .voter), .init(node: 4, kind: .learner),
+        ]
+        let changes: [(String, Int)] = [
             (#"{"add":[{"node":4}]}"#, 4), (#"{"add":[{"node":5}],"remove":[1]}"#, 3),
             (#"{"remove":[1,4]}"#, 2), (#"{"add":[{"node":3,"kind":"learner"}]}"#, 2),
             (#"{"add":[{"node":5,"kind":"learner"}]}"#, 3),
         ]
         for (text, count) in changes {
-            #expect(try body(text).copies(in: group) == count, "\(text)")
+            #expect(try body(text).change.copies(after: members) == count, "\(text)")
         }
     }
 
@@ -77,7 +75,7 @@ struct MembersBodyTests {
             .init(node: 3, kind: .learner),
         ]
         func words(_ text: String) throws -> String {
-            try body(text).objection(members: members, nodes: [1, 2, 3, 4])
+            try body(text).change.objection(members: members, nodes: [1, 2, 3, 4])
         }
         #expect(try words(#"{"add":[{"node":9}]}"#).hasPrefix("add[0].node: node 9 is not in"))
         #expect(try words(#"{"add":[{"node":1}]}"#).hasPrefix("add[0].kind: node 1 is a voter"))

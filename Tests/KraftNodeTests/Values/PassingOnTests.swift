@@ -177,31 +177,3 @@ struct PassingOnTests {
         #expect(back.group == "g" && back.leader == "h:1")
     }
 }
-
-@Suite("A node's way out of its groups")
-struct DepartureTests {
-    private func look(_ kinds: [(UInt32, String, String)], committed: Bool = true) -> Departure.Look
-    {
-        Departure.Look(
-            leader: 1, joint: false, change: nil, membersCommitted: committed,
-            replicas: kinds.map { .init(node: $0.0, kind: $0.1, state: $0.2) })
-    }
-
-    @Test("is over when the members without it are committed")
-    func over() {
-        let others = look([(1, "voter", "replicate")])
-        #expect(others.isWithout(3))
-        #expect(!others.isWithout(1))
-        #expect(!look([(1, "voter", "replicate")], committed: false).isWithout(3))
-    }
-
-    @Test("leaves its leaderships to voters with data, those first that are known to follow")
-    func heirs() {
-        let group = look([
-            (1, "voter", "replicate"), (2, "voter", "unreachable"), (3, "learner", "replicate"),
-            (4, "witness", "replicate"), (5, "voter", "replicate"),
-        ])
-        #expect(group.heirs(of: 1) == [5, 2])
-        #expect(look([(1, "voter", "replicate"), (4, "witness", "replicate")]).heirs(of: 1) == [])
-    }
-}

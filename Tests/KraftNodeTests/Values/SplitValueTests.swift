@@ -1,8 +1,7 @@
 import KraftDirectory
-import KraftKeyValue
-import KraftMultiRaft
 import Testing
 
+@testable import KraftMultiRaft
 @testable import KraftServer
 
 @Suite struct SplitValueTests {
@@ -10,7 +9,7 @@ import Testing
 
     @Test func `a split may say where, and how the new group is called`() throws {
         let full = try SplitValueTests.body(#"{"at":"m","name":"kv-m"}"#)
-        #expect(full.key == KeyValueStore.Key("m") && full.name == GroupName("kv-m"))
+        #expect(full.key == "m" && full.name == GroupName("kv-m"))
         for empty in ["", "{}", #"{"at":null,"name":null}"#] {
             let body = try SplitValueTests.body(empty)
             #expect(body.key == nil && body.name == nil)
@@ -27,10 +26,10 @@ import Testing
 
     @Test func `a move without a border begins or ends where the group does`() throws {
         let range = try MoveBody(Array(#"{"start":"a","end":"m","to":"b"}"#.utf8))
-        #expect(range.start == KeyValueStore.Key("a") && range.end == KeyValueStore.Key("m"))
+        #expect(range.part == KeyPart(.key, from: [97], to: [109]))
         for borders in ["", #""start":"","end":"","#, #""start":null,"end":null,"#] {
             let body = try MoveBody(Array(#"{\#(borders)"to":"b"}"#.utf8))
-            #expect(body.start == nil && body.end == nil && body.receiver == GroupName("b"))
+            #expect(body.part == KeyPart(allOf: .key) && body.receiver == GroupName("b"))
         }
     }
 
@@ -46,7 +45,7 @@ import Testing
         // Keys are any bytes.
         let part = try #require(KeyPart(.key, borders: [[0, 255], [0x22, 128], [200]]))
         let move = try body(.move(part, from: giver, to: receiver))
-        #expect(move.receiver == receiver && move.borders == part.borders)
+        #expect(try move.order(giver, .key) == .move(part, from: giver, to: receiver))
         let merge = try body(.merge(giver, into: receiver))
         #expect(merge.receiver == receiver && merge.borders == nil)
         for text in [
@@ -59,31 +58,52 @@ import Testing
         #expect(routes.map { $0.options.contains(.nodesOnly) } == [true, false])
     }
 
+    @Test func `a new group gets a range, a prefix or no keys`() throws {
+        func body(_ fields: String) throws -> NewGroupBody {
+            try NewGroupBody(Array(#"{"name":"t"\#(fields)}"#.utf8))
+        }
+        #expect(try body(#","prefix":"a""#).part == KeyPart(.key, from: [97], to: [98]))
+        #expect(try body(#","start":"a""#).part == KeyPart(.key, from: [97]))
+        #expect(try body("").part == nil && body(#","replicas":[2,1]"#).replicas == [2, 1])
+        for fields in [
+            #","prefix":"a","end":"b""#, #","prefix":"""#, #","start":"b","end":"a""#,
+            #","replicas":[]"#, #","replicas":[0]"#,
+        ] { #expect(throws: HTTPFault.self) { try body(fields) } }
+    }
+
+    @Test func `the ids that earlier releases handed out are read, and written the same`() {
+        for text in ["17", "kv-0@1.2", "split,kv-0,kv-0.2", "merge,kv-1,kv-0,2,7", "move,a,b,1,0"] {
+            #expect(ClusterPlan.ID(text)?.description == text)
+        }
+        for text in ["", "kv-0", "split,a", "split,a,b c", "merge,a,b,0,7", "swap,a,b,1,7"] {
+            #expect(ClusterPlan.ID(text) == nil, "\(text)")
+        }
+    }
+
+    private func split(isSafe: Bool, isLed: Bool) throws -> ClusterPlan.Status {
+        ClusterPlan.Status(
+            split: try GroupName(checking: "kv-0"), into: try GroupName(checking: "kv-0.2"),
+            isSafe: isSafe, isLed: isLed)
+    }
+
     @Test func `a split's plan says what it waits for`() throws {
-        let id = try #require(SplitID("split,kv-0,kv-0.2"))
-        #expect(id.description == "split,kv-0,kv-0.2")
-        #expect(SplitID("kv-0@1.2") == nil && SplitID("split,a") == nil)
-        let waiting = PlanView(id, isSafe: false, isLed: false).json.text
+        let waiting = try split(isSafe: false, isLed: false).json.text
         #expect(
             waiting
                 == #"{"id":"split,kv-0,kv-0.2","kind":"split","group":"kv-0","step":"first_state","#
                 + #""percent":50,"state":"running","waits_for":"kv-0.2 to have a leader"}"#)
-        #expect(PlanView(id, isSafe: true, isLed: true).json.text.contains(#""state":"done""#))
+        #expect(try split(isSafe: true, isLed: true).state == .done)
     }
 
     @Test func `a list of plans has each once, with the newest that any node knows`() throws {
-        let split = try #require(SplitID("split,kv-0,kv-0.2"))
-        let move = try #require(MoveID("merge,kv-1,kv-0,2,7"))
-        let running = PlanView(split, isSafe: false, isLed: true)
-        let done = PlanView(split, isSafe: true, isLed: true)
-        let waiting = PlanView(move, .running(percent: 40, waitsFor: "kv-0 to have a leader"))
-        var list = PlanList()
-        list.add([running])
-        var other = PlanList()
-        other.add([done, waiting])
-        list.add(HTTPAnswer.json(other.json))
-        list.add([running])
-        list.add(HTTPAnswer.text("{", contentType: "text/plain"))
-        #expect(list.json == .array([waiting.json, done.json]))
+        let (running, done) = (
+            try split(isSafe: false, isLed: true), try split(isSafe: true, isLed: true)
+        )
+        var waiting = running
+        waiting.id = try #require(ClusterPlan.ID("merge,kv-1,kv-0,2,7"))
+        let theirs = HTTPAnswer.json([done.json, waiting.json]).plans
+        let all: [ClusterPlan.Status] = [running] + theirs + [running]
+        #expect(all.merged == [waiting, done])
+        #expect(HTTPAnswer.text("{", contentType: "text/plain").plans.isEmpty)
     }
 }

@@ -23,10 +23,10 @@ enum TestRoutes {
             node: 1, dataDirectory: "unused", listen: "127.0.0.1:0")
         guard let kraft = try? KraftMultiRaft(configuration) else { return RouteTable() }
         let server = KraftServer(kraft, http: "127.0.0.1:0")
-        let arrangement = ArrangementRoutes(server)
+        let arrangement = ArrangementRoutes(server, [])
         return RouteTable(
             routes: keys.map(\.route) + [KeyAction.strayRoute] + arrangement.routes
-                + ClusterHandler(server, [], arrangement.keeper).routes
+                + ClusterHandler(server, []).routes
                 + BackupHandler(server).routes)
     }()
 

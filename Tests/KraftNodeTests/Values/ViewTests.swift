@@ -43,7 +43,8 @@ private func node(
 struct HealthTests {
     @Test("is good when every group has a living leader and everybody keeps up")
     func healthy() {
-        let health = HealthView(node(groups: [group("a"), group("b", role: .leader, leader: 1)]))
+        let health = ClusterHealth(
+            node(groups: [group("a"), group("b", role: .leader, leader: 1)]))
         #expect(health.verdict == .healthy)
         #expect((health.total, health.healthy, health.leading) == (2, 2, 1))
         #expect(health.isReady)
@@ -52,10 +53,11 @@ struct HealthTests {
 
     @Test("is critical when a group has no leader, or one that is dead")
     func leaderless() {
-        let unknown = HealthView(node(groups: [group("a", leader: .none)]))
+        let unknown = ClusterHealth(node(groups: [group("a", leader: .none)]))
         #expect(unknown.verdict == .critical)
         #expect(!unknown.isReady)
-        let dead = HealthView(node(groups: [group("a")], peers: [peer(2, alive: false), peer(3)]))
+        let dead = ClusterHealth(
+            node(groups: [group("a")], peers: [peer(2, alive: false), peer(3)]))
         #expect(dead.leaderless == 1)
         #expect(dead.verdict == .critical)
     }
@@ -64,18 +66,19 @@ struct HealthTests {
     func shutOut() {
         var status = node(groups: [group("a")])
         status.isShutOut = true
-        #expect(!HealthView(status).isReady)
-        #expect(HealthView(status).reasons.first?.contains("lost its data") == true)
+        #expect(!ClusterHealth(status).isReady)
+        #expect(ClusterHealth(status).reasons.first?.contains("lost its data") == true)
     }
 
     @Test("is degraded, yet ready, when a node is down or behind")
     func degraded() {
-        let down = HealthView(node(groups: [group("a")], peers: [peer(2), peer(3, alive: false)]))
+        let down = ClusterHealth(
+            node(groups: [group("a")], peers: [peer(2), peer(3, alive: false)]))
         #expect(down.verdict == .degraded)
         #expect(down.isReady)
         let lagging = GroupStatus.Replica(
             node: 3, kind: .voter, matchIndex: LogIndex(1), state: "replicate")
-        let behind = HealthView(
+        let behind = ClusterHealth(
             node(groups: [
                 group(
                     "a", role: .leader, leader: 1, commit: 5_000, applied: 5_000,
@@ -83,7 +86,7 @@ struct HealthTests {
             ]))
         #expect(behind.lagging == 1)
         #expect(behind.verdict == .degraded)
-        #expect(HealthView(node(groups: [group("a", commit: 5_000, applied: 10)])).lagging == 1)
+        #expect(ClusterHealth(node(groups: [group("a", commit: 5_000, applied: 10)])).lagging == 1)
     }
 
     @Test(
@@ -92,13 +95,13 @@ struct HealthTests {
     func unrestored() {
         var led = group("a", applied: 0)
         led.state = .unrestored
-        let one = HealthView(node(groups: [led, group("b")]))
+        let one = ClusterHealth(node(groups: [led, group("b")]))
         #expect(one.verdict == .degraded)
         #expect(one.isReady)
         #expect((one.lagging, one.healthy) == (1, 1))
         #expect(one.reasons == ["group a: this node can't restore its state"])
         led.leader = .none
-        let all = HealthView(node(groups: [led]))
+        let all = ClusterHealth(node(groups: [led]))
         #expect(all.verdict == .critical)
         #expect(all.leaderless == 1)
         #expect(all.reasons.count == 2)
@@ -112,7 +115,7 @@ struct HealthTests {
         (stopped.state, stopped.halt, stopped.trouble) = (.halted, halt, halt.description)
         var diverged = group("b", role: .leader, leader: 1)
         diverged.divergence = Divergence(index: LogIndex(9), nodes: [3])
-        let health = HealthView(node(groups: [stopped, diverged]))
+        let health = ClusterHealth(node(groups: [stopped, diverged]))
         #expect(health.verdict == .degraded && health.isReady && health.lagging == 1)
         #expect(
             health.reasons == [
@@ -129,16 +132,16 @@ struct HealthTests {
     func conflicts() {
         var divided = group("a")
         (divided.state, divided.trouble) = (.divided, "conflict: it began with …")
-        let view = HealthView(node(groups: [divided, group("b")]))
+        let view = ClusterHealth(node(groups: [divided, group("b")]))
         #expect(view.verdict == .critical && !view.isReady)
         #expect(view.reasons == ["group a: conflict: it began with …"])
         var status = node(groups: [group("a")])
         status.foundingConflict = FoundingConflict(
             own: Founding(members: [1, 2], settings: "8 groups"), other: Founding(members: [1]),
             node: 2, isOutvoted: false)
-        #expect(HealthView(status).verdict == .degraded, "the majority goes on")
+        #expect(ClusterHealth(status).verdict == .degraded, "the majority goes on")
         status.foundingConflict?.isOutvoted = true
-        let outvoted = HealthView(status)
+        let outvoted = ClusterHealth(status)
         #expect(outvoted.verdict == .critical && !outvoted.isReady)
         #expect(
             outvoted.reasons == [
@@ -150,18 +153,19 @@ struct HealthTests {
     @Test("former members aren't missed; a node that has left serves nothing")
     func left() {
         let gone = peer(3, alive: false, hasLeft: true)
-        #expect(HealthView(node(groups: [group("a")], peers: [peer(2), gone])).verdict == .healthy)
-        let view = HealthView(node(hasLeft: true))
+        #expect(
+            ClusterHealth(node(groups: [group("a")], peers: [peer(2), gone])).verdict == .healthy)
+        let view = ClusterHealth(node(hasLeft: true))
         #expect(view.verdict == .critical)
         #expect(!view.isReady)
     }
 
     @Test("is critical when the disk failed, and names a bounded number of reasons")
     func bounds() {
-        #expect(HealthView(node(fenced: true)).verdict == .critical)
-        let many = HealthView(node(groups: (0..<100).map { group("g\($0)", leader: .none) }))
+        #expect(ClusterHealth(node(fenced: true)).verdict == .critical)
+        let many = ClusterHealth(node(groups: (0..<100).map { group("g\($0)", leader: .none) }))
         #expect(many.leaderless == 100)
-        #expect(many.reasons.count == HealthView.reasonLimit + 1)
+        #expect(many.reasons.count == ClusterHealth.reasonLimit + 1)
         #expect(many.reasons.last == "and 80 more")
     }
 }
@@ -296,7 +300,7 @@ struct ClusterViewTests {
     func plans() throws {
         let id = try #require(ChangeID("a@2.9"))
         func text(_ state: ChangeState, _ step: ChangeStatus.Step) -> String? {
-            PlanView(ChangeStatus(id: id, state: state, step: step))?.json.text
+            ClusterPlan.Status(ChangeStatus(id: id, state: state, step: step))?.json.text
         }
         #expect(
             text(.running, .joint)
@@ -305,14 +309,14 @@ struct ClusterViewTests {
         var change = ChangeStatus(id: id, state: .running, step: .staging)
         change.waitsFor = "node 3 to catch up"
         #expect(
-            PlanView(change)?.json.text.contains(#""waits_for":"node 3 to catch up""#) == true)
+            ClusterPlan.Status(change)?.json.text.contains(#""waits_for":"node 3 to catch up""#)
+                == true)
         change.moved = MovedBytes(512, of: 2_048)
-        let moving = try #require(PlanView(change))
+        let moving = try #require(ClusterPlan.Status(change))
         let json = moving.json.text
         #expect(json.contains(#""percent":25,"bytes_moved":512,"bytes_total":2048,"state""#))
         // Other nodes read it.
-        let input = try JSONDecoder().decode(JSONInput.self, from: Data(json.utf8))
-        #expect(PlanView(input) == moving)
+        #expect(HTTPAnswer.json([moving.json]).plans == [moving])
         #expect(
             text(.done, .final)
                 == #"{"id":"a@2.9","kind":"members","group":"a","step":"final","percent":100,"#
@@ -347,7 +351,7 @@ struct ClusterViewTests {
         let names = ["a", "b"].map { GroupName($0)! }
         func shard(_ bytes: Int) -> ShardingView.Shard {
             .init(
-                leader: 1, replicas: [1], size: GroupMeters.Size(keyCount: 1, byteCount: bytes),
+                leader: 1, replicas: [1], size: StateSize(keyCount: 1, byteCount: bytes),
                 writesPerSecond: 0)
         }
         let view = ShardingView(
@@ -371,7 +375,7 @@ struct ClusterViewTests {
         func shard(_ bytes: Int?) -> ShardingView.Shard {
             .init(
                 leader: 2, replicas: [1, 2, 3],
-                size: bytes.map { GroupMeters.Size(keyCount: 5, byteCount: $0) },
+                size: bytes.map { StateSize(keyCount: 5, byteCount: $0) },
                 writesPerSecond: 0.5)
         }
         func answer(_ node: NodeID, _ groups: [GroupName: ShardingView.Shard]) -> HTTPAnswer {
@@ -414,17 +418,6 @@ struct ClusterViewTests {
 
         let sharding = ShardingView(router: router, groups: [:]).json.text
         #expect(sharding.contains(#""epoch":1,"owns":"slots 0 to 1 of 2""#))
-    }
-
-    @Test("rates are the mean between two looks, and nothing without a look before")
-    func rates() {
-        let name = GroupName("a")!
-        let start = ContinuousClock.now
-        var meter = RateMeter()
-        #expect(meter.look([name: 100], now: start) == [:])
-        #expect(meter.look([name: 300], now: start + .seconds(2)) == [name: 100])
-        #expect(meter.look([name: 900], now: start + .seconds(2.1)) == [name: 100])
-        #expect(meter.look([name: 5], now: start + .seconds(4)) == [:])
     }
 }
 

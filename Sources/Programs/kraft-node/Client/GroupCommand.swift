@@ -6,11 +6,12 @@ struct GroupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "group",
         abstract:
-            "Shows, splits, merges and snapshots groups, and changes their leaders and members.",
+            "Shows, creates, splits, merges and deletes groups, and changes their members.",
         subcommands: [
             List.self, Show.self, Transfer.self, StepDown.self, Elect.self, Snapshot.self,
             GroupMembersCommand.self, GroupSplitCommand.self, GroupMergeCommand.self,
-            GroupMoveCommand.self, GroupReplicationCommand.self,
+            GroupMoveCommand.self, GroupReplicationCommand.self, Create.self, Delete.self,
+            Home.self,
         ])
 
     static func path(_ name: String) -> String { "/v1/groups/\(PercentCoding.encode(name.utf8))" }

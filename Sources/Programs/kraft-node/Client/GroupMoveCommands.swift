@@ -6,8 +6,8 @@ struct GroupMergeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "merge", abstract: "Makes a group take over all keys of another one.",
         discussion: """
-            The plan's id is printed. The other group stays, without keys. With --placement manual, order \
-            the merge again if the node that was asked ends meanwhile: what has moved stays moved.
+            The plan's id is printed. The other group is removed. With --placement manual it stays, without \
+            keys; order the merge again if the node that was asked ends meanwhile: what has moved stays moved.
             """)
 
     @Argument(help: "The group that gets the keys.") var name: String

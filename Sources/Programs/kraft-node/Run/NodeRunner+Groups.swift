@@ -6,9 +6,6 @@ extension NodeRunner {
     /// The number of groups opened at the same time, so that new ones share log writes.
     private static let openingLimit = 64
 
-    /// The first nodes of the cluster hold the directory, up to this many.
-    private static let directoryVoterLimit = 5
-
     /// Clients can't see where the store keeps a key. A random seed keeps them from choosing keys
     /// that collide.
     static func makeStore() -> KeyValueStore {
@@ -20,17 +17,11 @@ extension NodeRunner {
     func openGroups(
         _ manager: KraftMultiRaft, _ entry: NodeEntry
     ) async throws(KraftError) {
-        var names = await manager.status().groups.map(\.name)
+        var names = await manager.status().groups.map(\.name).filter { !$0.isInternal }
         let voters = entry.record.voters(flags: settings.peers)
         if !voters.isEmpty, let routing = entry.record.routing {
-            var first = routing.groups
-            if entry.record.placement(given: settings.placement) == .automatic,
-                voters.prefix(NodeRunner.directoryVoterLimit).contains(settings.node)
-            {
-                first.append(.directory)
-            }
             let held = Set(names)
-            names += await manager.creatable(among: first.filter { !held.contains($0) })
+            names += await manager.creatable(among: routing.groups.filter { !held.contains($0) })
         }
         do {
             try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -53,13 +44,8 @@ extension NodeRunner {
         _ name: GroupName, voters: [NodeID], _ manager: KraftMultiRaft, isNew: Bool
     ) async throws(KraftError) {
         do throws(KraftError) {
-            if name == .directory {
-                let voters = Array(voters.prefix(NodeRunner.directoryVoterLimit))
-                _ = try await manager.createGroup(name.string, voters: voters) { Directory() }
-            } else {
-                _ = try await manager.createGroup(name.string, voters: voters) {
-                    NodeRunner.makeStore()
-                }
+            _ = try await manager.createGroup(name.string, voters: voters) {
+                NodeRunner.makeStore()
             }
         } catch {
             // This node was removed from the group, now or before, or some of the group's first

@@ -1,5 +1,4 @@
 import Foundation
-import KraftDirectory
 import KraftKeyValueService
 import KraftMultiRaft
 import KraftServer
@@ -94,8 +93,12 @@ struct NodeRunner {
         configuration.logger = logger
         // If the system chooses the port, it is announced once it is known.
         configuration.info = info(http: settings.reachableHTTP(), entry.record)
-        configuration.machines = MachineProvider { $0 == .directory ? Directory() : nil }
-            .or(MachineProvider { _ in NodeRunner.makeStore() })
+        configuration.machines = MachineProvider { _ in NodeRunner.makeStore() }
+        configuration.datacenter = settings.datacenter
+        // The settings of a cluster's first nodes decide. All others do as these have said.
+        let isAutomatic = entry.record.placement(given: settings.placement) == .automatic
+        configuration.placement =
+            isAutomatic && entry.record.origin != .joined ? .automatic : .asOthers
         if let lease = settings.leaseMilliseconds {
             configuration.timing.leaseDuration = .milliseconds(lease)
         }

@@ -95,7 +95,7 @@ struct NodeSettings: Equatable {
             Placement(rawValue: $0)
         }
         datacenter = try reader.optional(.datacenter, "1 to 64 of A-Z a-z 0-9 . _ -") {
-            NodeInfo.isDatacenter($0) ? $0 : nil
+            KraftConfiguration.isDatacenter($0) ? $0 : nil
         }
         logLevel = try reader.value(
             .logLevel, default: "info",

@@ -75,6 +75,12 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
             else { return false }
             return driver.sendToServer(of: node, message)
         }
+        // Nodes of format 3 may give no answer.
+        if driver.speaksEarlierCalls, request.isOfCluster,
+            driver.peers.contains(where: { $0.node == node && $0.isEarlierRelease })
+        {
+            return false
+        }
         var writer = head(.request, number)
         request.encode(into: &writer)
         return driver.sendToServer(of: node, writer.bytes)

@@ -64,7 +64,7 @@ extension KraftMultiRaft {
         while true {
             let status = try await trackedStatus(of: parent, deadline: deadline)
             guard let owned = status.owned else { throw SlicedMove.isUnaccounted(parent) }
-            let part = try await part(of: owned, from: key, in: parent)
+            let part = try await part(of: owned, from: key.map { Array($0.utf8) }, in: parent)
             // The parent's epoch rises with each split, so no other child has this name.
             let child = try GroupName(checking: "\(parent).\(status.epoch.next)")
             do throws(KraftError) {
@@ -81,19 +81,21 @@ extension KraftMultiRaft {
         }
     }
 
-    private func part(
-        of owned: KeyPart, from key: String?, in name: GroupName
+    /// What the new group of a split gets: everything from a key's position on, or from the median.
+    func part(
+        of owned: KeyPart, from key: [UInt8]?, in name: GroupName
     ) async throws(KraftError) -> KeyPart {
         let start: [UInt8]
         if let key {
-            start = Array(key.utf8).withUnsafeBytes { owned.placement.position(of: $0) }
+            start = key.withUnsafeBytes { owned.placement.position(of: $0) }
             guard owned.contains(position: start) else {
                 throw KraftError(.badRequest, "at: the group doesn't own this key", group: name)
             }
         } else if let middle = try await middle(of: owned, in: name.string) {
             start = middle
         } else {
-            throw KraftError(.conflict, "the group's data has no middle: say where", group: name)
+            throw KraftError(
+                .conflict, "the group has too few keys to find a median: say where", group: name)
         }
         guard let rest = KeyPart(owned.placement, from: start),
             case let part = owned.intersection(rest), part != owned

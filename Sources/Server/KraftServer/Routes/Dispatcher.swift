@@ -1,12 +1,8 @@
-import KraftDirectory
 import KraftMultiRaft
 import Synchronization
 
 /// Has the routes, and answers requests in tasks: here, or through another node.
 final class Dispatcher: Sendable {
-    /// The time between two attempts.
-    static let pause = Duration.milliseconds(100)
-
     private let kraft: KraftMultiRaft
     private let relay: Relay
     private let book: AddressBook
@@ -47,22 +43,11 @@ final class Dispatcher: Sendable {
     /// The routes refer to the server, which refers to them.
     func end() { state.withLock { $0 = State() } }
 
-    private var isRunning: Bool { state.withLock { !$0.own.isEmpty } }
-
     // MARK: Answers
 
-    /// As requests about keys wait for a leader, those that need the directory wait until it can answer them.
     func answer(_ request: ServerRequest, by route: HTTPRoute) async -> HTTPAnswer {
-        while true {
-            let answer = await HTTPAnswer { () async throws(HTTPFault) in
-                try await passingOn(request) { try await route.answer(request) }
-            }
-            // Nothing took effect, so the request can be repeated. Only the node that was asked first does that.
-            guard answer.status == 503, !request.isForwarded, !route.isStreamed,
-                HTTPFault(passedOn: answer).group == GroupName.directory.string,
-                request.timeout > Dispatcher.pause, isRunning
-            else { return answer }
-            try? await Task.sleep(for: Dispatcher.pause)
+        await HTTPAnswer { () async throws(HTTPFault) in
+            try await passingOn(request) { try await route.answer(request) }
         }
     }
 
@@ -80,22 +65,10 @@ final class Dispatcher: Sendable {
         }
         guard fault.elsewhere != nil, !request.isForwarded else { throw fault }
         let group = (fault.group.flatMap { GroupName($0) }).flatMap { name in
-            fault.elsewhere == .anyHolder && (kraft.isRouted(name) || name == .directory)
+            fault.elsewhere == .anyHolder && kraft.isRouted(name)
                 ? name : nil
         }
         return try await relay.pass(
             request, group: group, instead: fault, deadline: request.deadline)
-    }
-
-    /// Sends a request from this node to its own interface.
-    @Sendable func ask(
-        _ method: String, _ path: String, _ body: JSON?, _ deadline: ContinuousClock.Instant
-    ) async throws(HTTPFault) -> HTTPAnswer {
-        guard isRunning else { throw HTTPFault(.unavailable, "the node is shutting down") }
-        var request = ServerRequest(
-            method: method, path: path, body: body.map { Array($0.text.utf8) } ?? [])
-        let route = try table.route(method, path[...])
-        (request.pattern, request.deadline) = (route.pattern, deadline)
-        return try await passingOn(request) { try await route.answer(request) }
     }
 }

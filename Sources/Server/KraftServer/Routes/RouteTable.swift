@@ -4,12 +4,11 @@ import KraftHTTP
 struct RouteTable: Sendable {
     /// What the interface reserves. A service may take these paths.
     private static let unbuilt = [
-        ("", "/", "the admin page"), ("POST", "/v1/groups", "creating groups"),
-        ("DELETE", "/v1/groups/{group}", "removing groups"),
-        ("", "/v1/groups/{group}/explain", "explain of a group"),
-        ("", "/v1/queues", "the queue"), ("", "/v1/queues/{rest...}", "the queue"),
-        ("", "/v1/vectors", "vector search"), ("", "/v1/vectors/{rest...}", "vector search"),
-    ].map { (method: $0.0, pattern: PathPattern($0.1), what: $0.2) }
+        ("/", "the admin page"),
+        ("/v1/groups/{group}/explain", "explain of a group"),
+        ("/v1/queues", "the queue"), ("/v1/queues/{rest...}", "the queue"),
+        ("/v1/vectors", "vector search"), ("/v1/vectors/{rest...}", "vector search"),
+    ].map { (pattern: PathPattern($0.0), what: $0.1) }
 
     static let starting = HTTPFault(.unavailable, "the node's services are starting")
 
@@ -57,10 +56,7 @@ struct RouteTable: Sendable {
         let fitting = routes.filter { $0.pattern.matches(path) }
         let methods = fitting.map(\.method).filter { $0 != "*" }
         if methods.isEmpty, let any = fitting.first { return .success(any) }
-        let reserved = RouteTable.unbuilt.first {
-            ($0.method == method || $0.method.isEmpty && methods.isEmpty)
-                && $0.pattern.matches(path)
-        }
+        let reserved = RouteTable.unbuilt.first { methods.isEmpty && $0.pattern.matches(path) }
         if let reserved { return .failure(.notImplemented(reserved.what)) }
         guard !methods.isEmpty else { return .failure(.notFound("no such path")) }
         let allowed = methods.joined(separator: ", ")

@@ -16,6 +16,8 @@ public struct ServerRequest: Sendable {
     public var deadline = ContinuousClock.now
     /// Another node has passed the request on. It isn't passed on again.
     public private(set) var isForwarded = false
+    /// The next node is to take the request for a client's.
+    var isHandedOver = false
     /// Nil for a request that this node has made itself.
     private(set) var head: HTTPHead?
     var pattern: PathPattern?
@@ -90,10 +92,11 @@ public struct ServerRequest: Sendable {
 
     /// The request as HTTP. Nil if it can't be represented.
     func bytes(timeout: Duration, from node: NodeID) -> [UInt8]? {
-        let fields = forwardedHeaders.map { (name: $0.name, value: $0.value) }
+        var fields = forwardedHeaders.map { (name: $0.name, value: $0.value) }
+        if !isHandedOver { fields.append((ServerRequest.forwardedHeader, "\(node)")) }
         let head = HTTPRequestHead.bytes(
             method, target(timeout: timeout), host: "kraft",
-            fields: fields + [(name: ServerRequest.forwardedHeader, value: "\(node)")],
+            fields: fields,
             bodyCount: body.count)
         return head.map { $0 + body }
     }

@@ -7,6 +7,8 @@ struct GroupView {
     var digest: (digest: UInt64, appliedIndex: LogIndex)?
     /// The keys that the group owns, as far as this node knows. Nil for a group that isn't in the routing.
     var owned: KeyPart?
+    /// The datacenter of its clients; nil if nobody has named one.
+    var home: String?
     /// Lists the exact intervals, which may be many.
     var isDetailed = false
 
@@ -41,6 +43,7 @@ struct GroupView {
             } ?? .null,
             "members_committed": .bool(status.isMembershipCommitted),
             "quiesced": .bool(status.isQuiesced),
+            "home": home.map(JSON.string) ?? .null,
         ]
         guard isDetailed, let owned, case .object(let members) = whole else { return whole }
         return .object(members + [.init(name: "intervals", value: GroupView.intervals(of: owned))])

@@ -11,17 +11,17 @@ struct MetricsText {
 
     private(set) var text = ""
 
-    /// - `shortages`: nil if this node doesn't know how many replicas groups should have.
+    /// - `incomplete`: how many groups that it leads have too few replicas; nil if that isn't known.
     init(
-        _ status: NodeStatus, groups metrics: [GroupName: GroupMetrics], shortages: Shortages? = nil
+        _ status: NodeStatus, groups metrics: [GroupName: GroupMetrics], incomplete: Int? = nil
     ) {
         let listed = Array(status.groups.prefix(MetricsText.groupLimit))
         writeNode(status)
-        if let shortages {
+        if let incomplete {
             gauge(
                 "kraft_groups_incomplete",
                 "Groups that this node leads and that have fewer living replicas than they should.",
-                shortages.groups.count)
+                incomplete)
         }
         writePeers(status.peers.filter { !$0.hasLeft })
         writeGroups(listed)

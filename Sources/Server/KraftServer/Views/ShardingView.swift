@@ -16,7 +16,7 @@ struct ShardingView {
         var leader: NodeID
         var replicas: [NodeID]
         /// Nil if the node has none of the data: it may be a witness.
-        var size: GroupMeters.Size?
+        var size: StateSize?
         var writesPerSecond: Double
     }
 
@@ -123,7 +123,7 @@ extension ShardingView.Shard {
         replicas = row.replicas.map { NodeID($0) }
         // A witness shows an empty group.
         if (1...ShardingView.sizeLimitBytes).contains(row.bytes), row.keys >= 0 {
-            size = GroupMeters.Size(keyCount: row.keys, byteCount: row.bytes)
+            size = StateSize(keyCount: row.keys, byteCount: row.bytes)
         }
         writesPerSecond = row.writesPerS
     }

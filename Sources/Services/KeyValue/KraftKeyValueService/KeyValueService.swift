@@ -63,6 +63,40 @@ public final class KeyValueService: KraftService {
         store.current == nil ? "this node has not joined the cluster yet" : nil
     }
 
+    public func discard(_ group: GroupName, deadline: ContinuousClock.Instant) async throws -> Bool
+    {
+        guard let keyspace = store.current, keyspace.router.epoch(of: group) != nil else {
+            return false
+        }
+        var page = try ScanRequest(QueryParameters())
+        // So many of the longest keys fit into one transaction.
+        page.limit = 200
+        while let epoch = keyspace.router.epoch(of: group) {
+            let found: KeyScan
+            do throws(KraftError) {
+                found = try await page.scan([.init(group: group, epoch: epoch)], keyspace, deadline)
+            } catch {
+                guard error.code == .staleRoute else { throw error }
+                try await Task.sleep(for: .milliseconds(5))
+                continue
+            }
+            var deletions = Transaction()
+            for key in found.items.compactMap({ KeyValueStore.Key($0.key) }) {
+                deletions.add(.delete(key))
+            }
+            if !deletions.isEmpty {
+                let outcome = await keyspace.carryOut(deletions, in: nil, timeout: deadline - .now)
+                if case .failed(let error) = outcome { throw error }
+                guard case .committed = outcome else {
+                    throw KraftError(.conflict, "its keys can't be deleted", group: group)
+                }
+            }
+            guard let next = found.next else { break }
+            page.start = next
+        }
+        return true
+    }
+
     /// Waits up to 1.5 seconds for transactions that are under way.
     public func drain() async {
         await store.current?.drainTransactions(patience: .milliseconds(1_500))

@@ -35,7 +35,7 @@ package enum DirectoryEntries {
         in directory: Directory, _ nodes: [Node], _ reports: Reports, _ router: Router?
     ) -> [DirectoryCommand] {
         nodes.compactMap { command(for: $0, directory.table) }
-            + (router.map { groups(in: directory.table, reports, $0) } ?? [])
+            + groups(in: directory.table, reports, router)
     }
 
     private static func command(for node: Node, _ table: DirectoryTable) -> DirectoryCommand? {
@@ -62,10 +62,10 @@ package enum DirectoryEntries {
 
     /// The groups that were created with the cluster, once all of them have been reported.
     private static func groups(
-        in table: DirectoryTable, _ reports: Reports, _ router: Router
+        in table: DirectoryTable, _ reports: Reports, _ router: Router?
     ) -> [DirectoryCommand] {
         var commands: [DirectoryCommand] = []
-        if table.keyspace(keyspace) == nil {
+        if let router, table.keyspace(keyspace) == nil {
             var shapes: [GroupShape] = []
             var copies = PlacementPolicy().copies
             for owner in router.owners {

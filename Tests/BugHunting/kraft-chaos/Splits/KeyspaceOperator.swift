@@ -134,7 +134,8 @@ final class KeyspaceOperator: Sendable {
                 case .failed(let reason): return decline(change, reason)
                 case .lost: break
                 }
-            case 400, 409:
+            // A node may still show a group that was merged away.
+            case 400, 404, 409:
                 let reason = Answer(answer?.body ?? "").error?.message ?? last
                 guard wasOrdered else { return decline(change, reason) }
                 // It may be declined because an earlier order was carried out.

@@ -73,7 +73,7 @@ struct ScanRequest: Equatable {
         }
     }
 
-    private func scan(
+    func scan(
         _ owners: [Router.Owner], _ keyspace: LoopKeyspace, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> KeyScan {
         var scan = KeyScan(start: start, end: end, limit: limit, groupCount: owners.count)

@@ -1,70 +1,51 @@
 import KraftDirectory
 import KraftMultiRaft
 
-extension PlanView {
-    /// A plan of the directory.
-    init(_ plan: Plan, _ progress: PlanStep) {
-        (id, kind, group) = ("\(plan.id)", plan.goal.kind.rawValue, plan.goal.subject)
-        (step, percent, state) = (progress.phase.rawValue, progress.percent, .running)
-        moved = progress.moved
-        switch plan.outcome {
-        case nil: waitsFor = progress.waitsFor
-        case .done: (state, percent) = (.done, 100)
-        case .cancelled: (state, percent) = (.cancelled, nil)
-        case .failed(let reason): (state, percent, error) = (.failed, nil, reason)
-        }
+extension ClusterPlan.ID {
+    var json: JSON { .string(description) }
+}
+
+extension ClusterPlan.Status {
+    var json: JSON {
+        let optional: KeyValuePairs<String, JSON?> = [
+            "id": id.json, "kind": .string(kind), "group": group.map(JSON.string) ?? JSON.null,
+            "step": .string(step), "percent": percent.map { JSON.integer(Int64($0)) } ?? JSON.null,
+            "bytes_moved": bytesMoved.map(JSON.unsigned),
+            "bytes_total": bytesTotal.map(JSON.unsigned),
+            "state": .string(state.rawValue), "waits_for": waitsFor.map(JSON.string),
+            "error": error.map(JSON.string),
+        ]
+        return .object(
+            optional.compactMap { name, value in value.map { .init(name: name, value: $0) } })
     }
 }
 
-/// A replica that moves to another node, for `/v1/cluster/migrations`.
-struct MigrationView {
-    /// The plan's, or the group's name if placement has ordered the migration.
-    var id: String
-    var group: GroupName
-    var from: NodeID
-    var to: NodeID
-    var phase: PlanStep.Phase
-    var percent: Int?
-    /// How much of the group's data has arrived.
-    var moved: MovedBytes
-    /// On average; nil if that isn't known yet.
-    var bytesPerSecond: UInt64?
-
-    /// Nil if the group gets no new replica now.
-    init?(_ report: GroupReport, _ plans: [Plan], _ office: DirectoryKeeper.Office) {
-        let plan = plans.first { plan in
-            if case .migrate(report.name, _, _) = plan.goal { true } else { false }
-        }
-        group = report.name
-        moved = report.arrival
-        bytesPerSecond = office.steward.bytesPerSecond(to: report.name)
-        if let plan, case .migrate(_, let from, let to) = plan.goal {
-            (id, self.from, self.to) = ("\(plan.id)", from, to)
-            let step = office.step(of: plan)
-            (phase, percent) = (step.phase, step.percent)
-            return
-        }
-        guard report.isChanging || report.isJoint,
-            let new = report.members.first(where: { $0.kind == .learner })
-        else { return nil }
-        (id, to) = (report.name.string, new.node)
-        from = report.members.first(where: \.isLeaving)?.node ?? NodeID.none
-        switch new.progress {
-        case _ where report.isJoint: phase = .committing
-        case .unknown: phase = .dualWrite
-        case .snapshot(let percent): (phase, self.percent) = (.streaming, percent)
-        case .behind(let percent): (phase, self.percent) = (.catchingUp, percent)
-        case .current: phase = .committing
-        }
-    }
-
+extension KraftCluster.Migration {
     var json: JSON {
         [
-            "id": .string(id), "group": .string(group.string), "kind": "replica",
-            "from": .node(from), "to": .node(to), "phase": .string(phase.rawValue),
+            "id": plan?.json ?? .string(group), "group": .string(group), "kind": "replica",
+            "from": .node(from), "to": .node(to), "phase": .string(phase),
             "percent": percent.map { .integer(Int64($0)) } ?? .null,
-            "bytes_moved": .unsigned(moved.count), "bytes_total": .unsigned(moved.total),
+            "bytes_moved": .unsigned(bytesMoved), "bytes_total": .unsigned(bytesTotal),
             "rate_bytes_s": bytesPerSecond.map { .unsigned($0) } ?? .null,
+        ]
+    }
+}
+
+extension ClusterHealth {
+    var json: JSON {
+        [
+            "status": .string(verdict.rawValue),
+            "groups": [
+                "total": .integer(Int64(total)),
+                "healthy": .integer(Int64(healthy)),
+                "leading": .integer(Int64(leading)),
+                "lagging": .integer(Int64(lagging)),
+                "leaderless": .integer(Int64(leaderless)),
+                "incomplete": .integer(Int64(incomplete)),
+            ],
+            "incomplete_since_unix_ms": incompleteSinceUnixMilliseconds.map(JSON.unsigned) ?? .null,
+            "reasons": .array(reasons.map(JSON.string)),
         ]
     }
 }

@@ -1,32 +1,37 @@
-import Foundation
 import KraftDirectory
-import KraftMultiRaft
+import KraftLoop
 
-/// Whether the groups can do their work, as far as this node knows. For `/v1/health` and readiness.
-struct HealthView: Equatable {
-    enum Verdict: String { case healthy, degraded, critical }
+/// Whether the groups on a node can do their work. Kraft's own groups aren't counted.
+public struct ClusterHealth: Hashable, Sendable {
+    public enum Verdict: String, Sendable { case healthy, degraded, critical }
 
-    private(set) var verdict = Verdict.healthy
-    private(set) var total = 0
-    private(set) var healthy = 0
-    private(set) var leading = 0
+    public private(set) var verdict = Verdict.healthy
+    /// How many groups are on this node, how many of them are healthy, and how many it leads.
+    public private(set) var total = 0
+    public private(set) var healthy = 0
+    public private(set) var leading = 0
     /// Groups with a replica known to be unreachable or far behind, and groups that this node
     /// applies late or not at all.
-    private(set) var lagging = 0
+    public private(set) var lagging = 0
     /// Groups whose leader is unknown or not alive.
-    private(set) var leaderless = 0
-    /// Groups that this node leads and that have fewer living replicas than they should.
-    private(set) var incomplete = 0
-    /// When the first of these shortages was seen, in Unix milliseconds.
-    private(set) var incompleteSince: Int64?
-    private(set) var reasons: [String] = []
+    public private(set) var leaderless = 0
+    /// Groups that this node leads and that have fewer living replicas than placement wants.
+    public private(set) var incomplete = 0
+    /// When the first of these shortages was seen.
+    public private(set) var incompleteSinceUnixMilliseconds: UInt64?
+    /// What is wrong, in words.
+    public private(set) var reasons: [String] = []
 
     /// A replica lags if it is more than this many entries behind.
     static let lagLimitEntries = 1_000
     /// The limit of listed reasons. Further ones are only counted.
     static let reasonLimit = 20
 
-    init(_ status: NodeStatus, shortages: Shortages = Shortages()) {
+    /// - `unixMilliseconds`: the date at `now`.
+    package init(
+        _ status: NodeStatus, shortages: [Shortage] = [], at now: Instant = .zero,
+        unixMilliseconds: UInt64 = 0
+    ) {
         let absent = Set(status.peers.filter { !$0.isAlive && !$0.hasLeft }.map(\.node))
         if status.isFenced { worsen(to: .critical, "this node's disk failed; it is fenced") }
         switch status.disk {
@@ -47,9 +52,9 @@ struct HealthView: Equatable {
         }
         for node in absent.sorted() { worsen(to: .degraded, "nothing is heard from node \(node)") }
         for group in status.groups where !group.name.isInternal { count(group, absent: absent) }
-        count(shortages)
-        if reasons.count > HealthView.reasonLimit {
-            let more = reasons.count - HealthView.reasonLimit
+        count(shortages.filter { !$0.group.isInternal }, now, unixMilliseconds)
+        if reasons.count > ClusterHealth.reasonLimit {
+            let more = reasons.count - ClusterHealth.reasonLimit
             reasons.removeLast(more)
             reasons.append("and \(more) more")
         }
@@ -84,7 +89,7 @@ struct HealthView: Equatable {
                         ? "" : "; damaged on node \(damaged.joined(separator: ", "))"))
         } else if isStateMissing {
             lagging += 1
-        } else if let reason = HealthView.lag(of: group) {
+        } else if let reason = ClusterHealth.lag(of: group) {
             lagging += 1
             worsen(to: .degraded, reason)
         } else {
@@ -92,20 +97,19 @@ struct HealthView: Equatable {
         }
     }
 
-    private mutating func count(_ shortages: Shortages) {
-        let groups = shortages.groups.filter { !$0.key.isInternal }
-        incomplete = groups.count
-        guard
-            let (name, first) = groups.min(by: {
-                ($0.value.since, $0.key) < ($1.value.since, $1.key)
-            })
-        else { return }
-        incompleteSince = Int64(first.since.timeIntervalSince1970 * 1_000)
+    private mutating func count(_ shortages: [Shortage], _ now: Instant, _ unixMilliseconds: UInt64)
+    {
+        incomplete = shortages.count
+        guard let first = shortages.min(by: { ($0.since, $0.group) < ($1.since, $1.group) }) else {
+            return
+        }
+        let age = (now - first.since).rawValue / 1_000_000
+        incompleteSinceUnixMilliseconds = unixMilliseconds - min(age, unixMilliseconds)
         // A cluster with fewer nodes than wanted replicas would never be healthy.
-        guard shortages.canEnd else { return }
+        guard shortages.allSatisfy(\.canEnd) else { return }
         worsen(
             to: .degraded,
-            "\(groups.count) groups have too few replicas: \(name) has \(first.living) of "
+            "\(shortages.count) groups have too few replicas: \(first.group) has \(first.living) of "
                 + "\(first.wanted)")
     }
 
@@ -138,21 +142,14 @@ struct HealthView: Equatable {
     }
 
     /// Whether every group that runs here has a leader, so that requests can be served.
-    var isReady: Bool { leaderless == 0 && verdict != .critical }
+    public var isReady: Bool { leaderless == 0 && verdict != .critical }
+}
 
-    var json: JSON {
-        [
-            "status": .string(verdict.rawValue),
-            "groups": [
-                "total": .integer(Int64(total)),
-                "healthy": .integer(Int64(healthy)),
-                "leading": .integer(Int64(leading)),
-                "lagging": .integer(Int64(lagging)),
-                "leaderless": .integer(Int64(leaderless)),
-                "incomplete": .integer(Int64(incomplete)),
-            ],
-            "incomplete_since_unix_ms": incompleteSince.map(JSON.integer) ?? .null,
-            "reasons": .array(reasons.map(JSON.string)),
-        ]
+extension KraftCluster {
+    /// Whether the groups can do their work, as far as this node knows. Asks no other node.
+    public func health() async -> ClusterHealth {
+        ClusterHealth(
+            await kraft.status(), shortages: kraft.agent.shortages, at: .loopClock,
+            unixMilliseconds: EventLoop.wallClockMilliseconds)
     }
 }

@@ -1,0 +1,69 @@
+import ArgumentParser
+import Foundation
+
+/// The commands about groups that need a directory.
+extension GroupCommand {
+    struct Create: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Creates a group for a range of keys, and waits until it serves them.",
+            discussion:
+                "It takes these keys over with their data. Without any, it gets keys by 'move'.")
+
+        @Argument(help: "The new group's name.") var name: String
+        @Option(help: "Its first key.") var start: String?
+        @Option(help: "The key behind its last one.") var end: String?
+        @Option(help: "What its keys begin with, in place of --start and --end.") var prefix:
+            String?
+        @Option(parsing: .upToNextOption, help: "The nodes that hold it; chosen if not said.")
+        var replicas: [UInt32] = []
+        @OptionGroup var options: ClientOptions
+
+        private struct Body: Encodable {
+            var name: String
+            var start: String?
+            var end: String?
+            var prefix: String?
+            var replicas: [UInt32]?
+        }
+
+        func run() async throws {
+            let body = Body(
+                name: name, start: start, end: end, prefix: prefix,
+                replicas: replicas.isEmpty ? nil : replicas)
+            _ = try await options.client.send(
+                .post, "/v1/groups", body: Array(try JSONEncoder().encode(body)))
+            print("\(name) is created")
+        }
+    }
+
+    struct Delete: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Deletes a group that holds no data. A neighbour owns its keys afterwards.")
+
+        @Argument(help: "The group's name.") var name: String
+        @Flag(help: "Delete its data, too.") var discard = false
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            _ = try await options.client.send(
+                .delete, GroupCommand.path(name), query: [("discard", "\(discard)")])
+            print("\(name) is deleted")
+        }
+    }
+
+    struct Home: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Names the datacenter in which a group's leader should be.")
+
+        @Argument(help: "The group's name.") var name: String
+        @Argument(help: "The datacenter; none if not said.") var datacenter: String?
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            let body = try JSONEncoder().encode(["datacenter": datacenter])
+            _ = try await options.client.send(
+                .post, GroupCommand.path(name) + "/home", body: Array(body))
+            print("\(name) is at home in \(datacenter ?? "no datacenter")")
+        }
+    }
+}

@@ -1,0 +1,310 @@
+import KraftDirectory
+
+/// What a node is asked about the cluster, by its own program or by another node.
+///
+/// It is encoded as `docs/value-format.md` describes, so cases and labels keep their names.
+enum ClusterCall: Codable, BinaryCodable {
+    // For the directory's leader.
+    case report([UInt8])
+    case propose(Coded<DirectoryCommand>)
+    case begin(Coded<Goal>)
+    case drain(NodeID)
+    case maintain(NodeID, Bool)
+    /// - `part`: nil for all keys.
+    case give(part: Coded<KeyPart>?, from: String, to: String)
+    case create(String, keyspace: String, part: Coded<KeyPart>?, replicas: [NodeID])
+    case delete(String, Deletion)
+    case home(String, String)
+    case cancelCopies(String)
+    case migrations
+    case cancelMigration(String)
+    case policy
+
+    // For a node that has the group.
+    case order(Coded<Action.Order>)
+    case split(String, key: [UInt8]?, into: String?)
+    case move(part: Coded<KeyPart>?, from: String, to: String)
+    /// - `setsCopies`: placement is to keep the resulting number of replicas.
+    case change(Coded<Action.Order>, setsCopies: Bool)
+    case currentChange(String)
+    case keyCount(String)
+
+    // For the node that the id leads to.
+    /// - `isFinal`: the node must not ask yet another one.
+    case status(ClusterPlan.ID, isFinal: Bool)
+    case cancel(ClusterPlan.ID)
+
+    // For each node.
+    case plans
+    case depart(NodeID)
+
+    enum Deletion: Codable {
+        case ifEmpty
+        /// Only finds out whether an empty group could be deleted.
+        case trial
+        /// What was written since the group was emptied goes to the neighbour.
+        case emptied
+    }
+
+    /// Whether it can be repeated when its answer is lost.
+    var isRead: Bool {
+        switch self {
+        case .report, .migrations, .policy, .currentChange, .keyCount, .status, .plans: true
+        default: false
+        }
+    }
+}
+
+/// Who answers a call.
+enum Addressee: Equatable {
+    /// Any node that has the group.
+    case holder(GroupName)
+    case node(NodeID)
+
+    static let directory = holder(.directory)
+}
+
+/// What a node answers.
+private enum ClusterAnswer: Codable, BinaryCodable {
+    case done([UInt8])
+    case failed(code: String, message: String, group: String?, leader: NodeID?)
+}
+
+/// Puts a value with an encoding of its own into a `Codable` one.
+struct Coded<Value: BinaryCodable>: Codable {
+    private var bytes: [UInt8]
+
+    init(_ value: Value) { bytes = ByteWriter.bytes(of: value) ?? [] }
+
+    func get() throws(KraftError) -> Value { try decode(bytes, as: .command) }
+}
+
+private struct Carried<Value: Codable & Sendable>: Codable, BinaryCodable { var value: Value }
+
+private func decode<Value: BinaryCodable>(
+    _ bytes: [UInt8], as content: ByteReader.Content
+) throws(KraftError) -> Value {
+    guard let value = ByteReader.value(Value.self, of: bytes, as: content) else {
+        throw KraftError(.badRequest, "a message about the cluster can't be decoded")
+    }
+    return value
+}
+
+extension KraftError.Code {
+    /// Nothing was done, and another node may be able to. Never leaves this module.
+    static let elsewhere = KraftError.Code(rawValue: "elsewhere")
+    /// Nothing was done, because only a node that isn't upgraded yet may be able to.
+    package static let earlierRelease = KraftError.Code(rawValue: "earlier_release")
+}
+
+extension KraftCluster {
+    /// The time between two attempts.
+    static let pause = Duration.milliseconds(100)
+
+    /// Makes a call, here or on another node. As requests about keys wait for a leader, calls wait
+    /// until the directory can answer them.
+    @discardableResult
+    func call<Answer: Codable & Sendable>(
+        _ call: ClusterCall, _ addressee: Addressee, _ deadline: ContinuousClock.Instant,
+        answer _: Answer.Type = Answer.self
+    ) async throws(KraftError) -> Answer {
+        while true {
+            do throws(KraftError) {
+                return try await attempt(call, addressee, deadline)
+            } catch {
+                guard error.code == .unavailable, error.group == .directory, kraft.running != nil,
+                    deadline.timeLeft > KraftCluster.pause * 2
+                else { throw error }
+                try await rest()
+            }
+        }
+    }
+
+    func rest(_ time: Duration = KraftCluster.pause) async throws(KraftError) {
+        do { try await Task.sleep(for: time) } catch { throw .cancelled() }
+    }
+
+    /// Asks this node, then the others, each once.
+    func attempt<Answer: Codable & Sendable>(
+        _ call: ClusterCall, _ addressee: Addressee, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> Answer {
+        _ = try await kraft.started()
+        var own = KraftError(.elsewhere, "this node can't answer")
+        if case .node(let node) = addressee, node != kraft.node {
+            own = KraftError(.elsewhere, "node \(node) can't be asked now")
+        } else {
+            do throws(KraftError) {
+                let bytes = try await answer(call, deadline)
+                return (try decode(bytes, as: .reply) as Carried<Answer>).value
+            } catch {
+                guard error.isElsewhere(addressee) else { throw error }
+                own = error
+            }
+        }
+        let reply: [UInt8]
+        do throws(KraftError) {
+            let bytes = ByteWriter.bytes(of: call) ?? []
+            switch addressee {
+            case .holder(let group):
+                reply = try await kraft.ask(holderOf: group, cluster: bytes, deadline: deadline)
+            case .node(let node):
+                reply = try await kraft.ask(node, cluster: bytes, timeout: deadline.timeLeft)
+            }
+        } catch {
+            let error = call.isRead ? error.knownToHaveNoEffect : error
+            guard error.code == .notFound || error.code == .unavailable else { throw error }
+            throw await unanswered(own, addressee)
+        }
+        switch try decode(reply, as: .reply) as ClusterAnswer {
+        case .done(let bytes): return (try decode(bytes, as: .reply) as Carried<Answer>).value
+        case .failed(let code, let message, let group, let leader):
+            throw KraftError(
+                .init(rawValue: code), message, group: group.flatMap { GroupName($0) },
+                leader: leader)
+        }
+    }
+
+    /// The error if no node could answer.
+    ///
+    /// - `own`: why this node couldn't.
+    private func unanswered(_ own: KraftError, _ addressee: Addressee) async -> KraftError {
+        let earlier = await earlierNodes()
+        guard case .holder(let addressed) = addressee else {
+            let isEarlier = earlier.contains { addressee == .node($0) }
+            return KraftError(isEarlier ? .earlierRelease : .unavailable, own.message)
+        }
+        let group = own.group ?? addressed
+        let isKnown = own.code == .elsewhere || mustExist(group)
+        return KraftError(
+            earlier.isEmpty ? isKnown ? .unavailable : .notFound : .earlierRelease, own.message,
+            group: group)
+    }
+
+    /// Whether a group has keys or is in the directory, as far as this node knows.
+    package func mustExist(_ group: GroupName) -> Bool {
+        kraft.agent.table.group(group) != nil
+            || kraft.keyspaces.table(of: group)?.router.part(of: group)?.isEmpty == false
+    }
+
+    /// False if no node has a group of this name.
+    func exists(_ name: GroupName, _ deadline: ContinuousClock.Instant) async -> Bool {
+        do throws(KraftError) {
+            _ =
+                try await attempt(.currentChange(name.string), .holder(name), deadline)
+                as ClusterPlan.ID?
+            return true
+        } catch { return error.code != .notFound }
+    }
+
+    /// Waits up to two seconds until no node has a group any more that the directory has removed.
+    package func awaitRemoval(of name: GroupName, until deadline: ContinuousClock.Instant) async {
+        let end = min(deadline - KraftCluster.pause, .now + .seconds(2))
+        while end > .now, await exists(name, end), (try? await rest()) != nil {}
+    }
+
+    /// The living nodes that don't know these calls.
+    package func earlierNodes() async -> [NodeID] {
+        await kraft.peers().filter { $0.isAlive && !$0.hasLeft && $0.isEarlierRelease }.map(\.node)
+    }
+
+    /// Carries out an order of the directory's leader. Throws `notFound` unless its groups are here.
+    package func carryOut(_ order: Action.Order, timeout: Duration) async throws(KraftError) {
+        try await kraft.carryOut(
+            order, firstPart: { kraft.keyspaces.table(of: $0)?.firstPart(of: $0) }, timeout: timeout
+        )
+    }
+
+    /// Answers another node. Throws `notFound` if it is to ask the next one.
+    ///
+    /// - `group`: nil if it asks this very node.
+    func answer(
+        _ bytes: [UInt8], about group: GroupName?, _ timeout: Duration
+    ) async throws(KraftError) -> [UInt8] {
+        let reply: ClusterAnswer
+        do throws(KraftError) {
+            reply = .done(try await answer(try decode(bytes, as: .command), .now + timeout))
+        } catch {
+            // The other node knows that the cluster has a directory.
+            let isUninformed = group == .directory && error.code == .notImplemented
+            if isUninformed || error.isElsewhere(group.map(Addressee.holder) ?? .node(kraft.node)) {
+                throw KraftError(.notFound, error.message)
+            }
+            reply = .failed(
+                code: error.code.rawValue, message: error.message, group: error.group?.string,
+                leader: error.leader)
+        }
+        return ByteWriter.bytes(of: reply) ?? []
+    }
+
+    private func answer(
+        _ call: ClusterCall, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> [UInt8] {
+        func encode(_ value: some Codable & Sendable) -> [UInt8] {
+            ByteWriter.bytes(of: Carried(value: value)) ?? []
+        }
+        return encode(try await carryOut(call, deadline))
+    }
+
+    /// Calls without a result answer true.
+    private func carryOut(
+        _ call: ClusterCall, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> any Codable & Sendable {
+        let directory = DirectoryCalls(cluster: self, deadline: deadline)
+        let groups = HolderCalls(cluster: self, deadline: deadline)
+        func name(_ text: String) throws(KraftError) -> GroupName { try GroupName(checking: text) }
+        switch call {
+        case .report(let report): return try await directory.answer(report)
+        case .propose(let command): try await directory.propose(try command.get())
+        case .begin(let goal): return try await directory.begin(try goal.get())
+        case .drain(let node): return try await directory.drain(node)
+        case .maintain(let node, let isOn): try await directory.setMaintenance(of: node, isOn)
+        case .give(let part, let giver, let receiver):
+            return try await directory.give(try part?.get(), try name(giver), try name(receiver))
+        case .create(let group, let keyspace, let part, let replicas):
+            return try await directory.create(
+                try name(group), in: try name(keyspace), try part?.get(), replicas)
+        case .delete(let group, let mode): return try await directory.delete(try name(group), mode)
+        case .home(let group, let home): try await directory.setHome(of: try name(group), to: home)
+        case .cancelCopies(let group): return try await directory.cancelCopies(try name(group))
+        case .migrations: return try await directory.migrations()
+        case .cancelMigration(let group):
+            return try await directory.cancelMigration(try name(group))
+        case .policy: return Coded(try await directory.read().table.policy)
+        case .order(let order): try await carryOut(try order.get(), timeout: deadline.timeLeft)
+        case .split(let group, let key, let child):
+            return try await groups.split(try name(group), at: key, into: try child.map(name))
+        case .move(let part, let giver, let receiver):
+            return try await groups.move(try part?.get(), try name(giver), try name(receiver))
+        case .change(let order, let setsCopies):
+            guard case .change(let group, let change) = try order.get() else {
+                throw KraftError(.badRequest, "not a change of members")
+            }
+            return try await groups.change(group, change, setsCopies: setsCopies)
+        case .currentChange(let group):
+            let status = try await kraft.status(of: group)
+            return status.change.map { ClusterPlan.ID(ChangeID(group: status.name, position: $0)) }
+        case .keyCount(let group): return try await groups.keyCount(of: try name(group))
+        case .status(let id, let isFinal):
+            return try await status(of: id, isFinal: isFinal, deadline)
+        case .cancel(let id): try await cancelHere(id, deadline)
+        case .plans: return await plansHere()
+        case .depart(let node): return try await groups.depart(node)
+        }
+        return true
+    }
+}
+
+extension KraftError {
+    /// The directory's own `notFound` is final. Another group's means that this node doesn't have it.
+    fileprivate func isElsewhere(_ addressee: Addressee) -> Bool {
+        guard case .holder(let group) = addressee, group != .directory else {
+            return code == .elsewhere
+        }
+        return code == .elsewhere || code == .notFound
+    }
+}
+
+extension PeerStatus {
+    /// Whether the peer's program doesn't know `ClusterCall`.
+    var isEarlierRelease: Bool { newestFormat.map { $0 < FormatVersion(4) } ?? false }
+}

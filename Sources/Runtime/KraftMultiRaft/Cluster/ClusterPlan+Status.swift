@@ -1,0 +1,182 @@
+import KraftDirectory
+
+extension ClusterPlan {
+    /// How far a plan is.
+    public struct Status: Hashable, Sendable, Codable, CustomStringConvertible {
+        public enum State: String, Sendable, Codable { case running, done, failed, cancelled }
+
+        public var id: ID
+        /// Such as `members`, `split`, `merge`, `move`, `migrate`, `replication` or `leave`.
+        public var kind: String
+        /// Nil if the plan is about the cluster.
+        public var group: String?
+        /// What the plan is doing, in a word.
+        public var step: String
+        public var state = State.running
+        /// 100 if the plan is done. Nil if nobody can tell.
+        public var percent: Int?
+        /// How much data has arrived, and how much there is, if the plan empties a node or a group.
+        public var bytesMoved: UInt64?
+        public var bytesTotal: UInt64?
+        public var waitsFor: String?
+        /// Why the plan has failed.
+        public var error: String?
+
+        public var description: String {
+            let more = (error ?? waitsFor.map { "waits for \($0)" }).map { ", \($0)" } ?? ""
+            return "\(kind) \(id): \(state)" + (percent.map { ", \($0) %" } ?? "") + more
+        }
+
+        init(_ id: ID, kind: String, group: GroupName?, step: String, moved: MovedBytes? = nil) {
+            (self.id, self.kind, self.group, self.step) = (id, kind, group?.string, step)
+            (bytesMoved, bytesTotal) = (moved?.count, moved?.total)
+        }
+
+        func running(_ percent: Int?, waitsFor: String?) -> Status {
+            var status = self
+            (status.percent, status.waitsFor) = (percent, waitsFor)
+            return status
+        }
+
+        func ended(_ state: State, _ error: String? = nil) -> Status {
+            var status = self
+            (status.state, status.percent, status.error) = (
+                state, state == .done ? 100 : nil, error
+            )
+            return status
+        }
+    }
+}
+
+extension ClusterPlan.Status {
+    /// How many plans that have ended each node lists, of each kind.
+    static let endedLimit = 20
+
+    init(_ plan: Plan, _ step: PlanStep) {
+        self.init(
+            .init(.directory(plan.id)), kind: plan.goal.kind.rawValue, group: plan.goal.subject,
+            step: step.phase.rawValue, moved: step.moved)
+        self =
+            switch plan.outcome {
+            case nil: running(step.percent, waitsFor: step.waitsFor)
+            case .done: ended(.done)
+            case .cancelled: ended(.cancelled)
+            case .failed(let reason): ended(.failed, reason)
+            }
+    }
+
+    /// A split, which is applied: does the new group serve its keys?
+    init(split parent: GroupName, into child: GroupName, isSafe: Bool, isLed: Bool) {
+        self.init(
+            .init(.split(parent, into: child)), kind: "split", group: parent, step: "first_state")
+        let missing =
+            isLed ? "a majority to have the state of \(child)" : "\(child) to have a leader"
+        self = isSafe && isLed ? ended(.done) : running(50, waitsFor: missing)
+    }
+
+    /// Nil if the outcome of the change has been forgotten.
+    init?(_ change: ChangeStatus, isCancelled: Bool = false) {
+        self.init(
+            .init(change.id), kind: "members", group: change.id.group, step: change.step.rawValue,
+            moved: change.moved)
+        let asBefore = "; the group is as it was before"
+        switch change.state {
+        case .running: self = running(change.moved?.percent, waitsFor: change.waitsFor)
+        case .done: self = ended(.done)
+        case .abandoned where isCancelled: self = ended(.cancelled)
+        case .abandoned:
+            self = ended(
+                .failed,
+                "the new members didn't catch up in time, or the change was cancelled, or another "
+                    + "one took its place" + asBefore)
+        case .lost: self = ended(.failed, "the leader was lost before the change began" + asBefore)
+        case .forgotten: return nil
+        }
+    }
+
+    init(_ id: ClusterPlan.ID.HandOver, _ state: KeyMove.State, isCancelled: Bool = false) {
+        self.init(.init(.handOver(id)), kind: id.kind, group: id.giver, step: "handing_over")
+        self =
+            switch state {
+            case .running(let percent, let waitsFor): running(percent, waitsFor: waitsFor)
+            case .done: ended(.done)
+            case .failed(let error): isCancelled ? ended(.cancelled) : ended(.failed, error.message)
+            }
+    }
+}
+
+extension [ClusterPlan.Status] {
+    /// Those that are running, and the last ones that have ended.
+    var recent: Self {
+        filter { $0.state == .running } + filter { $0.state != .running }.suffix(Element.endedLimit)
+    }
+
+    /// What several nodes have said, with each plan once: those that are running first.
+    ///
+    /// A node that lags behind may not know yet that a plan has ended. How much was moved is known only
+    /// to one node, and so is that a change was cancelled.
+    package var merged: Self {
+        var (plans, places) = (Self(), [ClusterPlan.ID: Int]())
+        for plan in self {
+            guard let place = places[plan.id] else {
+                places[plan.id] = plans.count
+                plans.append(plan)
+                continue
+            }
+            let known = plans[place]
+            let isNewer =
+                known.state == .running && (plan.state != .running || known.bytesMoved == nil)
+            if isNewer || known.state == .failed && plan.state == .cancelled { plans[place] = plan }
+        }
+        return plans.filter { $0.state == .running } + plans.filter { $0.state != .running }
+    }
+}
+
+extension KraftCluster {
+    /// A replica that moves to another node.
+    public struct Migration: Hashable, Sendable, Codable {
+        /// Nil if placement has begun the migration by itself.
+        public var plan: ClusterPlan.ID?
+        public var group: String
+        /// `none` if the group only gets another replica.
+        public var from: NodeID
+        public var to: NodeID
+        /// Such as `streaming`, `catching_up` or `committing`.
+        public var phase: String
+        /// How much of the phase is done; nil if that isn't known.
+        public var percent: Int?
+        public var bytesMoved: UInt64
+        public var bytesTotal: UInt64
+        /// On average; nil if that isn't known yet.
+        public var bytesPerSecond: UInt64?
+
+        /// Nil if the group gets no new replica now.
+        ///
+        /// - `plans`: those that are running.
+        init?(_ report: GroupReport, _ plans: [Plan], _ office: Conductor.Office) {
+            group = report.name.string
+            (bytesMoved, bytesTotal) = (report.arrival.count, report.arrival.total)
+            bytesPerSecond = office.steward.bytesPerSecond(to: report.name)
+            for plan in plans {
+                guard case .migrate(report.name, let from, let to) = plan.goal else { continue }
+                let step = office.step(of: plan)
+                (self.plan, self.from, self.to) = (.init(.directory(plan.id)), from, to)
+                (phase, percent) = (step.phase.rawValue, step.percent)
+                return
+            }
+            guard report.isChanging || report.isJoint,
+                let new = report.members.first(where: { $0.kind == .learner })
+            else { return nil }
+            (from, to) = (report.members.first(where: \.isLeaving)?.node ?? .none, new.node)
+            let step: (phase: PlanStep.Phase, percent: Int?) =
+                switch new.progress {
+                case _ where report.isJoint: (.committing, nil)
+                case .unknown: (.dualWrite, nil)
+                case .snapshot(let percent): (.streaming, percent)
+                case .behind(let percent): (.catchingUp, percent)
+                case .current: (.committing, nil)
+                }
+            (phase, percent) = (step.phase.rawValue, step.percent)
+        }
+    }
+}

@@ -1,0 +1,178 @@
+import KraftDirectory
+
+/// A change of the cluster's shape that takes time. It goes on without this value, and any node
+/// finds it by its id (`KraftCluster.plan`).
+///
+/// <!-- snippet: let kraft: KraftMultiRaft -->
+/// ```swift
+/// let plan = try await kraft.cluster.migrate("accounts.1", from: 1, to: 4)
+/// print(try await plan.status().waitsFor ?? "nothing")
+/// try await plan.wait()
+/// ```
+public struct ClusterPlan: Sendable {
+    public var id: ID { begun.id }
+    /// The group that a split makes. Only the call that begins a plan knows this.
+    public var newGroup: String? { begun.newGroup }
+    /// The groups that a drain leaves with too few replicas. Only the call that begins a plan knows them.
+    public var warnings: [String] { begun.warnings }
+
+    private let begun: Begun
+    private let cluster: KraftCluster
+    /// In the end no other node answers this one any more.
+    var emptiesOwnNode = false
+
+    /// The answer to a call that begins a plan.
+    struct Begun: Codable {
+        var id: ID
+        var newGroup: String?
+        var warnings: [String] = []
+    }
+
+    init(_ begun: Begun, of cluster: KraftCluster) { (self.begun, self.cluster) = (begun, cluster) }
+
+    /// How far the plan is. Throws `notFound` if there is no such plan, or it ended long ago.
+    public func status(timeout: Duration? = nil) async throws(KraftError) -> Status {
+        if emptiesOwnNode, await cluster.kraft.status().hasLeft {
+            return Status(id, kind: "leave", group: nil, step: "complete").ended(.done)
+        }
+        let status: Status? = try await cluster.call(
+            .status(id, isFinal: false), id.addressee, cluster.deadline(timeout))
+        guard let status else { throw KraftError(.notFound, "no such plan, or it ended long ago") }
+        return status
+    }
+
+    /// Each change of the status, up to the last. Ends early where `wait` throws for another reason.
+    public var progress: AsyncStream<Status> {
+        AsyncStream(bufferingPolicy: .bufferingNewest(64)) { continuation in
+            let watching = Task {
+                _ = try? await watch(until: nil) { continuation.yield($0) }
+                continuation.finish()
+            }
+            continuation.onTermination = { _ in watching.cancel() }
+        }
+    }
+
+    /// Returns when the plan is done. Throws `conflict` if it has failed or was cancelled, and
+    /// `outcomeUnknown` if it is still running after `timeout`.
+    public func wait(timeout: Duration? = nil) async throws(KraftError) {
+        let end = try await watch(until: timeout.map { .now + $0 }) { _ in }
+        guard end.state != .done else { return }
+        throw KraftError(.conflict, end.error ?? "plan \(id) was cancelled")
+    }
+
+    /// Orders nothing more for the plan. What it has done stays. Throws `conflict` if it has ended or
+    /// is too far, `notImplemented` for a split that has taken effect.
+    public func cancel(timeout: Duration? = nil) async throws(KraftError) {
+        try await cluster.call(
+            .cancel(id), id.addressee, cluster.deadline(timeout),
+            answer: Bool.self)
+    }
+
+    /// Returns the last status.
+    private func watch(
+        until deadline: ContinuousClock.Instant?, _ changed: (Status) -> Void
+    ) async throws(KraftError) -> Status {
+        let doubt = KraftError(.outcomeUnknown, "plan \(id) is still running")
+        var last: Status?
+        var pause = GrowingPause()
+        while true {
+            do throws(KraftError) {
+                let status = try await status(
+                    timeout: min(.seconds(1), deadline?.timeLeft ?? .seconds(1)))
+                if status != last { changed(status) }
+                guard status.state == .running else { return status }
+                last = status
+            } catch {
+                // Those that know the plan may be away for a while.
+                let mayPass = [.unavailable, .overloaded, .earlierRelease].contains(error.code)
+                guard mayPass, cluster.kraft.running != nil else { throw error }
+                if !emptiesOwnNode, await cluster.kraft.status().hasLeft { throw error }
+            }
+            try await pause.wait(after: doubt, deadline: deadline ?? .now + .seconds(60))
+        }
+    }
+}
+
+extension ClusterPlan {
+    /// Identifies a plan. Its text is the same on every node, and in the HTTP interface.
+    public struct ID: Hashable, Sendable, LosslessStringConvertible, Codable {
+        /// Each says all that is needed to find out how far the plan is.
+        enum Form: Hashable {
+            case directory(PlanID)
+            case members(ChangeID)
+            case split(GroupName, into: GroupName)
+            case handOver(HandOver)
+        }
+
+        /// A merge or move that one node carries out.
+        struct HandOver: Hashable {
+            var isMerge: Bool
+            var giver: GroupName
+            var receiver: GroupName
+            var node: NodeID
+            /// Tells apart those of one node.
+            var number: UInt64
+
+            var kind: String { isMerge ? "merge" : "move" }
+        }
+
+        let form: Form
+
+        /// Who knows how far the plan is.
+        var addressee: Addressee {
+            switch form {
+            case .directory: .directory
+            case .members(let change): .holder(change.group)
+            case .split(_, let child): .holder(child)
+            case .handOver(let id): .node(id.node)
+            }
+        }
+
+        init(_ form: Form) { self.form = form }
+
+        /// The plan of a change that `KraftMultiRaft.changeMembers` has begun.
+        public init(_ change: ChangeID) { form = .members(change) }
+
+        /// Nil if `text` can't be a `description`. No group's name has a comma.
+        public init?(_ text: String) {
+            let parts = text.split(separator: ",", omittingEmptySubsequences: false).map(
+                String.init)
+            let groups = parts.dropFirst().prefix(2).compactMap { GroupName($0) }
+            if let number = UInt64(text) {
+                form = .directory(PlanID(number))
+            } else if let change = ChangeID(text) {
+                form = .members(change)
+            } else if parts.count == 3, parts[0] == "split", groups.count == 2 {
+                form = .split(groups[0], into: groups[1])
+            } else if parts.count == 5, parts[0] == "merge" || parts[0] == "move",
+                groups.count == 2,
+                let node = UInt32(parts[3]), node > 0, let number = UInt64(parts[4])
+            {
+                form = .handOver(
+                    HandOver(
+                        isMerge: parts[0] == "merge", giver: groups[0], receiver: groups[1],
+                        node: NodeID(node), number: number))
+            } else {
+                return nil
+            }
+        }
+
+        public var description: String {
+            switch form {
+            case .directory(let id): id.description
+            case .members(let change): change.description
+            case .split(let parent, let child): "split,\(parent),\(child)"
+            case .handOver(let id): "\(id.kind),\(id.giver),\(id.receiver),\(id.node),\(id.number)"
+            }
+        }
+
+        public func encode(to encoder: any Encoder) throws { try description.encode(to: encoder) }
+
+        public init(from decoder: any Decoder) throws {
+            guard let id = ID(try String(from: decoder)) else {
+                throw KraftError(.badRequest, "not a plan's id")
+            }
+            self = id
+        }
+    }
+}

@@ -1,0 +1,186 @@
+import KraftDirectory
+import KraftLoop
+import Synchronization
+
+/// Holds this node's `Conductor`, and what the program has given to placement. `DirectoryRound`
+/// carries out what the conductor says.
+///
+/// Nothing else depends on the directory: while it has no leader, only plans and placement wait.
+package final class DirectoryAgent: Sendable {
+    /// What nodes of format 3 are sent. They only understand their server's HTTP requests.
+    package enum Message: Sendable {
+        case report([UInt8])
+        case order(Action.Order)
+    }
+
+    /// Delivers a message to a node of format 3, and returns the answer.
+    package typealias Courier =
+        @Sendable (Message, _ deadline: ContinuousClock.Instant) async -> [UInt8]?
+
+    /// A keyspace or a group that the program has given to placement.
+    struct Placed {
+        /// What enters it in the directory. Nil once it is listed, so that it can be deleted.
+        var entry: Entry?
+        /// Opens one of its groups with these first voters.
+        var open: @Sendable (GroupName, [NodeID]) async -> Void = { _, _ in }
+
+        enum Entry {
+            case keyspace(NewKeyspace)
+            case group(copies: Int)
+        }
+    }
+
+    struct State {
+        var conductor = Conductor()
+        var placed: [GroupName: Placed] = [:]
+        var courier: Courier?
+        var task: Task<Void, Never>?
+        /// How many rounds have ended, and how many somebody waits for.
+        var rounds = (ended: 0, wanted: 0)
+    }
+
+    let state = Mutex(State())
+
+    /// The directory's table, as far as this node knows. Empty if the cluster has no directory.
+    package var table: DirectoryTable { state.withLock { $0.conductor.table } }
+
+    /// The groups led here that have too few replicas.
+    package var shortages: [Shortage] { state.withLock { $0.conductor.shortages } }
+
+    /// What the directory's leader knows; nil on other nodes.
+    var office: Conductor.Office? { state.withLock { $0.conductor.office } }
+
+    package func setCourier(_ courier: Courier?) { state.withLock { $0.courier = courier } }
+
+    /// Takes another node's report, and returns the changes of the table that it doesn't have yet.
+    /// Throws `notFound` if this node doesn't lead the directory.
+    package func answer(_ report: [UInt8]) throws(KraftError) -> [UInt8] {
+        try state.withLock { state throws(KraftError) in
+            try state.conductor.answer(report: report, at: .loopClock)
+        }
+    }
+
+    /// Placement leaves a group's replicas where they are for a while.
+    func spare(_ group: GroupName) { state.withLock { $0.conductor.spare(group, at: .loopClock) } }
+
+    /// Does nothing if the name was given before.
+    func place(_ name: GroupName, _ placed: Placed) {
+        state.withLock { if $0.placed[name] == nil { $0.placed[name] = placed } }
+    }
+
+    /// Lets the next rounds follow at once. Returns how many will have ended when one has begun after this
+    /// call: a round that is under way may have asked too early.
+    @discardableResult
+    func hurry() -> Int {
+        state.withLock { state in
+            state.rounds.wanted = state.rounds.ended + 2
+            return state.rounds.wanted
+        }
+    }
+
+    /// Returns when the table is as new as it can be, or at the deadline.
+    func catchUp(until deadline: ContinuousClock.Instant) async {
+        let wanted = hurry()
+        while state.withLock({ $0.rounds.ended < wanted }), deadline > .now, !Task.isCancelled {
+            try? await Task.sleep(for: .milliseconds(20))
+        }
+    }
+
+    // MARK: Running
+
+    func start(_ kraft: KraftMultiRaft) {
+        let task = Task {
+            await kraft.openDirectory()
+            while !Task.isCancelled, kraft.running != nil {
+                if await isDue(kraft) {
+                    if await kraft.cluster.hasDirectory() { await DirectoryRound(kraft).run() }
+                    state.withLock { $0.rounds.ended += 1 }
+                }
+                try? await Task.sleep(for: .nanoseconds(Conductor.tick.rawValue))
+            }
+        }
+        state.withLock { $0.task = task }
+    }
+
+    func stop() { state.withLock { $0.task.take() }?.cancel() }
+
+    private func isDue(_ kraft: KraftMultiRaft) async -> Bool {
+        let version = try? await kraft.directory?.read((), .local).table.version
+        return state.withLock {
+            $0.rounds.ended < $0.rounds.wanted
+                || $0.conductor.isDue(at: .loopClock, replicaVersion: version)
+        }
+    }
+}
+
+extension Instant {
+    /// Now, on the clock of the event loops.
+    package static var loopClock: Instant { Instant(nanoseconds: EventLoop.clock) }
+}
+
+extension KraftCluster {
+    /// Whether the cluster has a directory, as far as this node knows.
+    package func hasDirectory() async -> Bool {
+        guard kraft.configuration.placement == .asOthers else {
+            return kraft.configuration.placement == .automatic
+        }
+        if kraft.directory != nil || kraft.agent.table.version > Epoch(0) { return true }
+        return await kraft.peers().contains { !$0.hasLeft && $0.info.part("directory") == "1" }
+    }
+
+    /// The directory's table. Newer than the agent's if this node has a replica of the directory.
+    package func table() async -> DirectoryTable {
+        let told = kraft.agent.table
+        let own = try? await kraft.directory?.read((), .local).table
+        return own.flatMap { $0.version > told.version ? $0 : nil } ?? told
+    }
+}
+
+extension KraftMultiRaft {
+    /// The first nodes of the cluster hold the directory, up to this many.
+    private static let directoryVoterLimit = 5
+
+    /// This node's handle to the directory; nil if it has no replica of it.
+    var directory: Group<Directory>? { try? group(.directory, of: Directory.self) }
+
+    var format: FormatVersion { get async { await onDriver { $0.engine.format } ?? .oldest } }
+
+    /// Opens the directory if it is in the data folder, or creates it if this node is to.
+    fileprivate func openDirectory() async {
+        var voters: [NodeID] = []
+        if await onDriver({ $0.engine.slot(of: .directory) == nil }) ?? true {
+            guard configuration.placement == .automatic, configuration.join.isEmpty,
+                (try? await untilBegun(.directory)) != nil
+            else { return }
+            voters = Array(await founders().prefix(KraftMultiRaft.directoryVoterLimit))
+            guard voters.contains(node), await !creatable(among: [.directory]).isEmpty else {
+                return
+            }
+        }
+        if let error = await openMember(.directory, voters, GroupOptions(), { Directory() }) {
+            configuration.logger.notice(
+                "the directory isn't opened here", metadata: ["reason": "\(error.message)"])
+        }
+    }
+
+    /// The nodes that founded the cluster, if the configuration says that this is one of them. A node
+    /// that has joined must begin nothing, whatever it is told at a later start.
+    func founders() async -> [NodeID] {
+        let named = configuration.founding?.members ?? configuration.nodes
+        guard configuration.join.isEmpty, named.contains(node),
+            let recorded = await onDriver({ $0.engine.founding.members })
+        else { return [] }
+        guard recorded.isEmpty else {
+            return recorded.contains(node) && recorded.allSatisfy(named.contains) ? recorded : []
+        }
+        return await peers().allSatisfy { $0.hasLeft || named.contains($0.node) } ? named : []
+    }
+}
+
+extension String {
+    /// The value of `name=value` in a node's `info`, whose parts a server separates by semicolons.
+    func part(_ name: String) -> String? {
+        split(separator: ";").first { $0.hasPrefix("\(name)=") }
+            .map { String($0.dropFirst(name.count + 1)) }
+    }
+}

@@ -1,0 +1,319 @@
+import KraftDirectory
+
+/// Answers one call with this node's replica of the directory. Throws `elsewhere` if there is none,
+/// or if the call needs what only the directory's leader knows.
+struct DirectoryCalls {
+    let cluster: KraftCluster
+    let deadline: ContinuousClock.Instant
+
+    private var kraft: KraftMultiRaft { cluster.kraft }
+
+    func answer(_ report: [UInt8]) async throws(KraftError) -> [UInt8] {
+        do throws(KraftError) { return try kraft.agent.answer(report) } catch {
+            throw error.code == .notFound ? await elsewhere(error.message) : error
+        }
+    }
+
+    // MARK: Nodes
+
+    func setMaintenance(of id: NodeID, _ isOn: Bool) async throws(KraftError) {
+        let table = try await read().table
+        try await checkListed([id], table)
+        guard let node = table.node(id), node.mode != .left else { throw .noMember(id) }
+        switch (node.mode, isOn) {
+        case (.active, true):
+            _ = try await begin(.maintenance(id))
+            // If it was switched off a moment ago, the earlier plan hasn't ended yet.
+            try await propose(.setMode(id, .maintenance))
+        case (.maintenance, false): try await propose(.setMode(id, .active))
+        case (.active, false), (.maintenance, true): break
+        case (.leaving, _), (.left, _):
+            throw KraftError(.conflict, "node \(id) is leaving the cluster")
+        }
+    }
+
+    func drain(_ id: NodeID) async throws(KraftError) -> ClusterPlan.Begun {
+        let reports = try await office().steward.reports
+        let directory = try await read()
+        try await checkListed([id], directory.table)
+        guard let node = directory.table.node(id) else { throw .noMember(id) }
+        var plan = PlanID(directory.table.version.rawValue)
+        let departure = ClusterView(directory, reports).departure(of: id)
+        if node.mode == .active || node.mode == .maintenance {
+            if let last = departure.last.first {
+                throw KraftError(.conflict, "only node \(id) has the data of \(last)", group: last)
+            }
+            plan = PlanID(try await propose(.begin(.leave(id))).rawValue)
+        } else if let last = directory.plans.filter({ $0.goal == .leave(id) }).last {
+            plan = last.id
+        }
+        return .init(
+            id: .init(.directory(plan)),
+            warnings: departure.fewer.filter { !$0.isInternal }.map(\.string))
+    }
+
+    // MARK: Keys
+
+    /// - `part`: nil for all keys.
+    func give(
+        _ part: KeyPart?, _ giver: GroupName, _ receiver: GroupName
+    ) async throws(KraftError) -> ClusterPlan.Begun {
+        let known = try await read().table
+        // Somebody repeats a merge.
+        if known.group(giver) == nil, known.wasRemoved(giver),
+            await !cluster.exists(giver, deadline)
+        {
+            throw KeyMove.ownsNone(giver)
+        }
+        let table = try await directory(listing: [giver, receiver]).table
+        guard let owned = table.group(giver)?.part, table.group(receiver)?.part != nil else {
+            throw KraftError(
+                .conflict, "only groups of a keyspace give and take keys", group: giver)
+        }
+        // Until then, a group's name can't be used again.
+        if part == nil, await kraft.format >= FormatVersion(4) {
+            return try await begin(.merge(giver, into: receiver))
+        }
+        let part = part ?? KeyPart(allOf: owned.placement)
+        _ = try KeyMove.share(of: part, in: owned, giver)
+        return try await begin(.move(part, from: giver, to: receiver))
+    }
+
+    func create(
+        _ name: GroupName, in keyspace: GroupName, _ part: KeyPart?, _ replicas: [NodeID]
+    ) async throws(KraftError) -> ClusterPlan.Begun {
+        let directory = try await read()
+        try await checkListed(replicas, directory.table)
+        try await require(FormatVersion(4), for: "creating a group")
+        if directory.table.group(name) == nil, !directory.table.wasRemoved(name),
+            await cluster.exists(name, deadline)
+        {
+            throw KraftError(.conflict, "there is a group \(name) already", group: name)
+        }
+        let goal = try KraftError.unlessRefused { () throws(Refusal) in
+            try directory.creation(of: name, in: keyspace, part: part, replicas: replicas)
+        }
+        return try await begin(goal)
+    }
+
+    /// Returns nil after a trial.
+    func delete(
+        _ name: GroupName, _ mode: ClusterCall.Deletion
+    ) async throws(KraftError) -> ClusterPlan.Begun? {
+        let directory = try await directory(listing: [name])
+        var count: Int? = 0
+        if mode == .ifEmpty {
+            count = try await cluster.attempt(.keyCount(name.string), .holder(name), deadline)
+        }
+        guard let count else {
+            throw KraftError(
+                .conflict, "the group can't tell whether it holds data: merge it instead",
+                group: name)
+        }
+        let goal = try KraftError.unlessRefused { () throws(Refusal) in
+            try directory.deletion(of: name, keyCount: count)
+        }
+        guard mode == .trial else { return try await begin(goal) }
+        var copy = directory
+        if case .refused(let refusal) = copy.apply(.begin(goal)) { throw KraftError(refusal) }
+        return nil
+    }
+
+    func setHome(of name: GroupName, to datacenter: String) async throws(KraftError) {
+        _ = try await directory(listing: [name])
+        try await propose(.setHome(name, datacenter))
+    }
+
+    /// The directory, once it lists these groups. That takes a moment after they were split off, or after
+    /// the cluster has begun.
+    private func directory(listing groups: [GroupName]) async throws(KraftError) -> Directory {
+        let directory = try await read()
+        guard let missing = groups.first(where: { directory.table.group($0) == nil }) else {
+            return directory
+        }
+        guard await cluster.exists(missing, deadline) else {
+            throw KraftError(.notFound, "there is no group \(missing)", group: missing)
+        }
+        throw .unlisted("group \(missing)")
+    }
+
+    // MARK: Replicas
+
+    func cancelCopies(_ group: GroupName) async throws(KraftError) -> ClusterPlan.ID? {
+        let plan = try await read().plans.first { $0.isRunning && $0.goal.replicatedGroup == group }
+        guard let plan else { return nil }
+        try await cancel(plan.id)
+        return .init(.directory(plan.id))
+    }
+
+    func migrations() async throws(KraftError) -> [KraftCluster.Migration] {
+        let office = try await office()
+        let plans = office.directory.plans.filter(\.isRunning)
+        return office.steward.reports.groups.compactMap { .init($0, plans, office) }
+    }
+
+    func cancelMigration(_ name: GroupName) async throws(KraftError) -> ClusterPlan.ID {
+        let office = try await office()
+        let (directory, reports) = (office.directory, office.steward.reports)
+        guard let report = reports.group(name),
+            let migration = KraftCluster.Migration(
+                report, directory.plans.filter(\.isRunning), office), migration.plan == nil
+        else { throw KraftError(.notFound, "no such migration") }
+        if let need = directory.needForMigration(of: report, reports) {
+            throw KraftError(.conflict, "the migration must go on: \(need)", group: name)
+        }
+        let change: ClusterPlan.ID? = try await cluster.attempt(
+            .currentChange(name.string), .holder(name), deadline)
+        guard let change else { throw KraftError(.notFound, "the migration has ended") }
+        // First, because placement would begin the same migration again at once.
+        kraft.agent.spare(name)
+        try await cluster.plan(change).cancel(timeout: deadline.timeLeft)
+        return change
+    }
+
+    // MARK: Plans
+
+    /// Begins a plan, unless one with the same goal is running. Cancels the one that it replaces.
+    func begin(_ goal: Goal) async throws(KraftError) -> ClusterPlan.Begun {
+        var isRepeated = false
+        while true {
+            do throws(KraftError) {
+                return .init(
+                    id: .init(.directory(PlanID(try await propose(.begin(goal)).rawValue))))
+            } catch {
+                guard error.code == .conflict || error.code == .notFound else { throw error }
+                let directory = try await read()
+                if error.code == .notFound {
+                    try await checkListed(goal.nodes, directory.table)
+                    throw error
+                }
+                if let running = directory.plans.first(where: { $0.isRunning && $0.goal == goal }) {
+                    return .init(id: .init(.directory(running.id)))
+                }
+                if let old = directory.plan(replacedBy: goal) {
+                    try await propose(.end(old, .cancelled))
+                    continue
+                }
+                // The one that was in the way may have ended since.
+                guard !isRepeated else { throw error }
+                isRepeated = true
+            }
+        }
+    }
+
+    /// Only the directory's leader knows how far its plans are, so other nodes list none.
+    func plans() async -> [ClusterPlan.Status] {
+        guard var office = kraft.agent.office else { return [] }
+        // The office may not have heard of the newest plans.
+        if let directory = try? await read() { office.directory = directory }
+        let plans = Array(office.directory.plans)
+        let ended = plans.filter { !$0.isRunning }.suffix(ClusterPlan.Status.endedLimit)
+        return (plans.filter(\.isRunning) + ended).map { .init($0, office.step(of: $0)) }
+    }
+
+    func status(of id: PlanID) async throws(KraftError) -> ClusterPlan.Status? {
+        let steward = try await office().steward
+        let directory = try await read()
+        return directory.plan(id).map { .init($0, steward.step(of: $0, in: directory)) }
+    }
+
+    func cancel(_ id: PlanID) async throws(KraftError) {
+        let steward = try await office().steward
+        for command in steward.cancellation(of: id, in: try await read()) {
+            try await propose(command)
+        }
+        guard try await read().plan(id)?.outcome == .cancelled else {
+            throw KraftError(.conflict, "plan \(id) has ended already")
+        }
+    }
+
+    // MARK: The directory
+
+    /// Throws `unavailable` while the directory doesn't list what the cluster has: its first groups, or a
+    /// node that has just joined.
+    private func checkListed(_ nodes: [NodeID], _ table: DirectoryTable) async throws(KraftError) {
+        let store = DirectoryEntries.keyspace
+        guard table.groupCount > 0,
+            table.keyspace(store) != nil || kraft.keyspaces.table(named: store.string) == nil
+        else { throw .unlisted("the groups") }
+        let unlisted = nodes.filter { (table.node($0)?.mode ?? .left) == .left }
+        guard !unlisted.isEmpty else { return }
+        let status = await kraft.status()
+        let members = status.peers.filter { !$0.hasLeft }.map(\.node)
+        for node in unlisted where node == status.node ? !status.hasLeft : members.contains(node) {
+            throw .unlisted("node \(node)")
+        }
+    }
+
+    func read() async throws(KraftError) -> Directory {
+        let group = try await group()
+        do throws(KraftError) {
+            return try await group.read((), timeout: max(.milliseconds(1), deadline.timeLeft))
+        } catch { throw error.code == .notFound ? await elsewhere(error.message) : error }
+    }
+
+    /// Returns the version of the directory.
+    @discardableResult
+    func propose(_ command: DirectoryCommand) async throws(KraftError) -> Epoch {
+        let group = try await group()
+        try await require(command.format, for: "this change")
+        let reply: DirectoryReply
+        do throws(KraftError) {
+            reply = try await group.propose(
+                command, timeout: max(.milliseconds(1), deadline.timeLeft))
+        } catch { throw error.code == .notFound ? await elsewhere(error.message) : error }
+        switch reply {
+        case .done(let version): return version
+        case .refused(let refusal): throw KraftError(refusal)
+        }
+    }
+
+    private func require(_ format: FormatVersion, for feature: String) async throws(KraftError) {
+        let objection = await kraft.onDriver { $0.objection(to: feature, of: format) }
+        if let objection = objection ?? nil { throw objection }
+    }
+
+    private func group() async throws(KraftError) -> Group<Directory> {
+        if let group = kraft.directory { return group }
+        throw await elsewhere("this node has no replica of the directory")
+    }
+
+    private func office() async throws(KraftError) -> Conductor.Office {
+        if let office = kraft.agent.office { return office }
+        throw await elsewhere("the directory has no leader that knows the cluster yet")
+    }
+
+    private func elsewhere(_ reason: String) async -> KraftError {
+        await cluster.hasDirectory()
+            ? KraftError(.elsewhere, reason, group: .directory) : .noDirectory
+    }
+}
+
+extension KraftError {
+    static var noDirectory: KraftError {
+        KraftError(.notImplemented, "this cluster has no directory: its placement is manual")
+    }
+
+    static func noMember(_ node: NodeID) -> KraftError {
+        KraftError(.notFound, "node_id: node \(node) is not a member")
+    }
+
+    /// The call is repeated until its deadline.
+    fileprivate static func unlisted(_ what: String) -> KraftError {
+        KraftError(.unavailable, "the directory doesn't list \(what) yet", group: .directory)
+    }
+
+    init(_ refusal: Refusal) {
+        switch refusal.code {
+        case .badRequest: self.init(.badRequest, refusal.message)
+        case .notFound: self.init(.notFound, refusal.message)
+        case .conflict: self.init(.conflict, refusal.message)
+        }
+    }
+
+    fileprivate static func unlessRefused(
+        _ body: () throws(Refusal) -> Goal
+    ) throws(KraftError) -> Goal {
+        do throws(Refusal) { return try body() } catch { throw KraftError(error) }
+    }
+}

@@ -1,0 +1,165 @@
+import KraftDirectory
+import Logging
+
+/// One round of the `Conductor`: shows it this node, and carries out what it says. Whatever fails is
+/// tried again in a later round.
+struct DirectoryRound {
+    /// How long the directory, another node or a group may take to answer.
+    private static let timeout = Duration.seconds(2)
+
+    private let kraft: KraftMultiRaft
+    private var cluster: KraftCluster { kraft.cluster }
+    private var deadline: ContinuousClock.Instant { .now + DirectoryRound.timeout }
+
+    init(_ kraft: KraftMultiRaft) { self.kraft = kraft }
+
+    func run() async {
+        let status = await kraft.status()
+        guard !status.hasLeft, kraft.running != nil else { return }
+        let observation = await observe(status)
+        var effects = conduct { $0.look(observation, at: .loopClock) }[...]
+        while let effect = effects.popFirst(), !Task.isCancelled {
+            do throws(KraftError) { effects += try await carryOut(effect) } catch {
+                note("placement will try again", error)
+            }
+        }
+        await enterPlaced(status)
+    }
+
+    private func conduct(_ body: (inout Conductor) -> [Conductor.Effect]) -> [Conductor.Effect] {
+        kraft.agent.state.withLock { body(&$0.conductor) }
+    }
+
+    private func note(_ message: Logger.Message, _ error: KraftError) {
+        let group: Logger.Metadata = error.group.map { ["group": "\($0)"] } ?? [:]
+        kraft.configuration.logger.debug(message, metadata: group.merging(error))
+    }
+
+    // MARK: Looking
+
+    private func observe(_ status: NodeStatus) async -> Conductor.Observation {
+        var node = Conductor.Observation(
+            node: status.node, address: kraft.address ?? "",
+            datacenter: kraft.configuration.datacenter, format: status.format,
+            hasRoom: status.disk == .sound && !status.isFenced, peers: status.peers,
+            groups: status.groups)
+        for (id, info) in status.peers.map({ ($0.node, $0.info) }) + [(status.node, status.info)] {
+            let datacenter = info.part("datacenter")
+            node.contacts[id] = .init(
+                http: info.part("http"),
+                datacenter: datacenter.flatMap { KraftConfiguration.isDatacenter($0) ? $0 : nil })
+        }
+        node.commandsApplied = await kraft.metrics().mapValues(\.commandsApplied)
+        let led = status.groups.filter { $0.role == .leader }.map(\.name)
+        for (name, size) in await kraft.stateSizes(of: led) {
+            node.sizes[name] = .init(keyCount: size.keyCount, byteCount: size.byteCount)
+        }
+        node.serves = kraft.agent.state.withLock { Array($0.placed.keys) }
+        if let store = kraft.keyspaces.table(named: DirectoryEntries.keyspace.string) {
+            if led.contains(.directory) { await kraft.learnClaims() }
+            node.serves.append(DirectoryEntries.keyspace)
+            node.router = store.router
+        }
+        return node
+    }
+
+    // MARK: Acting
+
+    /// Returns what follows from it.
+    private func carryOut(
+        _ effect: Conductor.Effect
+    ) async throws(KraftError) -> [Conductor.Effect] {
+        let directory = DirectoryCalls(cluster: cluster, deadline: deadline)
+        switch effect {
+        case .report(let bytes):
+            let answer = await send(.report(bytes))
+            return conduct { $0.take(answer: answer) }
+        case .readDirectory:
+            let found = try? await directory.read()
+            return conduct { $0.take(found, at: .loopClock) }
+        case .propose(let command): try await directory.propose(command)
+        case .expel(let node, let command):
+            try await cluster.expel(node)
+            try await directory.propose(command)
+        case .readmit(let stranger):
+            try await kraft.readmit(
+                stranger.node, Stranger(store: stranger.store, address: stranger.address))
+        case .order(let orders):
+            _ = await orders.mapAtOnce(limit: Conductor.ordersAtOnce) { await send(.order($0)) }
+        case .found(let group, let keyspace, let voters):
+            let open = kraft.agent.state.withLock { $0.placed[keyspace]?.open }
+            if await !kraft.creatable(among: [group]).isEmpty { await open?(group, voters) }
+        case .delete(let group, let id, let isReplaced):
+            try await kraft.removeGroup(group, id, isReplaced: isReplaced)
+            kraft.configuration.logger.info(
+                "a group that was removed is deleted here", metadata: ["group": "\(group)"])
+        case .close(let keyspace):
+            kraft.agent.state.withLock { $0.placed[keyspace] = nil }
+            kraft.keyspaces.remove(named: keyspace.string)
+        case .limitMigrations(let rate):
+            try await kraft.limitMigrations(bytesPerSecond: Int(clamping: rate))
+        case .learn(let table):
+            for keyspace in table.keyspaces {
+                let routing = kraft.keyspaces.table(named: keyspace.name.string)
+                _ = try? routing?.learn(table.claims(of: keyspace.name))
+            }
+            kraft.keyspaces.forgetLeaders { table.group($0) == nil }
+        case .leaders(let leaders):
+            kraft.keyspaces.learn(leaders: leaders.hints.map { ($0.group, $0.leader) })
+        case .log(let reason):
+            kraft.configuration.logger.info(
+                "the cluster is rearranged", metadata: ["action": "\(reason)"])
+        }
+        return []
+    }
+
+    /// Returns the answer to a report; nil if there is none.
+    private func send(_ message: DirectoryAgent.Message) async -> [UInt8]? {
+        let deadline = deadline
+        do throws(KraftError) {
+            switch message {
+            case .report(let bytes):
+                return try await cluster.attempt(.report(bytes), .directory, deadline) as [UInt8]
+            case .order(let order):
+                _ =
+                    try await cluster.attempt(.order(Coded(order)), .holder(order.group), deadline)
+                    as Bool
+                return nil
+            }
+        } catch {
+            guard error.code == .earlierRelease else {
+                note("a report or an order wasn't taken", error)
+                return nil
+            }
+            return await kraft.agent.state.withLock { $0.courier }?(message, deadline)
+        }
+    }
+
+    /// Asks the directory to list what the program has given to placement.
+    private func enterPlaced(_ status: NodeStatus) async {
+        let table = kraft.agent.table
+        guard table.version > Epoch(0) else { return }
+        let all = kraft.agent.state.withLock { $0.placed }
+        for (name, placed) in all {
+            guard let entry = placed.entry else { continue }
+            let command: DirectoryCommand
+            switch entry {
+            case .keyspace(let keyspace) where table.keyspace(name) == nil:
+                command = .begin(.createKeyspace(keyspace))
+            case .group(let copies) where table.group(name) == nil:
+                guard let own = status.groups.first(where: { $0.name == name }), own.role == .leader
+                else { continue }
+                let shape = GroupShape(name, id: own.id, incarnation: own.incarnation)
+                command = .createGroup(shape, copies: copies)
+            case .keyspace, .group:
+                kraft.agent.state.withLock { $0.placed[name]?.entry = nil }
+                continue
+            }
+            do throws(KraftError) {
+                _ =
+                    try await cluster.attempt(.propose(Coded(command)), .directory, deadline)
+                    as Bool
+            } catch { note("the directory doesn't list it yet", error) }
+        }
+    }
+}

@@ -1,0 +1,176 @@
+import KraftDirectory
+
+extension KraftCluster {
+    /// Takes a node out of its groups and then out of the cluster, and returns when it has left. With
+    /// automatic placement this waits for `drain`; otherwise the groups only get smaller. Returns the
+    /// groups that placement leaves with too few replicas.
+    ///
+    /// Throws `conflict` if a group would be left without its data. After `outcomeUnknown`, repeat the
+    /// call to go on.
+    @discardableResult
+    public func leave(_ node: NodeID, timeout: Duration? = nil) async throws(KraftError) -> [String]
+    {
+        let deadline = deadline(timeout)
+        // No other node answers one that has left, and the directory isn't needed to say so.
+        if await kraft.status().hasLeft {
+            guard node == kraft.node else { throw .hasLeft }
+            return []
+        }
+        guard await hasDirectory() else {
+            try await leaveByHand(node, deadline)
+            return []
+        }
+        let plan = try await drain(node, timeout: timeout)
+        // Each node knows the table, so this doesn't depend on the directory's leader.
+        while deadline.timeLeft > KraftCluster.pause {
+            let table = kraft.agent.table
+            var mode: NodeMode?
+            if case .directory(let id) = plan.id.form, table.version.rawValue >= id.rawValue {
+                mode = table.node(node)?.mode
+            }
+            if node == kraft.node, await kraft.status().hasLeft { mode = .left }
+            if mode == .left { return plan.warnings }
+            if mode == .active || mode == .maintenance {
+                throw KraftError(.conflict, "node \(node) stays, because plan \(plan.id) has ended")
+            }
+            guard (try? await rest()) != nil else { break }
+        }
+        throw KraftError(
+            .outcomeUnknown,
+            "node \(node) is still leaving, as plan \(plan.id); repeat the request to wait for it")
+    }
+
+    /// Each living node removes the node from the groups that it has. The progress is stored in the
+    /// groups themselves, so a retry continues where this one stopped.
+    private func leaveByHand(
+        _ node: NodeID, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) {
+        let peers = await kraft.peers()
+        if node != kraft.node {
+            guard let peer = peers.first(where: { $0.node == node }) else { throw .noMember(node) }
+            if peer.hasLeft { return }
+        }
+        guard await earlierNodes().isEmpty else {
+            throw KraftError(.earlierRelease, "nodes that aren't upgraded may have its groups")
+        }
+        // The node itself is first, because it knows all its groups.
+        let living = await [kraft.node] + currentNodes()
+        var seen = Set<String>()
+        for other in living.filter({ $0 == node }) + living.filter({ $0 != node }) {
+            do throws(KraftError) {
+                seen.formUnion(try await attempt(.depart(node), .node(other), deadline) as [String])
+            } catch {
+                // An error that is about no group means that the node has become unreachable.
+                guard error.group == nil, other != kraft.node, error.code != .overloaded else {
+                    throw error
+                }
+            }
+        }
+        let owners = kraft.keyspaces.tables.flatMap(\.router.parts).filter { !$0.part.isEmpty }
+        if let missing = owners.first(where: { !seen.contains($0.group.string) })?.group {
+            throw KraftError(
+                .unavailable,
+                "node \(node) may be a member of \(missing), which no living node has",
+                group: missing)
+        }
+        // The other nodes must learn that this one leaves. Afterwards they ignore it.
+        guard node != kraft.node || peers.isEmpty || peers.contains(where: \.isConnected) else {
+            throw KraftError(.unavailable, "no other node is connected that could be told")
+        }
+        try await expel(node)
+    }
+
+    /// Removes a node from the roster, unless somebody else has done that.
+    func expel(_ node: NodeID) async throws(KraftError) {
+        do throws(KraftError) { try await kraft.leave(node) } catch {
+            guard error.code == .notFound else { throw error }
+        }
+    }
+
+    /// Takes this node out of its groups, for a node of format 3 that then takes it out of the cluster.
+    package func depart(timeout: Duration) async throws(KraftError) {
+        _ = try await HolderCalls(cluster: self, deadline: .now + timeout).depart(kraft.node)
+    }
+}
+
+extension HolderCalls {
+    /// The limit of groups that a node leaves at the same time.
+    private static let departureLimit = 8
+
+    /// Removes a node from all groups here, and returns their names.
+    ///
+    /// Throws `conflict`, before anything is done, if a group would be left without a voter that has
+    /// its data. If time runs out, throws `outcomeUnknown` if some removal has begun, otherwise
+    /// `unavailable`.
+    func depart(_ node: NodeID) async throws(KraftError) -> [String] {
+        let groups = await kraft.status().groups
+        let held = groups.filter { !$0.isWithout(node) }
+        if let last = held.first(where: { $0.holds(node) && $0.heirs(of: node).isEmpty }) {
+            throw KraftError(
+                .conflict, "without node \(node) the group would have no voter with its data",
+                group: last.name)
+        }
+        let left = await held.map(\.name).mapAtOnce(limit: HolderCalls.departureLimit) {
+            await remove(node, from: $0)
+        }.compactMap { $0 }
+        guard let first = left.first else { return groups.map(\.name.string) }
+        throw KraftError(
+            left.contains { $0.code == .outcomeUnknown } ? .outcomeUnknown : .unavailable,
+            "node \(node) is still a member of \(left.count) groups (\(first.group?.string ?? ""): "
+                + "\(first.message)); repeat the request to continue", group: first.group)
+    }
+
+    /// Returns what is in the way if the node isn't out in time.
+    private func remove(_ node: NodeID, from name: GroupName) async -> KraftError? {
+        var (hasBegun, obstacle) = (false, "its removal isn't committed yet")
+        var removal: EntryPosition?
+        while deadline > .now, !Task.isCancelled {
+            do throws(KraftError) {
+                let group = try await kraft.status(of: name.string)
+                if group.isWithout(node) { return nil }
+                if group.holds(node), removal == nil || group.change != removal {
+                    // So that nobody has to wait for a leader that leaves.
+                    if group.change == nil, group.leader == node,
+                        let heir = group.heirs(of: node).first
+                    {
+                        try? await kraft.transferLeadership(
+                            of: name.string, to: heir, timeout: min(deadline.timeLeft, .seconds(2)))
+                    }
+                    // If another change is in progress, the group decides whether that gives way.
+                    removal = try await kraft.changeMembers(
+                        of: name.string, remove: [node], timeout: deadline.timeLeft
+                    ).position
+                    (hasBegun, obstacle) = (true, "its removal isn't committed yet")
+                }
+            } catch {
+                // A replica is deleted when its removal is committed.
+                if error.code == .notFound { return nil }
+                (hasBegun, obstacle) = (hasBegun || error.code == .outcomeUnknown, error.message)
+            }
+            try? await Task.sleep(for: .milliseconds(30))
+        }
+        return KraftError(hasBegun ? .outcomeUnknown : .unavailable, obstacle, group: name)
+    }
+}
+
+extension GroupStatus {
+    fileprivate func holds(_ node: NodeID) -> Bool { replicas.contains { $0.node == node } }
+
+    /// Whether the node has left the group for good, even if the leader changes.
+    func isWithout(_ node: NodeID) -> Bool { !holds(node) && isMembershipCommitted }
+
+    /// The voters that could lead instead, those known to be following first.
+    func heirs(of node: NodeID) -> [NodeID] {
+        let others = replicas.filter { $0.kind == .voter && $0.node != node }
+        return
+            (others.filter { $0.state == "replicate" } + others.filter { $0.state != "replicate" })
+            .map(\.node)
+    }
+}
+
+extension KraftError {
+    /// A node that has left the cluster has outdated information about the others.
+    package static var hasLeft: KraftError {
+        KraftError(.unavailable, "this node has left the cluster; ask another one")
+    }
+}

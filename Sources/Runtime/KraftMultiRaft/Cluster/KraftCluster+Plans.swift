@@ -1,0 +1,185 @@
+import KraftDirectory
+import KraftLoop
+import Synchronization
+
+/// What only this node knows about plans, since it started.
+final class OwnPlans: Sendable {
+    /// Of each kind. If there are more, the oldest are forgotten.
+    private static let limit = 1_024
+
+    private struct State {
+        var splits: [(parent: GroupName, child: GroupName)] = []
+        var handOvers: [(id: ClusterPlan.ID.HandOver, move: KeyMove)] = []
+        /// The log only tells that a change was given up, not that somebody wanted it.
+        var cancelled: [ClusterPlan.ID] = []
+    }
+
+    /// Earlier lives of this node have given only smaller numbers to their hand-overs.
+    let firstNumber = EventLoop.wallClockMilliseconds
+    private let state = Mutex(State())
+
+    var splits: [(parent: GroupName, child: GroupName)] { state.withLock { $0.splits } }
+    var handOvers: [(id: ClusterPlan.ID.HandOver, move: KeyMove)] {
+        state.withLock { $0.handOvers }
+    }
+
+    func isCancelled(_ id: ClusterPlan.ID) -> Bool { state.withLock { $0.cancelled.contains(id) } }
+
+    func addCancelled(_ id: ClusterPlan.ID) {
+        state.withLock { $0.cancelled = $0.cancelled.suffix(OwnPlans.limit - 1) + [id] }
+    }
+
+    func addSplit(of parent: GroupName, into child: GroupName) {
+        state.withLock {
+            $0.splits = $0.splits.suffix(ClusterPlan.Status.endedLimit - 1) + [(parent, child)]
+        }
+    }
+
+    /// Gives the id its number.
+    func add(_ id: ClusterPlan.ID.HandOver, _ move: KeyMove) -> ClusterPlan.ID {
+        state.withLock { state in
+            var id = id
+            id.number = max(firstNumber, (state.handOvers.last?.id.number ?? 0) + 1)
+            state.handOvers = state.handOvers.suffix(OwnPlans.limit - 1) + [(id, move)]
+            return ClusterPlan.ID(.handOver(id))
+        }
+    }
+}
+
+extension KraftCluster {
+    /// How long `plans` waits for nodes that don't say what they know.
+    private static let othersTimeout = Duration.seconds(1)
+
+    /// The plan with this id, wherever it was begun. Its calls throw `notFound` if there is none.
+    public func plan(_ id: ClusterPlan.ID) -> ClusterPlan { ClusterPlan(.init(id: id), of: self) }
+
+    /// What is under way in the cluster, then what has ended lately, as far as the living nodes know.
+    public func plans(timeout: Duration? = nil) async -> [ClusterPlan.Status] {
+        let deadline = min(deadline(timeout), .now + KraftCluster.othersTimeout)
+        let lists = await ([kraft.node] + currentNodes()).mapAtOnce { node in
+            (try? await attempt(.plans, .node(node), deadline)) ?? [ClusterPlan.Status]()
+        }
+        return Array(lists.joined()).merged
+    }
+
+    /// The other living nodes that know these calls.
+    func currentNodes() async -> [NodeID] {
+        let earlier = await earlierNodes()
+        return await kraft.peers().filter { $0.isAlive && !$0.hasLeft }.map(\.node)
+            .filter { !earlier.contains($0) }
+    }
+
+    // MARK: On the node that knows
+
+    func plansHere() async -> [ClusterPlan.Status] {
+        let groups = await kraft.status().groups
+        let here = Dictionary(groups.map { ($0.name, $0) }) { first, _ in first }
+        var splits = kraft.ownPlans.splits
+        for parent in groups {
+            guard let id = parent.splitOff, let child = groups.first(where: { $0.id == id })
+            else { continue }
+            splits.append((parent.name, child.name))
+        }
+        let directory = DirectoryCalls(cluster: self, deadline: .now + .milliseconds(500))
+        var plans = await directory.plans()
+        plans += await kraft.changes().compactMap { status(of: $0) }
+        plans += kraft.ownPlans.handOvers.map { status(of: $0.id, $0.move) }.recent
+        return plans
+            + splits.compactMap { parent, child in
+                here[child].map { status(ofSplit: parent, here[parent], into: $0) }
+            }
+    }
+
+    /// Nil if the plan is forgotten.
+    func status(
+        of id: ClusterPlan.ID, isFinal: Bool, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> ClusterPlan.Status? {
+        switch id.form {
+        case .directory(let id):
+            guard await hasDirectory() else { return nil }
+            return try await DirectoryCalls(cluster: self, deadline: deadline).status(of: id)
+        case .split(let parent, let child):
+            let new = try await kraft.status(of: child.string)
+            return status(ofSplit: parent, try? await kraft.status(of: parent.string), into: new)
+        case .members(let change):
+            let own = status(of: try await kraft.status(of: change))
+            guard own?.state == .failed, !isFinal,
+                let leader = try? await kraft.status(of: change.group.string).leader, !leader.isNone
+            else { return own }
+            // Only the leader that was told to give up a change knows that somebody wanted it.
+            let told: ClusterPlan.Status? = try? await attempt(
+                .status(id, isFinal: true), .node(leader), deadline)
+            return told?.state == .cancelled ? told : own
+        case .handOver(let id):
+            if let own = kraft.ownPlans.handOvers.first(where: { $0.id == id }) {
+                return status(of: id, own.move)
+            }
+            guard id.number < kraft.ownPlans.firstNumber,
+                let giver = try? await kraft.status(of: id.giver.string)
+            else { return nil }
+            if id.isMerge, giver.owned?.isEmpty ?? false { return .init(id, .done) }
+            let reason =
+                "node \(id.node) carried the plan out, and has restarted since. Order it again: "
+                + "what has moved stays moved"
+            return .init(id, .failed(KraftError(.unavailable, reason)))
+        }
+    }
+
+    private func status(of change: ChangeStatus) -> ClusterPlan.Status? {
+        .init(change, isCancelled: kraft.ownPlans.isCancelled(.init(change.id)))
+    }
+
+    private func status(of id: ClusterPlan.ID.HandOver, _ move: KeyMove) -> ClusterPlan.Status {
+        .init(id, move.state, isCancelled: kraft.ownPlans.isCancelled(.init(.handOver(id))))
+    }
+
+    private func status(
+        ofSplit name: GroupName, _ parent: GroupStatus?, into child: GroupStatus
+    ) -> ClusterPlan.Status {
+        .init(
+            split: name, into: child.name, isSafe: parent?.splitOff != child.id,
+            isLed: !child.leader.isNone)
+    }
+
+    func cancelHere(
+        _ id: ClusterPlan.ID, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) {
+        switch id.form {
+        case .directory(let id):
+            try await DirectoryCalls(cluster: self, deadline: deadline).cancel(id)
+        case .split: throw KraftError(.notImplemented, "a split that is applied can't be cancelled")
+        case .members(let change):
+            guard try await kraft.status(of: change.group.string).role == .leader else {
+                throw KraftError(.elsewhere, "the group has no leader", group: change.group)
+            }
+            try await kraft.cancel(change, timeout: deadline.timeLeft)
+            kraft.ownPlans.addCancelled(id)
+            // The directory has a plan if the group was to get another number of replicas.
+            await tellDirectory(.cancelCopies(change.group.string), ClusterPlan.ID?.self, deadline)
+        case .handOver(let handOver):
+            let move = kraft.ownPlans.handOvers.first { $0.id == handOver }?.move
+            guard let move, case .running = move.state else {
+                throw KraftError(.conflict, "plan \(id) has ended already")
+            }
+            kraft.ownPlans.addCancelled(id)
+            move.cancel()
+        }
+    }
+
+    /// Tells the directory how many replicas somebody wants a group to have. It may have no leader just
+    /// now, or not know the group yet. If this fails, placement brings the group to the number that the
+    /// directory knows.
+    func tellDirectory<Answer: Codable & Sendable>(
+        _ call: ClusterCall, _: Answer.Type, _ deadline: ContinuousClock.Instant
+    ) async {
+        guard await hasDirectory() else { return }
+        // Whoever asked must still get an answer, and placement waits only a few seconds for this.
+        let end = min(deadline - KraftCluster.pause, .now + .seconds(2))
+        while end > .now, !Task.isCancelled {
+            do throws(KraftError) {
+                _ = try await attempt(call, .directory, end) as Answer
+                return
+            } catch { try? await rest() }
+        }
+    }
+}

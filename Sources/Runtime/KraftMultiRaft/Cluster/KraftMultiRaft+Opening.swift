@@ -1,0 +1,158 @@
+import KraftDirectory
+
+extension KraftMultiRaft {
+    /// Opens a keyspace: a named set of keys that several groups serve together. Every node makes the same
+    /// call, in any order, and again after each restart. The keyspace is created if it doesn't exist.
+    ///
+    /// The groups are called `accounts.1`, `accounts.2` and so on for a keyspace `accounts`, and those that are
+    /// split off them later `accounts.2.5`. Give no other group such a name, and don't remove these.
+    ///
+    /// - `division`: how the keys are divided at first. Later changes take precedence.
+    /// - `voters`: the first members of each group; nil means all nodes of the configuration. Automatic
+    ///   placement chooses them itself.
+    /// - `make`: makes an empty state machine for each group. It must not block.
+    ///
+    /// Waits until the node has started. With automatic placement, it also waits up to `requestTimeout` for
+    /// the groups of a keyspace that this node has none of. They begin when enough nodes have made the call.
+    ///
+    /// Throws `badRequest` for an illegal name or impossible borders, `conflict` if one of the groups is open
+    /// with another type or the keyspace began with other borders, `configuration` if the node can't listen
+    /// for clients.
+    public func keyspace<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ division: KeyDivision, voters: [NodeID]? = nil,
+        options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> Keyspace<Machine> {
+        try await open(name, division, voters, KeyspaceSettings(), options, make)
+    }
+
+    /// Opens a keyspace that differs from the cluster's policy. The numbers count when it is created:
+    /// `KraftCluster.setSettings` changes them later.
+    ///
+    /// - `copies`: how many replicas each group has, 1 to 8. With manual placement, the groups begin on
+    ///   so many of the configuration's nodes.
+    /// - `splitSizeBytes`: placement splits a group that has more data, at least 1 KiB; nil for the policy's limit.
+    public func keyspace<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ division: KeyDivision, copies: Int, splitSizeBytes: UInt64? = nil,
+        options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> Keyspace<Machine> {
+        let settings = KeyspaceSettings(copies: copies, splitSizeBytes: splitSizeBytes)
+        if let fault = settings.fault { throw KraftError(.badRequest, fault) }
+        return try await open(name, division, nil, settings, options, make)
+    }
+
+    /// Deletes a keyspace with all its data, on all nodes. Its calls then throw `notFound`. Opening it
+    /// again, after a restart too, creates an empty one. Needs automatic placement.
+    public func deleteKeyspace(
+        _ name: String, timeout: Duration? = nil
+    ) async throws(KraftError) -> ClusterPlan {
+        let goal = Goal.deleteKeyspace(try GroupName(checking: name))
+        return try await cluster.begin(.begin(Coded(goal)), .directory, timeout)
+    }
+
+    private func open<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ division: KeyDivision, _ voters: [NodeID]?, _ settings: KeyspaceSettings,
+        _ options: GroupOptions, _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> Keyspace<Machine> {
+        let fresh = try KeyspaceTable(name, division, owner: hub)
+        let wanted = NewKeyspace(
+            try GroupName(checking: name), first: fresh.first, settings: settings)
+        let node = try await started()
+        let runtime = try node.runtime(adapter: options.adapter)
+        let deadline = ContinuousClock.now + configuration.requestTimeout
+        if configuration.placement != .manual {
+            // Otherwise the cluster's directory would refuse it again and again.
+            var trial = Directory()
+            if case .refused(let refusal) = trial.apply(.begin(.createKeyspace(wanted))) {
+                throw KraftError(refusal)
+            }
+            // It may have been deleted a moment ago.
+            if agent.table.keyspace(wanted.name) != nil { await agent.catchUp(until: deadline) }
+        }
+        let opened = await node.shared.run { [keyspaces, configuration] driver in
+            Result { () throws(KraftError) in try keyspaces.openClientPort(driver, configuration) }
+        }
+        try opened?.get()
+        let (table, isNew) = try keyspaces.enter(
+            KeyedKeyspace<Machine>(fresh, place: runtime.driver.place))
+        // A later call won't be the first one. So nothing may fail before what only this one starts, unless the node
+        // is stopping.
+        let found = await runtime.run { driver in
+            runtime.sweeper.start()
+            // For groups that are split off, or add this node, while it runs.
+            if isNew { driver.provide(MachineProvider { table.contains($0) ? make() : nil }) }
+            return driver.engine.slots.map { driver.engine.name(of: $0) }.filter(table.contains)
+        }
+        guard let found else { throw .notRunning() }
+        let isPlaced = await cluster.hasDirectory()
+        var first = voters ?? Array(runtime.configuration.nodes.prefix(settings.copies ?? .max))
+        // A node that has joined may not know yet whether there is a directory.
+        if configuration.placement != .manual, await founders().isEmpty || isPlaced { first = [] }
+        let known = Set(found)
+        let new = first.contains(self.node) ? table.firstGroups.filter { !known.contains($0) } : []
+        let errors = await (found + new).mapAtOnce { [first] group -> KraftError? in
+            // What exists here already keeps its members.
+            await self.openMember(group, known.contains(group) ? [] : first, options, make)
+        }
+        for case let error? in errors { throw error }
+        try table.learn(await claims())
+        if configuration.placement != .manual {
+            let placed = DirectoryAgent.Placed(entry: .keyspace(wanted)) {
+                [weak self] group, voters in
+                _ = await self?.openMember(group, voters, options, make)
+            }
+            agent.place(wanted.name, placed)
+        }
+        while isPlaced, found.isEmpty, !agent.table.isReady(keyspace: wanted.name), deadline > .now
+        {
+            agent.hurry()
+            try await cluster.rest(.milliseconds(20))
+        }
+        try table.learn(agent.table.claims(of: wanted.name))
+        return Keyspace<Machine>(table, runtime.caller)
+    }
+
+    /// Opens a group, unless this node was removed from it. Then it comes back when it is added again.
+    func openMember<Machine: StateMachine & Sendable>(
+        _ name: GroupName, _ voters: [NodeID], _ options: GroupOptions,
+        _ make: @Sendable () -> Machine
+    ) async -> KraftError? {
+        do throws(KraftError) {
+            _ = try await createGroup(name.string, voters: voters, options: options, make)
+            return nil
+        } catch {
+            let wasRemoved =
+                error.code == .conflict || (error.code == .badRequest && voters.isEmpty)
+            let isOpen = (try? running?.runtime(of: name))?.registry.find(name) != nil
+            return wasRemoved && !isOpen ? nil : error
+        }
+    }
+}
+
+extension KraftCluster {
+    /// Gives a group that `createGroup` makes to placement, which keeps `copies` replicas of it on nodes
+    /// that have made this call. Make it after each start: it opens the replica if there is one here.
+    ///
+    /// The group's handle works only while this node has a replica: get it with `KraftMultiRaft.group`.
+    /// `setCopies` changes the number later. Throws `badRequest` for an illegal name or number.
+    public func place<Machine: StateMachine & Sendable>(
+        _ group: String, copies: Int, options: GroupOptions = .init(),
+        _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) {
+        let name = try GroupName(checking: group)
+        guard kraft.configuration.placement != .manual else { throw .noDirectory }
+        if let fault = KeyspaceSettings(copies: copies).fault {
+            throw KraftError(.badRequest, fault)
+        }
+        guard !name.isInternal, kraft.keyspaces.table(of: name) == nil,
+            kraft.keyspaces.table(named: group) == nil
+        else { throw KraftError(.badRequest, "the name \(name) is reserved, or a keyspace's") }
+        let isHere = try await kraft.runtime(adapter: options.adapter).run { driver in
+            driver.provide(MachineProvider { $0 == name ? make() : nil })
+            return driver.engine.slot(of: name) != nil
+        }
+        if isHere ?? false, let error = await kraft.openMember(name, [], options, make) {
+            throw error
+        }
+        kraft.agent.place(name, .init(entry: .group(copies: copies)))
+    }
+}

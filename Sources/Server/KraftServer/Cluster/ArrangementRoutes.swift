@@ -1,0 +1,221 @@
+import KraftMultiRaft
+
+/// The routes that change the cluster's shape. Each translates between HTTP and a call of `KraftCluster`.
+struct ArrangementRoutes: Sendable {
+    private let kraft: KraftMultiRaft
+    private let services: [any KraftService]
+    private let earlier: EarlierNodes
+
+    private var cluster: KraftCluster { kraft.cluster }
+
+    init(_ server: KraftServer, _ services: [any KraftService]) {
+        (kraft, self.services, earlier) = (server.kraft, services, EarlierNodes(server))
+    }
+
+    var routes: [HTTPRoute] { groupRoutes + keyRoutes + planRoutes + nodeRoutes + earlier.routes }
+
+    /// A route whose requests go to a node of format 3 if only that can answer them.
+    private func route(
+        _ method: String, _ path: String, parameters: [String] = [],
+        _ answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer
+    ) -> HTTPRoute {
+        HTTPRoute(method, path, parameters: parameters) { request in
+            do {
+                return try await answer(request)
+            } catch let error as KraftError where error.code == .earlierRelease {
+                return try await earlier.handOver(request, after: error)
+            }
+        }
+    }
+
+    private var groupRoutes: [HTTPRoute] {
+        [
+            route("POST", "/v1/groups") { request in
+                let body = try NewGroupBody(request.body)
+                let plan = try await cluster.createGroup(
+                    body.name.string, owning: body.part, replicas: body.replicas,
+                    timeout: request.timeout)
+                try await plan.wait(timeout: request.timeout)
+                return .json(
+                    ["name": .string(body.name.string), "plan": plan.id.json], status: 201)
+            },
+            route("DELETE", "/v1/groups/{group}", parameters: ["discard"]) { try await delete($0) },
+            route("POST", "/v1/groups/{group}/members") { request in
+                // A node of format 3 that passes this on tells the directory itself, or leads it.
+                return .begun(
+                    try await cluster.change(
+                        request.group(), MembersBody(request.body).change,
+                        setsCopies: !request.isForwarded, timeout: request.timeout))
+            },
+            route("POST", "/v1/groups/{group}/replication") {
+                .begun(
+                    try await cluster.setCopies(
+                        of: $0.group().string, to: ReplicationBody($0.body).copies,
+                        timeout: $0.timeout))
+            },
+            route("DELETE", "/v1/groups/{group}/replication") {
+                .cancelled(
+                    try await cluster.cancelCopies(of: $0.group().string, timeout: $0.timeout))
+            },
+            route("POST", "/v1/groups/{group}/home") { request in
+                let (name, home) = (
+                    try request.group().string, try HomeBody(request.body).datacenter
+                )
+                try await cluster.setHome(of: name, to: home, timeout: request.timeout)
+                return .json(["group": .string(name), "datacenter": home.map(JSON.string) ?? .null])
+            },
+        ]
+    }
+
+    private var keyRoutes: [HTTPRoute] {
+        [
+            route("POST", "/v1/groups/{group}/split") { request in
+                let body = try SplitBody(request.body)
+                let plan = try await cluster.split(
+                    request.group().string, at: body.key, into: body.name?.string,
+                    timeout: request.timeout)
+                return .json(
+                    ["plan": plan.id.json, "group": .string(plan.newGroup ?? "")], status: 202)
+            },
+            route("POST", "/v1/groups/{group}/merge") {
+                .begun(
+                    try await cluster.merge(
+                        MergeBody($0.body).other.string, into: $0.group().string,
+                        timeout: $0.timeout))
+            },
+            route("POST", "/v1/groups/{group}/move") { request in
+                let body = try MoveBody(request.body)
+                return .begun(
+                    try await cluster.move(
+                        body.part, from: request.group().string, to: body.receiver.string,
+                        timeout: request.timeout))
+            },
+        ]
+    }
+
+    private var planRoutes: [HTTPRoute] {
+        [
+            HTTPRoute("GET", "/v1/plans") { request in
+                async let theirs = earlier.plans(for: request)
+                let plans = await cluster.plans(timeout: request.timeout / 2) + theirs
+                return .json(.array(plans.merged.map(\.json)))
+            },
+            route("GET", "/v1/plans/{id}") {
+                .json(try await plan($0).status(timeout: $0.timeout).json)
+            },
+            route("DELETE", "/v1/plans/{id}") { try await cancel($0) },
+            route("GET", "/v1/cluster/migrations") {
+                .json(.array(try await cluster.migrations(timeout: $0.timeout).map(\.json)))
+            },
+            route("POST", "/v1/cluster/migrations") { request in
+                let body = try MigrationBody(request.body)
+                return .begun(
+                    try await cluster.migrate(
+                        body.group.string, from: body.from, to: body.to, timeout: request.timeout))
+            },
+            // Migrations that placement has ordered have the names of their groups as ids.
+            route("DELETE", "/v1/cluster/migrations/{id}") { request in
+                let id = try request.text(at: 0)
+                guard UInt64(id) == nil else { return try await cancel(request) }
+                guard GroupName(id) != nil else { throw HTTPFault.notFound("no such migration") }
+                return .cancelled(
+                    try await cluster.cancelMigration(of: id, timeout: request.timeout))
+            },
+            route("POST", "/v1/cluster/rebalance") {
+                try $0.checkNoFields()
+                return .begun(try await cluster.rebalance(timeout: $0.timeout))
+            },
+            route("GET", "/v1/cluster/policy") {
+                .json(try await cluster.policy(timeout: $0.timeout).json)
+            },
+            route("POST", "/v1/cluster/policy") { request in
+                var policy = try await cluster.policy(timeout: request.timeout)
+                try policy.take(request.body)
+                try await cluster.setPolicy(policy, timeout: request.timeout)
+                return .json(policy.json)
+            },
+        ]
+    }
+
+    private var nodeRoutes: [HTTPRoute] {
+        [
+            HTTPRoute("POST", "/v1/cluster/join") { request in
+                let body = try NodeBody(request.body, needsAddress: true)
+                guard let address = body.address else {
+                    throw HTTPFault.badRequest("addr: missing")
+                }
+                guard await !kraft.status().hasLeft else { throw KraftError.hasLeft }
+                try await kraft.join(body.node, address: address)
+                return .json([
+                    "id": .node(body.node), "addr": .string(address),
+                    "http": body.http.map(JSON.string) ?? .null, "status": "joined",
+                ])
+            },
+            route("POST", "/v1/cluster/leave") { request in
+                let node = try NodeBody(request.body, needsAddress: false).node
+                var warnings: [String] = []
+                if request.isForwarded, node == kraft.node {
+                    try await cluster.depart(timeout: request.timeout)
+                } else {
+                    warnings = try await cluster.leave(node, timeout: request.timeout)
+                }
+                return .json([
+                    "id": .node(node), "status": "left",
+                    "warnings": .array(warnings.map(JSON.string)),
+                ])
+            },
+            route("POST", "/v1/cluster/drain") { request in
+                let node = try NodeBody(request.body, needsAddress: false).node
+                let plan = try await cluster.drain(node, timeout: request.timeout)
+                return .json(
+                    ["plan": plan.id.json, "warnings": .array(plan.warnings.map(JSON.string))],
+                    status: 202)
+            },
+            route("POST", "/v1/cluster/maintenance") { request in
+                let body = try MaintenanceBody(request.body)
+                try await cluster.setMaintenance(
+                    of: body.node, body.isEnabled, timeout: request.timeout)
+                return .json(["node_id": .node(body.node), "enabled": .bool(body.isEnabled)])
+            },
+        ]
+    }
+
+    private func plan(_ request: ServerRequest) throws(HTTPFault) -> ClusterPlan {
+        guard let id = ClusterPlan.ID(try request.text(at: 0)) else {
+            throw .notFound("no such plan")
+        }
+        return cluster.plan(id)
+    }
+
+    private func cancel(_ request: ServerRequest) async throws -> HTTPAnswer {
+        let plan = try plan(request)
+        try await plan.cancel(timeout: request.timeout)
+        return .cancelled(plan.id)
+    }
+
+    private func delete(_ request: ServerRequest) async throws -> HTTPAnswer {
+        let name = try request.group()
+        guard let discards = Bool(request.parameters["discard"] ?? "false") else {
+            throw HTTPFault.badRequest("discard: must be true or false")
+        }
+        let plan = try await cluster.deleteGroup(name.string, timeout: request.timeout) {
+            for service in services where discards {
+                if try await service.discard(name, deadline: request.deadline) { return true }
+            }
+            return false
+        }
+        try await plan.wait(timeout: request.timeout)
+        await cluster.awaitRemoval(of: name, until: request.deadline)
+        return .json(["name": .string(name.string), "plan": plan.id.json])
+    }
+}
+
+extension HTTPAnswer {
+    fileprivate static func begun(_ plan: ClusterPlan) -> HTTPAnswer {
+        .json(["plan": plan.id.json], status: 202)
+    }
+
+    fileprivate static func cancelled(_ plan: ClusterPlan.ID?) -> HTTPAnswer {
+        .json(["plan": plan?.json ?? .null, "state": "cancelled"])
+    }
+}

@@ -1,0 +1,153 @@
+import Foundation
+import KraftDirectory
+import KraftMultiRaft
+
+/// Talks to nodes of format 3 while a cluster is upgraded. They send and expect reports, orders and
+/// everything else about the cluster as HTTP requests over the connections between peers.
+struct EarlierNodes: Sendable {
+    private let kraft: KraftMultiRaft
+    private let relay: Relay
+
+    init(_ server: KraftServer) { (kraft, relay) = (server.kraft, server.relay) }
+
+    /// Their other orders look like the requests of clients.
+    var routes: [HTTPRoute] {
+        [
+            // About a hundred bytes for each group.
+            HTTPRoute("POST", "/v1/cluster/reports", bodyLimitBytes: 4 << 20, options: .nodesOnly) {
+                request in
+                do throws(KraftError) {
+                    return HTTPAnswer(body: try kraft.agent.answer(request.body))
+                } catch { throw HTTPFault(tryingOthers: error) }
+            },
+            HTTPRoute("POST", "/v1/groups/{group}/give", options: .nodesOnly) { request in
+                let giver = try request.group()
+                let order = try GiveBody(request.body).order(
+                    giver, kraft.router(of: giver)?.placement)
+                do throws(KraftError) {
+                    try await kraft.cluster.carryOut(order, timeout: request.timeout)
+                } catch { throw HTTPFault(tryingOthers: error) }
+                return .json(["group": .string(giver.string)], status: 202)
+            },
+        ]
+    }
+
+    /// Delivers a report or an order, and returns the answer.
+    @Sendable func deliver(
+        _ message: DirectoryAgent.Message, _ deadline: ContinuousClock.Instant
+    ) async -> [UInt8]? {
+        let (request, group): (ServerRequest, GroupName)
+        switch message {
+        case .report(let bytes):
+            request = ServerRequest(method: "POST", path: "/v1/cluster/reports", body: bytes)
+            group = .directory
+        case .order(let order):
+            guard let (path, body) = order.request else { return nil }
+            request = ServerRequest(method: "POST", path: path, body: Array(body.text.utf8))
+            group = order.group
+        }
+        let fault = HTTPFault(tryingOthers: KraftError(.notFound, "no node has the group"))
+        let answer = try? await relay.pass(
+            request, group: group, instead: fault, deadline: deadline)
+        return answer?.status == 200 ? answer?.body : nil
+    }
+
+    /// Lets one of them answer a request, as if the client had asked it. It asks other nodes as needed.
+    func handOver(
+        _ request: ServerRequest, after error: KraftError
+    ) async throws(HTTPFault) -> HTTPAnswer {
+        var fault = HTTPFault(tryingOthers: error)
+        guard !request.isForwarded, let node = await kraft.cluster.earlierNodes().first else {
+            throw fault
+        }
+        var request = request
+        (request.isHandedOver, fault.elsewhere) = (true, .node(node))
+        return try await relay.pass(request, group: nil, instead: fault, deadline: request.deadline)
+    }
+
+    /// The plans that they know.
+    func plans(for request: ServerRequest) async -> [ClusterPlan.Status] {
+        guard !request.isForwarded, await !kraft.cluster.earlierNodes().isEmpty else { return [] }
+        return await relay.askOthers(request.path, timeout: request.timeout).flatMap(\.plans)
+    }
+}
+
+extension HTTPAnswer {
+    /// Reads a list of plans. Empty for anything else.
+    var plans: [ClusterPlan.Status] {
+        let decoder = JSONDecoder()
+        decoder.keyDecodingStrategy = .convertFromSnakeCase
+        return (try? decoder.decode([ClusterPlan.Status].self, from: Data(body))) ?? []
+    }
+}
+
+extension HTTPFault {
+    /// If the error only says that this node can't answer, the node that has asked tries the next one.
+    fileprivate init(tryingOthers error: KraftError) {
+        let isElsewhere = error.code == .notFound || error.code == .earlierRelease
+        self.init(isElsewhere ? .unavailable : error.code, error.message)
+        (group, elsewhere) = (error.group?.string, isElsewhere ? .anyHolder : nil)
+    }
+}
+
+/// An order for a merge or move: `{"to": name, "borders": [text]}`. The group gives the other one what it
+/// owns of the part with these borders (`KeyPart.borders`), which are in base64.
+struct GiveBody: Equatable {
+    var receiver: GroupName
+    /// Nil for all keys.
+    var borders: [[UInt8]]?
+
+    init(_ body: [UInt8]) throws(HTTPFault) {
+        let fields = try JSONInput.object(body, known: ["to", "borders"])
+        receiver = try fields.group("to")
+        guard let input = fields["borders"], input != .null else { return }
+        guard case .array(let texts) = input else { throw .badRequest("borders: must be a list") }
+        borders = try texts.map { text throws(HTTPFault) in
+            guard case .string(let text) = text, let border = Data(base64Encoded: text) else {
+                throw .badRequest("borders: must be base64")
+            }
+            return Array(border)
+        }
+    }
+
+    func order(
+        _ giver: GroupName, _ placement: KeyPart.Placement?
+    ) throws(HTTPFault) -> Action.Order {
+        guard let borders else { return .merge(giver, into: receiver) }
+        guard let placement else {
+            throw HTTPFault(tryingOthers: KraftError(.notFound, "this node doesn't know the group"))
+        }
+        guard let part = KeyPart(placement, borders: borders) else {
+            throw .badRequest("borders: not those of a part")
+        }
+        return .move(part, from: giver, to: receiver)
+    }
+}
+
+extension Action.Order {
+    /// The request that carries the order out. Nil for those that format 3 doesn't have.
+    var request: (path: String, body: JSON)? {
+        func path(_ action: String) -> String {
+            "/v1/groups/\(PercentCoding.encode(group.string.utf8))/\(action)"
+        }
+        switch self {
+        case .change(_, let change):
+            let additions = change.add.map { addition -> JSON in
+                ["node": .node(addition.node), "kind": .string("\(addition.kind)")]
+            }
+            return (
+                path("members"),
+                ["add": .array(additions), "remove": .array(change.remove.map(JSON.node))]
+            )
+        case .transfer(_, _, let to): return (path("transfer"), ["to": .node(to)])
+        case .split(_, at: nil, into: let new?):
+            return (path("split"), ["name": .string(new.string)])
+        case .merge(_, let receiver):
+            return (path("give"), ["to": .string(receiver.string), "borders": .null])
+        case .move(let part, _, let receiver):
+            let borders = part.borders.map { JSON.string(Data($0).base64EncodedString()) }
+            return (path("give"), ["to": .string(receiver.string), "borders": .array(borders)])
+        case .split, .remove, .own, .carve: return nil
+        }
+    }
+}
