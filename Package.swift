@@ -93,6 +93,7 @@ let package = Package(
         module("Sources/Values/KraftEngine", ["KraftMachines", deque], engine),
         module("Sources/Values/KraftDirectory", ["KraftEngine"]),
         module("Sources/Values/KraftHTTP", []),
+        module("Sources/Values/KraftBodies", ["KraftBase"]),
 
         // Async, threads, sockets, files.
         module("Sources/Runtime/KraftLoop", ["CKraftUV"]),
@@ -109,9 +110,10 @@ let package = Package(
         module("Sources/Runtime/Kraft", ["KraftMultiRaft"]),
         module("Sources/Runtime/KraftHTTPClient", ["KraftLoop", "KraftHTTP"]),
         // For programs outside the cluster. Links no engine.
-        module("Sources/Runtime/KraftClient", ["KraftKeyspaces", "KraftHTTPClient"]),
+        module(
+            "Sources/Runtime/KraftClient", ["KraftKeyspaces", "KraftHTTPClient", "KraftBodies"]),
 
-        module("Sources/Server/KraftServer", ["KraftMultiRaft", "KraftHTTP"]),
+        module("Sources/Server/KraftServer", ["KraftMultiRaft", "KraftHTTP", "KraftBodies"]),
 
         module("Sources/Services/KeyValue/KraftKeyValue", ["KraftMachines"], busy),
         module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"], busy),

@@ -1,12 +1,7 @@
+import KraftBodies
 import KraftHTTPClient
 import KraftKeyspaces
 import Synchronization
-
-#if canImport(FoundationEssentials)
-    import FoundationEssentials
-#else
-    import Foundation
-#endif
 
 /// A request that any `kraft-node` can serve.
 struct NodeRequest: Sendable {
@@ -76,11 +71,11 @@ final class HTTPNodes: Sendable {
     }
 
     /// The same for requests that are answered in JSON.
-    func ask<Answer: Decodable & Sendable>(
+    func ask<Answer: JSONBody>(
         _ request: NodeRequest, as _: Answer.Type, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Answer {
         let body = try await ask(request, deadline: deadline).body
-        guard let answer = try? JSONDecoder().decode(Answer.self, from: Data(body)) else {
+        guard let answer = try? Answer(answer: body) else {
             throw KraftError(
                 request.isWrite ? .outcomeUnknown : .unavailable,
                 "the answer can't be read: \(String(decoding: body.prefix(200), as: UTF8.self))")
@@ -117,18 +112,10 @@ final class HTTPNodes: Sendable {
 
     // MARK: Errors
 
-    private struct Fault: Decodable {
-        struct Content: Decodable {
-            var message: String
-            var reason: String?
-        }
-        var error: Content
-    }
-
     private static func error(
         _ answer: HTTPClientAnswer, of node: String, isWrite: Bool
     ) -> KraftError {
-        let fault = try? JSONDecoder().decode(Fault.self, from: Data(answer.body)).error
+        let fault = try? ErrorInfo(answer: answer.body).error
         let code: KraftError.Code =
             switch (answer.status, fault?.reason) {
             case (400, _): .badRequest

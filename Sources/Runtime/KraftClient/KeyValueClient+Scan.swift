@@ -1,3 +1,4 @@
+import KraftBodies
 import KraftKeyspaces
 
 #if canImport(FoundationEssentials)
@@ -76,9 +77,7 @@ extension KeyValueClient {
             ) async throws(KraftError) -> Item? {
                 while items.isEmpty, let from = start {
                     start = nil
-                    let page = try await scan.page(from: from)
-                    items = page.items.map(\.item)[...]
-                    start = page.next
+                    (items, start) = try await scan.page(from: from)
                 }
                 return items.popFirst()
             }
@@ -90,27 +89,27 @@ extension KeyValueClient {
             KeyValueClient.escaped(Data(key.utf8).base64EncodedString())
         }
 
-        fileprivate func page(from start: String) async throws(KraftError) -> ScannedPage {
+        fileprivate func page(from start: String) async throws(KraftError) -> (
+            ArraySlice<Item>, next: String?
+        ) {
             let start = KeyValueClient.escaped(start)
             let request = NodeRequest(
                 path: "/v1/kv", query: "&encoding=base64&start=\(start)\(range)")
-            return try await client.nodes.ask(
-                request, as: ScannedPage.self, deadline: client.deadline(timeout))
+            let page = try await client.nodes.ask(
+                request, as: ScanInfo.self, deadline: client.deadline(timeout))
+            var items: ArraySlice<Item> = []
+            for item in page.items {
+                guard let key = Data(base64Encoded: item.key),
+                    let value = Data(base64Encoded: item.value)
+                else {
+                    throw KraftError(.unavailable, "the answer can't be read: it isn't base64")
+                }
+                items.append(
+                    Item(
+                        keyBytes: Array(key),
+                        value: Value(bytes: Array(value), version: item.version)))
+            }
+            return (items, page.next)
         }
     }
-}
-
-private struct ScannedPage: Decodable, Sendable {
-    struct Entry: Decodable, Sendable {
-        var key: Data
-        var value: Data
-        var version: UInt64
-
-        var item: KeyValueClient.Item {
-            .init(keyBytes: Array(key), value: .init(bytes: Array(value), version: version))
-        }
-    }
-
-    var items: [Entry]
-    var next: String?
 }

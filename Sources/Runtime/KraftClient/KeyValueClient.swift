@@ -1,3 +1,4 @@
+import KraftBodies
 import KraftHTTPClient
 import KraftKeyspaces
 import KraftLoop
@@ -119,12 +120,10 @@ public final class KeyValueClient: Sendable {
         _ key: String, to value: [UInt8], ifVersion version: UInt64? = nil, ttl: Duration? = nil,
         timeout: Duration? = nil
     ) async throws(KraftError) -> UInt64 {
-        struct Answer: Decodable, Sendable { var version: UInt64 }
         var query = KeyValueClient.condition(version)
         if let ttl { query += "&ttl_ms=\(ttl.wholeMilliseconds)" }
         return try await write(
-            .put, KeyValueClient.path(key), query, value, as: Answer.self, timeout
-        ).version
+            .put, KeyValueClient.path(key), query, value, \.version, timeout)
     }
 
     /// Removes a key. Returns whether it had a value.
@@ -141,11 +140,9 @@ public final class KeyValueClient: Sendable {
     public func delete(
         _ key: String, ifVersion version: UInt64? = nil, timeout: Duration? = nil
     ) async throws(KraftError) -> Bool {
-        struct Answer: Decodable, Sendable { var existed: Bool }
-        return try await write(
+        try await write(
             .delete, KeyValueClient.path(key), KeyValueClient.condition(version), nil,
-            as: Answer.self, timeout
-        ).existed
+            \.existed, timeout)
     }
 
     /// Adds to a key's number, which is 0 if the key has no value. Returns the sum.
@@ -161,11 +158,10 @@ public final class KeyValueClient: Sendable {
     public func increment(
         _ key: String, by number: Int = 1, timeout: Duration? = nil
     ) async throws(KraftError) -> Int {
-        struct Answer: Decodable, Sendable { var value: Int }
-        return try await write(
+        let sum = try await write(
             .post, KeyValueClient.path(key) + "/increment", "&by=\(number)", nil,
-            as: Answer.self, timeout
-        ).value
+            \.value, timeout)
+        return Int(sum)
     }
 
     /// Adds text to the end of a key's value. Returns how many bytes the value has then.
@@ -186,10 +182,9 @@ public final class KeyValueClient: Sendable {
     public func append(
         _ bytes: [UInt8], to key: String, timeout: Duration? = nil
     ) async throws(KraftError) -> Int {
-        struct Answer: Decodable, Sendable { var length: Int }
-        return try await write(
-            .post, KeyValueClient.path(key) + "/append", "", bytes, as: Answer.self, timeout
-        ).length
+        let length = try await write(
+            .post, KeyValueClient.path(key) + "/append", "", bytes, \.length, timeout)
+        return Int(clamping: length)
     }
 
     // MARK: Several keys
@@ -212,24 +207,34 @@ public final class KeyValueClient: Sendable {
     public func transact(
         _ writes: [Write], if versions: [String: UInt64] = [:], timeout: Duration? = nil
     ) async throws(KraftError) {
-        struct Answer: Decodable, Sendable { var committed: Bool }
-        let conditions = versions.sorted { $0.key < $1.key }.map { key, version -> String in
-            #"{"key":\#(KeyValueClient.quoted(key)),"version":\#(version)}"#
-        }.joined(separator: ",")
-        let steps = writes.map(\.json).joined(separator: ",")
-        let body = #"{"conditions":[\#(conditions)],"writes":[\#(steps)]}"#
-        _ = try await write(.post, "/v1/txn", "", Array(body.utf8), as: Answer.self, timeout)
+        let body = TransactionRequest(
+            conditions: versions.sorted { $0.key < $1.key }.map { .init(key: $0, version: $1) },
+            writes: writes.map { write in
+                switch write {
+                case .set(let key, let value): .init(put: key, value)
+                case .delete(let key): .init(delete: key)
+                case .increment(let key, let number): .init(increment: key, by: Int64(number))
+                }
+            })
+        _ = try await self.writes.carryOut(
+            NodeRequest(method: .post, path: "/v1/txn", body: body.bytes, isWrite: true),
+            as: TransactionInfo.self, deadline: deadline(timeout))
     }
 
     // MARK: Requests
 
-    private func write<Answer: Decodable & Sendable>(
+    /// Returns one field of the answer.
+    private func write<Field>(
         _ method: HTTPMethod, _ path: String, _ query: String, _ body: [UInt8]?,
-        as type: Answer.Type, _ timeout: Duration?
-    ) async throws(KraftError) -> Answer {
-        try await writes.carryOut(
+        _ field: (WriteInfo) -> Field?, _ timeout: Duration?
+    ) async throws(KraftError) -> Field {
+        let answer = try await writes.carryOut(
             NodeRequest(method: method, path: path, query: query, body: body, isWrite: true),
-            as: type, deadline: deadline(timeout))
+            as: WriteInfo.self, deadline: deadline(timeout))
+        guard let field = field(answer) else {
+            throw KraftError(.outcomeUnknown, "the answer can't be read: \(answer.json.text)")
+        }
+        return field
     }
 
     private static func path(_ key: String) -> String { "/v1/kv/\(escaped(key))" }
@@ -245,32 +250,5 @@ public final class KeyValueClient: Sendable {
             return isPlain
                 ? String(character) : "%" + (byte < 16 ? "0" : "") + String(byte, radix: 16)
         }.joined()
-    }
-
-    /// As a JSON text.
-    fileprivate static func quoted(_ text: String) -> String {
-        var quoted = "\""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"", "\\": quoted += "\\\(scalar)"
-            case "\0"..<" ":
-                quoted += "\\u00" + (scalar.value < 16 ? "0" : "") + String(scalar.value, radix: 16)
-            default: quoted.unicodeScalars.append(scalar)
-            }
-        }
-        return quoted + "\""
-    }
-}
-
-extension KeyValueClient.Write {
-    fileprivate var json: String {
-        func quoted(_ text: String) -> String { KeyValueClient.quoted(text) }
-        return switch self {
-        case .set(let key, let value):
-            #"{"put":{"key":\#(quoted(key)),"value":\#(quoted(value))}}"#
-        case .delete(let key): #"{"delete":{"key":\#(quoted(key))}}"#
-        case .increment(let key, let number):
-            #"{"increment":{"key":\#(quoted(key)),"by":\#(number)}}"#
-        }
     }
 }

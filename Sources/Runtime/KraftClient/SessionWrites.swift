@@ -1,3 +1,4 @@
+import KraftBodies
 import KraftKeyspaces
 import KraftLoop
 import Synchronization
@@ -24,7 +25,7 @@ final class SessionWrites: Sendable {
 
     init(_ nodes: HTTPNodes) { self.nodes = nodes }
 
-    func carryOut<Answer: Decodable & Sendable>(
+    func carryOut<Answer: JSONBody>(
         _ request: NodeRequest, as type: Answer.Type, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Answer {
         var pause = GrowingPause()
@@ -103,15 +104,12 @@ final class SessionWrites: Sendable {
     private func askForSession(mayBeBrief: Bool) async throws(KraftError) -> (
         token: String, isBrief: Bool
     ) {
-        struct Answer: Decodable, Sendable {
-            var session: String
-            var brief: Bool?
-        }
         let ttl = SessionPool.timeToLive.wholeMilliseconds
         let query = "&ttl_ms=\(ttl)" + (mayBeBrief ? "&brief=true" : "")
         do throws(KraftError) {
             let answer = try await nodes.ask(
-                NodeRequest(method: .post, path: "/v1/sessions", query: query), as: Answer.self,
+                NodeRequest(method: .post, path: "/v1/sessions", query: query),
+                as: SessionInfo.self,
                 deadline: .now + SessionWrites.openingPatience)
             return (answer.session, answer.brief == true)
         } catch {

@@ -40,6 +40,11 @@ extension KraftMultiRaft {
         return tables.count { (try? $0.learn($0.division == nil ? others : claims)) == true } > 0
     }
 
+    /// This node's share in backups of a keyspace that `keyspace` has opened.
+    package func backups(ofKeyspace name: String) -> BackupService? {
+        keyspaces.host(named: name).flatMap { $0.isAdopted ? nil : $0.backups }
+    }
+
     /// Sets parts of the node's info, which is taken for a list like `a=1;b=2`. Nil removes a part.
     /// Throws `configuration` if the result is longer than 256 bytes.
     package func amendInfo(_ parts: KeyValuePairs<String, String?>) async throws(KraftError) {

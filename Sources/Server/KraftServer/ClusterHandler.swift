@@ -1,4 +1,5 @@
 import Foundation
+import KraftBodies
 import KraftDirectory
 import KraftMultiRaft
 import Synchronization
@@ -37,14 +38,14 @@ final class ClusterHandler: Sendable {
             HTTPRoute("GET", "/v1/groups") { _ in await self.groups() },
             HTTPRoute("GET", "/v1/groups/{group}") { try await self.group($0.group()) },
             HTTPRoute("POST", "/v1/groups/{group}/transfer") {
-                try await self.transfer($0.group(), TransferBody($0.body), timeout: $0.timeout)
+                try await self.transfer($0.group(), TransferRequest($0.body), timeout: $0.timeout)
             },
             HTTPRoute("POST", "/v1/groups/{group}/step-down") {
                 try $0.checkNoFields()
                 return try await self.stepDown($0.group())
             },
             HTTPRoute("POST", "/v1/groups/{group}/elect") {
-                try await self.elect($0.group(), ElectBody($0.body).node)
+                try await self.elect($0.group(), ElectRequest($0.body).node)
             },
             HTTPRoute("POST", "/v1/groups/{group}/snapshot") {
                 try $0.checkNoFields()
@@ -143,11 +144,12 @@ final class ClusterHandler: Sendable {
         let home = await manager.cluster.table().group(status.name)?.home
         return GroupView(
             status: status, digest: try? await manager.digest(of: status.name.string),
-            owned: status.owned ?? routed, home: home == "" ? nil : home)
+            owned: status.owned ?? routed, home: home == "" ? nil : home,
+            keyspace: manager.keyspaces.table(of: status.name)?.name)
     }
 
     func transfer(
-        _ name: GroupName, _ body: TransferBody, timeout: Duration
+        _ name: GroupName, _ body: TransferRequest, timeout: Duration
     ) async throws(HTTPFault) -> HTTPAnswer {
         do throws(KraftError) {
             try await manager.transferLeadership(of: name.string, to: body.to, timeout: timeout)
@@ -201,9 +203,7 @@ final class ClusterHandler: Sendable {
     func snapshot(_ name: GroupName, timeout: Duration) async throws(HTTPFault) -> HTTPAnswer {
         do throws(KraftError) {
             let taken = try await manager.snapshot(of: name.string, timeout: timeout)
-            return .json([
-                "index": .unsigned(taken.index.rawValue), "bytes": .unsigned(taken.byteCount),
-            ])
+            return .body(SnapshotInfo(index: taken.index.rawValue, bytes: taken.byteCount))
         } catch {
             throw await .ofGroup(error, name, isRouted: manager.isRouted(name), book)
         }
@@ -222,7 +222,7 @@ final class ClusterHandler: Sendable {
             guard !isNew || held >= manager.keyHolders.count else { continue }
             isReady = (try? await readiness()) != nil
         } while !isReady && deadline - .now > .milliseconds(200) && !Task.isCancelled
-        return .json(["founded": .bool(isNew), "ready": .bool(isReady)])
+        return .body(FoundingInfo(founded: isNew, ready: isReady))
     }
 
     func health() async -> HTTPAnswer {

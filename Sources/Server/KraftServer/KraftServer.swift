@@ -22,8 +22,8 @@ public final class KraftServer: Service, Sendable {
 
     /// The node that is served.
     public let kraft: KraftMultiRaft
-    package let book: AddressBook
-    package let relay: Relay
+    let book: AddressBook
+    let relay: Relay
     let dispatcher: Dispatcher
     private let http: String
     private let services: [any KraftService]
@@ -122,8 +122,22 @@ public final class KraftServer: Service, Sendable {
         }
     }
 
+    /// Opens another port on the node's loop, for a service's own protocol. It stays open until the node shuts down.
+    ///
+    /// - `address`: `host:port`. Port 0 picks a free one.
+    /// - `make`: is called once, on the loop.
+    ///
+    /// Returns the port's address. Throws `configuration` if it can't listen.
+    public func listen(
+        on address: String, _ make: @escaping @Sendable (ServicePort) -> any PortHandler
+    ) async throws(KraftError) -> String {
+        try await open(address) { driver, address throws(LoopError) in
+            ((), try ServicePort.open(driver, address, make))
+        }.address
+    }
+
     /// Opens a port on the node's loop. Returns it with its address.
-    package func open<Port: Sendable>(
+    private func open<Port: Sendable>(
         _ listen: String,
         _ make: @escaping @Sendable (NodeDriver, NetworkAddress) throws(LoopError) -> (Port, UInt16)
     ) async throws(KraftError) -> (port: Port, address: String) {
@@ -144,8 +158,9 @@ public final class KraftServer: Service, Sendable {
         }
     }
 
-    /// Answers a request with `here`. If that throws a fault with `elsewhere`, another node answers.
-    package func passingOn(
+    /// Answers a request with `here`. If that throws a fault with `elsewhere`, another node answers. The server does
+    /// this for each route; call it to see or change the other node's answer.
+    public func passingOn(
         _ request: ServerRequest, _ here: () async throws -> HTTPAnswer
     ) async throws(HTTPFault) -> HTTPAnswer {
         try await dispatcher.passingOn(request, here)

@@ -10,6 +10,10 @@ import KraftMultiRaft
 /// }
 /// ```
 public protocol KraftService: Sendable {
+    /// The names of the keyspaces that `start` opens. Until it has, the key-value store of `kraft-node` would take
+    /// their groups for its own.
+    var keyspaces: [String] { get }
+
     /// Opens the service's keyspaces, and its own ports if it has any. Returns its routes.
     ///
     /// Called once, after the node has started. An error ends the server.
@@ -31,6 +35,7 @@ public protocol KraftService: Sendable {
 }
 
 extension KraftService {
+    public var keyspaces: [String] { [] }
     public func run() async throws {}
     public func obstacle() async -> String? { nil }
     public func drain() async {}

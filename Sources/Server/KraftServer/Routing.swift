@@ -18,7 +18,7 @@ extension KraftMultiRaft {
 extension HTTPFault {
     /// The answer to an error of a request about a group. A group in the routing is never
     /// `not_found`, because it must exist somewhere. If this node doesn't hold it, others may.
-    package static func ofGroup(
+    static func ofGroup(
         _ error: KraftError, _ name: GroupName, isRouted: Bool, _ book: AddressBook
     ) async -> HTTPFault {
         var error = error

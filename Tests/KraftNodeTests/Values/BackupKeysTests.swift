@@ -1,4 +1,5 @@
 import Foundation
+import KraftBodies
 import KraftKeyValue
 import KraftMultiRaft
 import Testing
@@ -228,11 +229,11 @@ struct BackupKeysTests {
     @Test func `a backup is whole when each key has one owner`() throws {
         func areWhole(_ intervals: [[(String, String?)]], _ router: String = "range") -> Bool {
             let groups = intervals.map { intervals in
-                GroupKeys(
-                    epoch: 1,
-                    intervals: intervals.map { GroupKeys.Interval(start: $0.0, end: $0.1) })
+                var group = GroupInfo()
+                group.intervals = intervals.map { .init(start: $0.0, end: $0.1) }
+                return group
             }
-            return GroupKeys.areWhole(groups, router: router)
+            return GroupInfo.areWhole(groups, router: router)
         }
         #expect(areWhole([[("", nil)]]))
         #expect(areWhole([[("", "b"), ("m%2F", nil)], [("b", "m%2F")], []]))
@@ -249,8 +250,11 @@ struct BackupKeysTests {
     }
 
     @Test func `a group's keys are read as nodes show them`() throws {
-        let text = #"{"epoch":3,"intervals":[{"start":"","end":"b"},{"start":"c","end":null}]}"#
-        let keys = try JSONDecoder().decode(GroupKeys.self, from: Data(text.utf8))
+        let text =
+            #"{"name":"a","epoch":3,"state":"running","role":"leader","term":1,"commit_index":1,"#
+            + #""applied_index":1,"replicas":[],"joint":false,"later":7,"#
+            + #""intervals":[{"start":"","end":"b"},{"start":"c","end":null}]}"#
+        let keys = try GroupInfo(answer: Array(text.utf8))
         #expect(keys.epoch == 3)
         #expect(keys.intervals?.map(\.start) == ["", "c"])
         #expect(keys.intervals?.map(\.end) == ["b", nil])

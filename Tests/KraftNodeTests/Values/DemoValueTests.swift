@@ -1,4 +1,5 @@
 import Foundation
+import KraftBodies
 import Testing
 
 @testable import KraftHarness
@@ -21,10 +22,9 @@ struct DemoViewTests {
     }
 
     private func info(_ name: String, applied: UInt64, digest: String?) -> GroupInfo {
-        GroupInfo(
-            name: name, state: "running", role: "follower", term: 1, leader: 1,
-            commitIndex: applied, appliedIndex: applied, digest: digest, joint: false, change: nil,
-            replicas: [])
+        var group = GroupInfo()
+        (group.name, group.appliedIndex, group.digest) = (name, applied, digest)
+        return group
     }
 
     @Test("digests are compared at equal applied indices only")

@@ -1,3 +1,4 @@
+import KraftBodies
 import Testing
 
 @testable import KraftDirectory
@@ -220,11 +221,11 @@ struct DepartureTests {
 
 @Suite struct DirectoryBodyTests {
     @Test func `bodies about nodes and placement name the field that is wrong`() throws {
-        let body = try MaintenanceBody(Array(#"{"node_id":3,"enabled":true}"#.utf8))
-        #expect(body.node == 3 && body.isEnabled)
+        let body = try MaintenanceRequest(Array(#"{"node_id":3,"enabled":true}"#.utf8))
+        #expect(body.nodeId == 3 && body.enabled)
         func message(_ text: String) -> String? {
             do throws(HTTPFault) {
-                _ = try MaintenanceBody(Array(text.utf8))
+                _ = try MaintenanceRequest(Array(text.utf8))
                 return nil
             } catch {
                 return error.message

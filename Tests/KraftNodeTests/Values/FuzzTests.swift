@@ -1,4 +1,5 @@
 import Foundation
+import KraftBodies
 import KraftKeyValue
 import KraftMultiRaft
 import KraftTestKit
@@ -94,7 +95,7 @@ struct RequestFuzzTests {
             var body = mutator.random.pick(samples)
             mutator.mutate(&body, others: samples)
             do throws(HTTPFault) {
-                let to = try TransferBody(body).to
+                let to = try TransferRequest(body).to
                 if to.isNone { throw HTTPFault.notFound("node 0") }
             } catch {
                 guard error.status == 400 else {

@@ -1,4 +1,5 @@
 import Foundation
+import KraftBodies
 import KraftKeyValue
 import KraftMultiRaft
 import Testing
@@ -41,8 +42,8 @@ struct HTTPValueTests {
             )
             return Array(#"{"a": \#(starts)1\#(ends)}"#.utf8)
         }
-        _ = try JSONInput.object(body(levels: 5), known: ["a"])
-        #expect(throws: HTTPFault.self) { try JSONInput.object(body(levels: 9), known: ["a"]) }
+        _ = try JSON(parsing: body(levels: 5))
+        #expect(throws: KraftError.self) { try JSON(parsing: body(levels: 33)) }
     }
 
     @Test("error codes have the contract's statuses; unknown ones promise no effect")
@@ -149,8 +150,8 @@ struct HTTPValueTests {
 
     @Test("the body of a transfer is read, and what is wrong with it named")
     func transferBody() throws {
-        #expect(try TransferBody(Array(#"{"to":3}"#.utf8)).to == 3)
-        #expect(try TransferBody(Array(#"{"to":3,"why":1}"#.utf8)).to == 3)
+        #expect(try TransferRequest(Array(#"{"to":3}"#.utf8)).to == 3)
+        #expect(try TransferRequest(Array(#"{"to":3,"why":1}"#.utf8)).to == 3)
         let broken = [
             ("", "body:"), ("{", "body:"), ("[]", "body:"), ("3", "body:"), ("{}", "to:"),
             (#"{"to":"3"}"#, "to:"), (#"{"to":0}"#, "to:"), (#"{"to":-1}"#, "to:"),
@@ -158,7 +159,7 @@ struct HTTPValueTests {
         ]
         for (text, field) in broken {
             do {
-                _ = try TransferBody(Array(text.utf8))
+                _ = try TransferRequest(Array(text.utf8))
                 Issue.record("\(text) was taken")
             } catch {
                 #expect(error.status == 400)

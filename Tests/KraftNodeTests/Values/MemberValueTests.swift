@@ -1,3 +1,4 @@
+import KraftBodies
 import Testing
 
 @testable import KraftEngine
@@ -99,8 +100,8 @@ struct NodeBodyTests {
         #expect(full.address == "host.example:7104")
         #expect(full.http == "[::1]:8004")
         #expect(try body(#"{"node_id":4}"#, needsAddress: false).address == nil)
-        #expect(try ElectBody([]).node == nil)
-        #expect(try ElectBody(Array(#"{"node":3}"#.utf8)).node == 3)
+        #expect(try ElectRequest([]).node == nil)
+        #expect(try ElectRequest(Array(#"{"node":3}"#.utf8)).node == 3)
     }
 
     @Test(
@@ -121,8 +122,8 @@ struct NodeBodyTests {
 
     @Test("the body of an election takes the id of a node, and nothing else")
     func elect() {
-        #expect(fault { try ElectBody(Array(#"{"node":0}"#.utf8)) }.hasPrefix("node:"))
-        #expect(fault { try ElectBody(Array(#"{"to":1}"#.utf8)) }.hasPrefix("to:"))
+        #expect(fault { try ElectRequest(Array(#"{"node":0}"#.utf8)) }.hasPrefix("node:"))
+        #expect(fault { try ElectRequest(Array(#"{"to":1}"#.utf8)) }.hasPrefix("to:"))
     }
 }
 

@@ -1,3 +1,4 @@
+import KraftBodies
 import KraftKeyValue
 import KraftMultiRaft
 import Testing
@@ -128,14 +129,15 @@ struct PreconditionTests {
             (#"{"\ud83d\ude00":1,"😀":2}"#, "😀"), ("\u{FEFF}[[{\"a\":null,\"a\":1}]]", "[0][0].a"),
         ]
         for (text, path) in bodies {
-            #expect(throws: HTTPFault.badRequest("\(path): given twice")) {
-                try JSONInput(Array(text.utf8))
+            #expect(throws: KraftError(.badRequest, "\(path): given twice")) {
+                try JSON(parsing: Array(text.utf8))
             }
         }
-        _ = try JSONInput(
-            Array(#"{"a":"a","b":{"a":["a","a"],"b":"\",\"a\":"},"A":[{"a":1}]}"#.utf8))
+        _ = try JSON(
+            parsing:
+                Array(#"{"a":"a","b":{"a":["a","a"],"b":"\",\"a\":"},"A":[{"a":1}]}"#.utf8))
         let transfer = #"{"to":1,"to":2}"#
-        #expect(throws: HTTPFault.self) { try TransferBody(Array(transfer.utf8)) }
-        #expect(throws: HTTPFault.self) { try TransferBody(transfer.utf8.flatMap { [$0, 0] }) }
+        #expect(throws: HTTPFault.self) { try TransferRequest(Array(transfer.utf8)) }
+        #expect(throws: HTTPFault.self) { try TransferRequest(transfer.utf8.flatMap { [$0, 0] }) }
     }
 }

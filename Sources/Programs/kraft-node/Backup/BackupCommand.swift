@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import KraftBodies
 import KraftHTTPClient
 import KraftLoop
 import KraftMultiRaft
@@ -18,6 +19,8 @@ struct BackupCommand: AsyncParsableCommand {
     @OptionGroup var options: ClusterOptions
     @Option(help: "A new or empty folder. Use - for standard output, with one --group.")
     var to: String
+    @Option(help: "The keyspace to back up. (default: kv, or the only one)")
+    var keyspace: String?
 
     func validate() throws {
         guard to != "-" || options.group.count == 1 else {
@@ -29,7 +32,13 @@ struct BackupCommand: AsyncParsableCommand {
         do {
             let begun = BackupCommand.unixMilliseconds
             let cluster = try await ClusterClient(
-                options.node, timeoutMilliseconds: options.timeout)
+                options.node, keyspace: keyspace, timeoutMilliseconds: options.timeout)
+            if keyspace == nil, cluster.otherKeyspace != nil, let all = cluster.sharding.keyspaces,
+                all.count > 1
+            {
+                throw KraftError(
+                    .badRequest, "keyspace: say which one: \(all.joined(separator: ", "))")
+            }
             let names = try options.chosen(from: cluster.sharding.names, "in the cluster")
             if to == "-" {
                 let download = BackupDownload(cluster: cluster, group: names[0])
@@ -52,11 +61,12 @@ struct BackupCommand: AsyncParsableCommand {
                 if names.count > 1 { complain("warning: with --group, \(BackupCommand.notOneCut)") }
                 for name in names { items.append(try await back(up: name, cluster, into: folder)) }
             }
-            let manifest = BackupManifest(
+            var manifest = BackupManifest(
                 clusterID: cluster.info.clusterId, begunUnixMilliseconds: begun,
                 endedUnixMilliseconds: BackupCommand.unixMilliseconds,
                 router: cluster.sharding.bootstrap?.name ?? cluster.sharding.router,
                 routedGroups: cluster.sharding.names, groups: items)
+            manifest.keyspace = cluster.otherKeyspace
             var draft = try folder.begin(BackupManifest.fileName)
             try draft.append(try manifest.encoded())
             try folder.finish(draft)
@@ -88,7 +98,7 @@ struct BackupCommand: AsyncParsableCommand {
             // The first time, everything is backed up. Usually nothing has changed the second time.
             if look > 1 { try await Task.sleep(for: .seconds(1)) }
             let names = await cluster.groupNames()
-            var owned: [GroupKeys] = []
+            var owned: [GroupInfo] = []
             for name in names {
                 guard let keys = try await cluster.keys(of: name) else { continue }
                 if items[name]?.epoch == keys.epoch {
@@ -99,7 +109,7 @@ struct BackupCommand: AsyncParsableCommand {
             }
             // A file's epoch says which keys its group owned.
             if owned.count == names.count,
-                GroupKeys.areWhole(owned, router: cluster.sharding.router)
+                GroupInfo.areWhole(owned, router: cluster.sharding.router)
             {
                 return names.compactMap { items[$0] }
             }
@@ -233,7 +243,7 @@ struct BackupDownload {
             var answer = NodeClient.Answer(
                 status: response.status, headers: response.headers, body: [])
             do { for try await part in parts { answer.body += part } } catch { answer.body = [] }
-            let error = try? answer.json(NodeClient.ErrorBody.self).error
+            let error = try? answer.json(ErrorInfo.self).error
             throw Trouble(
                 message: error.map { "\($0.code): \($0.message)" } ?? "status \(answer.status)",
                 isPassing: [429, 503].contains(answer.status),

@@ -1,3 +1,4 @@
+import KraftBodies
 import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
@@ -45,7 +46,7 @@ struct BackupKeys {
     /// The groups that the backup is for; nil means all groups of any cluster.
     ///
     /// Throws `conflict` if the cluster was begun with another routing than the backup needs.
-    func groups(in sharding: RoutingInfo) throws(KraftError) -> [String]? {
+    func groups(in sharding: ShardingInfo) throws(KraftError) -> [String]? {
         guard let routing else { return nil }
         guard routing.kind.rawValue == sharding.router, manifest.routedGroups == sharding.names
         else {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import KraftBodies
 import KraftHTTPClient
 import KraftMultiRaft
 import KraftServer
@@ -10,7 +11,7 @@ struct ClusterClient {
     /// The node that is asked about the cluster.
     let entry: NodeClient
     let info: ClusterInfo
-    let sharding: RoutingInfo
+    let sharding: ShardingInfo
     /// The HTTP addresses of the nodes that have announced theirs.
     let urls: [UInt32: String]
 
@@ -20,7 +21,7 @@ struct ClusterClient {
     /// - `nodes`: HTTP ports, tried one after the other.
     ///
     /// Throws an exit code if none can be reached.
-    init(_ nodes: NodeList, timeoutMilliseconds: Int) async throws {
+    init(_ nodes: NodeList, keyspace: String? = nil, timeoutMilliseconds: Int) async throws {
         var found: (NodeClient, ClusterInfo)?
         for url in nodes.urls {
             let probe = NodeClient(
@@ -33,11 +34,14 @@ struct ClusterClient {
         guard let (client, info) = found else { throw NodeExit.unreachable }
         entry = client
         self.info = info
-        sharding = try await client.send(.get, "/v1/cluster/sharding").json(RoutingInfo.self)
+        sharding = try await client.sharding(of: keyspace)
         var urls: [UInt32: String] = [:]
         for member in info.members { urls[member.id] = member.http.map { "http://\($0)" } }
         self.urls = urls
     }
+
+    /// The keyspace that the command is about, unless it is that of the key-value store.
+    var otherKeyspace: String? { sharding.keyspace == "kv" ? nil : sharding.keyspace }
 
     /// Whether all nodes can take a cut and restore one.
     var knowsCuts: Bool { info.format ?? 0 >= Int(FormatVersion.restores.rawValue) }
@@ -68,10 +72,10 @@ struct ClusterClient {
     }
 
     /// The keys that a group owns now. Nil if its leader has just changed.
-    func keys(of name: String) async throws -> GroupKeys? {
+    func keys(of name: String) async throws -> GroupInfo? {
         var (_, client) = try await leader(of: name)
         client.isQuiet = true
-        return try? await client.send(.get, GroupCommand.path(name)).json(GroupKeys.self)
+        return try? await client.send(.get, GroupCommand.path(name)).json(GroupInfo.self)
     }
 
     /// How long a group may have no known leader.
@@ -99,26 +103,12 @@ struct ClusterClient {
     }
 }
 
-/// How a cluster maps keys to groups.
-struct RoutingInfo: Decodable {
-    var router: String
-    var wholeKeys: Bool?
-    var groups: [Shard]
-
-    struct Shard: Decodable {
-        var name: String
-        var keys: Int
-        var epoch: UInt64?
-    }
-
+extension ShardingInfo {
     /// The routing that a cluster with these groups began with; nil if there is no such router.
     var bootstrap: BootstrapRouting? {
         let routing = BootstrapRouting(kind: router, groupCount: names.count)
         return wholeKeys == true ? routing?.withWholeKeys : routing
     }
-
-    /// Each name once, though a group may own several ranges.
-    var names: [String] { Set(groups.map(\.name)).sorted() }
 }
 
 /// HTTP ports of nodes: `host:port,host:port`.

@@ -1,19 +1,10 @@
-/// The keys that a group owns at an epoch, as `/v1/groups/{name}` shows them.
-struct GroupKeys: Decodable {
-    /// Keys are percent-encoded, hashes are 16 hexadecimal digits.
-    struct Interval: Decodable {
-        var start: String
-        /// Nil is infinity.
-        var end: String?
-    }
+import KraftBodies
 
-    var epoch: UInt64
-    var intervals: [Interval]?
-
+extension GroupInfo {
     /// Whether each key has exactly one owner. Keys on their way between groups have none.
     ///
     /// - `router`: the kind of the cluster's router.
-    static func areWhole(_ groups: [GroupKeys], router: String) -> Bool {
+    static func areWhole(_ groups: [GroupInfo], router: String) -> Bool {
         var ends: [String: String?] = [:]
         for interval in groups.flatMap({ $0.intervals ?? [] }) {
             let other = ends.updateValue(interval.end, forKey: interval.start)

@@ -1,15 +1,18 @@
+import KraftBodies
 import KraftHTTPClient
 import KraftMultiRaft
 
 /// Reaches the nodes of a cluster at their HTTP ports.
 struct HTTPBackupNodes: BackupNodes {
     private let urls: [UInt32: String]
+    private let parameter: String
 
     init(_ cluster: ClusterClient) {
         let left = Set(cluster.info.members.filter { $0.status == "left" }.map(\.id))
         var urls = cluster.urls.filter { !left.contains($0.key) }
         urls[cluster.info.localId] = cluster.entry.url
         self.urls = urls
+        parameter = cluster.otherKeyspace.map { "&keyspace=\(PercentCoding.encode($0.utf8))" } ?? ""
     }
 
     func all() async -> [NodeID] { urls.keys.sorted().map { NodeID($0) } }
@@ -20,7 +23,7 @@ struct HTTPBackupNodes: BackupNodes {
         guard let url = urls[node.rawValue] else {
             throw KraftError(.unavailable, "the HTTP port of node \(node) isn't known")
         }
-        let path = "/v1/cluster/backup?timeout_ms=\(max(1, timeout.wholeMilliseconds))"
+        let path = "/v1/cluster/backup?timeout_ms=\(max(1, timeout.wholeMilliseconds))" + parameter
         let status: Int
         let body: [UInt8]
         do {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import KraftBodies
 import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
@@ -46,6 +47,9 @@ struct RestoreCommand: AsyncParsableCommand {
             let keys = try read()
             let cluster = try await ClusterClient(
                 options.node, timeoutMilliseconds: options.timeout)
+            guard cluster.otherKeyspace == nil else {
+                throw KraftError(.conflict, "the cluster has no key-value store")
+            }
             guard cluster.knowsCuts else {
                 throw KraftError(
                     .conflict,
@@ -77,6 +81,12 @@ struct RestoreCommand: AsyncParsableCommand {
         let folder = BackupFolder(from)
         let manifest = try BackupManifest(
             try folder.read(BackupManifest.fileName, limit: BackupManifest.sizeLimitBytes))
+        if let keyspace = manifest.keyspace {
+            throw KraftError(
+                .conflict,
+                "the backup is of the keyspace \(keyspace), whose state machine only its own program has: call "
+                    + "KraftMultiRaft.restore there")
+        }
         var isEarly = false
         for item in manifest.groups { isEarly = try RestoreCommand.check(item, folder).isEarly }
         let keys = try BackupKeys(manifest, folder, isEarly: isEarly)

@@ -1,3 +1,5 @@
+import KraftBodies
+
 /// The members that a group gets before a backup is restored into it.
 struct RestoredMembers {
     let group: String

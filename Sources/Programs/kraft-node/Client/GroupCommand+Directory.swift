@@ -1,5 +1,6 @@
 import ArgumentParser
-import Foundation
+import KraftBodies
+import RaftCore
 
 /// The commands about groups that need a directory.
 extension GroupCommand {
@@ -18,20 +19,11 @@ extension GroupCommand {
         var replicas: [UInt32] = []
         @OptionGroup var options: ClientOptions
 
-        private struct Body: Encodable {
-            var name: String
-            var start: String?
-            var end: String?
-            var prefix: String?
-            var replicas: [UInt32]?
-        }
-
         func run() async throws {
-            let body = Body(
-                name: name, start: start, end: end, prefix: prefix,
-                replicas: replicas.isEmpty ? nil : replicas)
-            _ = try await options.client.send(
-                .post, "/v1/groups", body: Array(try JSONEncoder().encode(body)))
+            var body = NewGroupRequest(name: name)
+            (body.start, body.end, body.prefix) = (start, end, prefix)
+            if !replicas.isEmpty { body.replicas = replicas.map { NodeID($0) } }
+            _ = try await options.client.post("/v1/groups", body)
             print("\(name) is created")
         }
     }
@@ -60,9 +52,8 @@ extension GroupCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            let body = try JSONEncoder().encode(["datacenter": datacenter])
-            _ = try await options.client.send(
-                .post, GroupCommand.path(name) + "/home", body: Array(body))
+            _ = try await options.client.post(
+                GroupCommand.path(name) + "/home", HomeRequest(datacenter: datacenter))
             print("\(name) is at home in \(datacenter ?? "no datacenter")")
         }
     }

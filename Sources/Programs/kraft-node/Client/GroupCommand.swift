@@ -1,6 +1,8 @@
 import ArgumentParser
 import Foundation
+import KraftBodies
 import KraftServer
+import RaftCore
 
 struct GroupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -57,7 +59,7 @@ struct GroupCommand: AsyncParsableCommand {
 
         func run() async throws {
             let path = GroupCommand.path(name) + "/transfer"
-            _ = try await options.client.send(.post, path, body: Array(#"{"to":\#(to)}"#.utf8))
+            _ = try await options.client.post(path, TransferRequest(to: NodeID(to)))
             print("\(name) is led by node \(to)")
         }
     }
@@ -85,9 +87,8 @@ struct GroupCommand: AsyncParsableCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            let body = node.map { Array(#"{"node":\#($0)}"#.utf8) }
-            _ = try await options.client.send(
-                .post, GroupCommand.path(name) + "/elect", body: body)
+            _ = try await options.client.post(
+                GroupCommand.path(name) + "/elect", ElectRequest(node: node.map { NodeID($0) }))
             print("\(name) elects")
         }
     }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import KraftBodies
 
 struct GroupMembersCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

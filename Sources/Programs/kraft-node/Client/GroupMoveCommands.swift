@@ -1,6 +1,5 @@
 import ArgumentParser
-import Foundation
-import KraftServer
+import KraftBodies
 
 struct GroupMergeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -16,11 +15,9 @@ struct GroupMergeCommand: AsyncParsableCommand {
     var wait = false
     @OptionGroup var options: ClientOptions
 
-    private struct Body: Encodable { var with: String }
-
     func run() async throws {
-        try await options.order(
-            GroupCommand.path(name) + "/merge", Body(with: other), isAwaited: wait)
+        try await options.begin(
+            GroupCommand.path(name) + "/merge", MergeRequest(with: other), isAwaited: wait)
     }
 }
 
@@ -37,30 +34,9 @@ struct GroupMoveCommand: AsyncParsableCommand {
     var wait = false
     @OptionGroup var options: ClientOptions
 
-    private struct Body: Encodable {
-        var start: String?
-        var end: String?
-        var to: String
-    }
-
     func run() async throws {
-        try await options.order(
-            GroupCommand.path(name) + "/move", Body(start: start, end: end, to: to),
+        try await options.begin(
+            GroupCommand.path(name) + "/move", MoveRequest(start: start, end: end, to: to),
             isAwaited: wait)
-    }
-}
-
-extension ClientOptions {
-    /// Orders a plan and prints its id.
-    fileprivate func order(_ path: String, _ body: some Encodable, isAwaited: Bool) async throws {
-        let deadline = ContinuousClock.now + .milliseconds(timeout)
-        let plan = try await client.send(.post, path, body: Array(try JSONEncoder().encode(body)))
-            .json(PlanReference.self).plan
-        if isAwaited {
-            try await MemberChange.wait(
-                for: plan, client, until: deadline,
-                advice: "Ask again, or ask another node.")
-        }
-        print(plan)
     }
 }

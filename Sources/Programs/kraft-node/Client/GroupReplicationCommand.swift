@@ -1,4 +1,5 @@
 import ArgumentParser
+import KraftBodies
 
 struct GroupReplicationCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -13,6 +14,7 @@ struct GroupReplicationCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await options.begin(
-            GroupCommand.path(name) + "/replication", #"{"copies":\#(copies)}"#, isAwaited: wait)
+            GroupCommand.path(name) + "/replication", ReplicationRequest(copies: copies),
+            isAwaited: wait)
     }
 }

@@ -1,6 +1,5 @@
 import ArgumentParser
-import Foundation
-import KraftServer
+import KraftBodies
 
 struct GroupSplitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -22,19 +21,9 @@ struct GroupSplitCommand: AsyncParsableCommand {
     var wait = false
     @OptionGroup var options: ClientOptions
 
-    private struct Body: Encodable {
-        var at: String?
-        var name: String?
-    }
-
     func run() async throws {
-        let client = options.client
-        let deadline = ContinuousClock.now + .milliseconds(options.timeout)
-        let body = try JSONEncoder().encode(Body(at: at, name: newName))
-        let plan = try await client.send(
-            .post, GroupCommand.path(name) + "/split", body: Array(body)
-        ).json(PlanReference.self).plan
-        if wait { try await MemberChange.wait(for: plan, client, until: deadline) }
-        print(plan)
+        try await options.begin(
+            GroupCommand.path(name) + "/split", SplitRequest(at: at, name: newName), isAwaited: wait
+        )
     }
 }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import KraftBodies
 
 struct InitCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -10,13 +11,9 @@ struct InitCommand: AsyncParsableCommand {
 
     @OptionGroup var options: ClientOptions
 
-    private struct Outcome: Decodable {
-        var founded: Bool
-        var ready: Bool
-    }
-
     func run() async throws {
-        let outcome = try await options.client.send(.post, "/v1/cluster/init").json(Outcome.self)
+        let outcome = try await options.client.send(.post, "/v1/cluster/init").json(
+            FoundingInfo.self)
         print(outcome.founded ? "the cluster is founded" : "the cluster was founded already")
         if !outcome.ready { print("this node isn't ready yet: 'kraft-node status' says why") }
     }

@@ -1,5 +1,7 @@
 import ArgumentParser
+import KraftBodies
 import KraftServer
+import RaftCore
 
 /// A node to add, optionally with its kind: `4`, `4:learner`.
 struct AddedMember: ExpressibleByArgument, Equatable {
@@ -26,18 +28,14 @@ struct MemberChange {
     var add: [AddedMember] = []
     var remove: [UInt32] = []
 
-    var json: String {
-        let additions = add.map { #"{"node":\#($0.node),"kind":"\#($0.kind)"}"# }
-        let removals = remove.map { "\($0)" }
-        return #"{"add":[\#(additions.joined(separator: ","))],"#
-            + #""remove":[\#(removals.joined(separator: ","))]}"#
-    }
-
     /// Begins the change and returns the plan's id.
     func begin(in group: String, _ client: NodeClient) async throws -> String {
-        try await client.send(
-            .post, GroupCommand.path(group) + "/members", body: Array(json.utf8)
-        ).json(PlanReference.self).plan
+        let body = MembersRequest(
+            add: add.map { .init(node: NodeID($0.node), kind: $0.kind) },
+            remove: remove.map { NodeID($0) })
+        return try await client.post(GroupCommand.path(group) + "/members", body).json(
+            PlanReference.self
+        ).plan
     }
 
     /// Returns when a plan is done. Ends the command if the plan fails or isn't done in time.

@@ -1,5 +1,6 @@
 import ArgumentParser
-import Foundation
+import KraftBodies
+import RaftCore
 
 struct MemberCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -46,8 +47,11 @@ struct MemberCommand: AsyncParsableCommand {
             var names = group
             if names.isEmpty {
                 // A node lists only the groups that it holds; the routing lists all.
-                names = try await client.send(.get, "/v1/cluster/sharding")
-                    .json(ShardingInfo.self).names
+                let first = try await client.sharding()
+                names = first.names
+                for other in first.keyspaces ?? [] where other != first.keyspace {
+                    names += try await client.sharding(of: other).names
+                }
             }
             for name in names {
                 let info = try await client.send(.get, GroupCommand.path(name))
@@ -105,9 +109,8 @@ struct MemberCommand: AsyncParsableCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            let body = #"{"node_id":\#(node),"addr":"\#(addr)"}"#
-            _ = try await options.client.send(
-                .post, "/v1/cluster/join", body: Array(body.utf8))
+            _ = try await options.client.post(
+                "/v1/cluster/join", RosterRequest(NodeID(node), addr: addr))
             print("node \(node) is a member")
         }
     }
@@ -130,15 +133,13 @@ struct MemberCommand: AsyncParsableCommand {
             var client = options.client
             client.isQuiet = true
             for node in nodes {
-                _ = try? await client.send(.post, "/v1/cluster/drain", body: body(node))
+                _ = try? await client.post("/v1/cluster/drain", RosterRequest(NodeID(node)))
             }
         }
 
-        private func body(_ node: UInt32) -> [UInt8] { Array(#"{"node_id":\#(node)}"#.utf8) }
-
         private func leave(_ node: UInt32) async throws {
-            let answer = try await options.client.send(
-                .post, "/v1/cluster/leave", body: body(node))
+            let answer = try await options.client.post(
+                "/v1/cluster/leave", RosterRequest(NodeID(node)))
             let warnings = try answer.json(DepartureInfo.self).warnings ?? []
             if let first = warnings.first {
                 complain(
@@ -160,9 +161,8 @@ struct MemberCommand: AsyncParsableCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            let body = #"{"node_id":\#(node),"enabled":\#(state == .on)}"#
-            _ = try await options.client.send(
-                .post, "/v1/cluster/maintenance", body: Array(body.utf8))
+            _ = try await options.client.post(
+                "/v1/cluster/maintenance", MaintenanceRequest(NodeID(node), enabled: state == .on))
             print("node \(node): maintenance \(state.rawValue)")
         }
     }
@@ -175,7 +175,7 @@ struct MemberCommand: AsyncParsableCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            try await options.begin("/v1/cluster/rebalance", "{}", isAwaited: wait)
+            try await options.begin("/v1/cluster/rebalance", nil, isAwaited: wait)
         }
     }
 
@@ -190,12 +190,10 @@ struct MemberCommand: AsyncParsableCommand {
         var wait = false
         @OptionGroup var options: ClientOptions
 
-        private struct Body: Encodable { var group: String, from: UInt32, to: UInt32 }
-
         func run() async throws {
-            let body = try JSONEncoder().encode(Body(group: group, from: from, to: to))
+            let body = MigrationRequest(group: group, from: NodeID(from), to: NodeID(to))
             try await options.begin(
-                "/v1/cluster/migrations", String(decoding: body, as: UTF8.self), isAwaited: wait)
+                "/v1/cluster/migrations", body, isAwaited: wait)
         }
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import KraftBodies
 import KraftHTTPClient
 import KraftServer
 
@@ -15,20 +16,20 @@ struct NodeClient {
         var headers: HTTPFields
         var body: [UInt8]
 
-        func json<T: Decodable>(_: T.Type) throws -> T {
-            let decoder = JSONDecoder()
-            decoder.keyDecodingStrategy = .convertFromSnakeCase
-            return try decoder.decode(T.self, from: Data(body))
-        }
+        func json<Body: JSONBody>(_: Body.Type) throws -> Body { try Body(answer: body) }
     }
 
-    /// An error answer in the contract's format.
-    struct ErrorBody: Decodable {
-        var error: Content
-        struct Content: Decodable {
-            var code: String
-            var message: String
-        }
+    func post(_ path: String, _ body: some JSONBody) async throws -> Answer {
+        try await send(.post, path, body: body.bytes)
+    }
+
+    /// Which group owns which keys.
+    ///
+    /// - `keyspace`: nil leaves the choice to the node.
+    func sharding(of keyspace: String? = nil) async throws -> ShardingInfo {
+        try await send(
+            .get, "/v1/cluster/sharding", query: keyspace.map { [("keyspace", $0)] } ?? []
+        ).json(ShardingInfo.self)
     }
 
     /// Sends one request. Anything but success ends the command with the matching exit code.
@@ -57,7 +58,7 @@ struct NodeClient {
             throw NodeExit.unreachable
         }
         guard (200..<300).contains(answer.status) else {
-            let error = try? answer.json(ErrorBody.self).error
+            let error = try? answer.json(ErrorInfo.self).error
             if isQuiet { throw NodeClient.exit(status: answer.status) }
             complain(error.map { "\($0.code): \($0.message)" } ?? "status \(answer.status)")
             throw NodeClient.exit(status: answer.status)

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import KraftBodies
 import KraftServer
 
 struct PlanCommand: AsyncParsableCommand {
@@ -54,11 +55,11 @@ struct PlanCommand: AsyncParsableCommand {
 }
 
 extension ClientOptions {
-    /// Begins a plan of the directory and prints its id.
+    /// Begins a plan and prints its id.
     ///
     /// - `isAwaited`: return when it is done.
-    func begin(_ path: String, _ body: String, isAwaited: Bool) async throws {
-        let plan = try await client.send(.post, path, body: Array(body.utf8))
+    func begin(_ path: String, _ body: (any JSONBody)?, isAwaited: Bool) async throws {
+        let plan = try await client.send(.post, path, body: body?.bytes)
             .json(PlanReference.self).plan
         if isAwaited { try await wait(for: plan) }
         print(plan)
@@ -67,6 +68,14 @@ extension ClientOptions {
     fileprivate func wait(for plan: String) async throws {
         try await MemberChange.wait(
             for: plan, client, until: .now + .milliseconds(timeout), advice: "Ask another node.")
+    }
+}
+
+extension PlanInfo {
+    /// `12.5 MB of 64.0 MB`, if the plan moves replicas.
+    var moved: String? {
+        guard let bytesMoved, let bytesTotal else { return nil }
+        return "\(Words.size(bytesMoved)) of \(Words.size(bytesTotal))"
     }
 }
 

@@ -1,4 +1,5 @@
 import ArgumentParser
+import KraftBodies
 
 struct StatusCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

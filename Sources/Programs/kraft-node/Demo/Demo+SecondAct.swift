@@ -1,4 +1,5 @@
 import Foundation
+import KraftBodies
 import KraftHarness
 
 /// The second act: the cluster arranges itself while clients go on writing.

@@ -1,4 +1,5 @@
 import Foundation
+import KraftBodies
 import KraftHarness
 import Synchronization
 

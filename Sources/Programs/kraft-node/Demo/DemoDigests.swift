@@ -1,3 +1,5 @@
+import KraftBodies
+
 /// Compares the content of all replicas, group by group.
 struct DemoDigests: Equatable {
     /// Groups whose replicas all have the same index and the same digest.

@@ -1,4 +1,5 @@
 import Foundation
+import KraftBodies
 import KraftHarness
 
 /// Doubles a cluster and halves it again while clients write, and measures what that costs.

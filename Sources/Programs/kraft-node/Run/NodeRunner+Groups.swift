@@ -1,5 +1,5 @@
-import KraftDirectory
 import KraftKeyValue
+import KraftKeyValueService
 import KraftMultiRaft
 
 extension NodeRunner {
@@ -17,7 +17,9 @@ extension NodeRunner {
     func openGroups(
         _ manager: KraftMultiRaft, _ entry: NodeEntry
     ) async throws(KraftError) {
-        var names = await manager.status().groups.map(\.name).filter { !$0.isInternal }
+        var names = await manager.status().groups.map(\.name).filter {
+            KeyValueService.owns($0, beside: services)
+        }
         let voters = entry.record.voters(flags: settings.peers)
         if !voters.isEmpty, let routing = entry.record.routing {
             let held = Set(names)

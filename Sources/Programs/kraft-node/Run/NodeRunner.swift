@@ -8,6 +8,8 @@ import Logging
 struct NodeRunner {
     let settings: NodeSettings
     let logger: Logger
+    /// What the node offers beside the key-value store, one line for each.
+    let services: [any KraftService] = []
 
     /// Events that the process reacts to.
     private enum Event: Sendable {
@@ -93,7 +95,9 @@ struct NodeRunner {
         configuration.logger = logger
         // If the system chooses the port, it is announced once it is known.
         configuration.info = info(http: settings.reachableHTTP(), entry.record)
-        configuration.machines = MachineProvider { _ in NodeRunner.makeStore() }
+        configuration.machines = MachineProvider { [services] in
+            KeyValueService.owns($0, beside: services) ? NodeRunner.makeStore() : nil
+        }
         configuration.datacenter = settings.datacenter
         // The settings of a cluster's first nodes decide. All others do as these have said.
         let isAutomatic = entry.record.placement(given: settings.placement) == .automatic
@@ -130,7 +134,8 @@ struct NodeRunner {
         let store = KeyValueService(
             manager, router: try record.routing.map(NodeRunner.router),
             redis: settings.redis?.description)
-        let server = KraftServer(manager, http: settings.http.description, services: [store])
+        let server = KraftServer(
+            manager, http: settings.http.description, services: [store] + services)
         let serving = Task {
             do {
                 try await server.run {

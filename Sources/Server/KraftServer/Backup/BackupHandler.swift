@@ -8,20 +8,25 @@ struct BackupHandler {
 
     let manager: KraftMultiRaft
     let book: AddressBook
+    /// For the groups that a program has opened itself, such as those of the key-value store.
     private let service: BackupService
 
     init(_ server: KraftServer) {
         (manager, book) = (server.kraft, server.book)
         service = BackupService(
-            contains: { $0 != .directory },
+            contains: { [manager] in
+                !$0.isInternal && manager.keyspaces.table(of: $0)?.division == nil
+            },
             firstPart: { [manager] in manager.router(of: $0)?.part(of: $0) })
     }
 
     var routes: [HTTPRoute] {
         [
             // About a hundred bytes for each group.
-            HTTPRoute("POST", "/v1/cluster/backup", bodyLimitBytes: 4 << 20) {
-                await step($0.body, timeout: $0.timeout)
+            HTTPRoute(
+                "POST", "/v1/cluster/backup", parameters: ["keyspace"], bodyLimitBytes: 4 << 20
+            ) {
+                try await step($0)
             },
             HTTPRoute(
                 "GET", "/v1/groups/{group}/backup", longAnswer: { await backup($0, to: $1, $2) }),
@@ -32,10 +37,17 @@ struct BackupHandler {
         ]
     }
 
-    /// This node's share in a backup or restore of all groups. Failures are part of the answer.
-    func step(_ request: [UInt8], timeout: Duration) async -> HTTPAnswer {
+    /// This node's share in a backup or restore of a keyspace. Failures are part of the answer.
+    func step(_ request: ServerRequest) async throws(HTTPFault) -> HTTPAnswer {
+        guard
+            let service = request.parameters["keyspace"].map(manager.backups(ofKeyspace:))
+                ?? service
+        else {
+            throw .notFound("keyspace: isn't open on this node")
+        }
         var writer = ByteWriter()
-        await service.answer(request, on: manager, timeout: timeout).encode(into: &writer)
+        await service.answer(request.body, on: manager, timeout: request.timeout).encode(
+            into: &writer)
         return HTTPAnswer(
             headers: [.init(name: "Content-Type", value: "application/octet-stream")],
             body: writer.bytes)

@@ -22,6 +22,8 @@ public struct BackupManifest: Codable, Equatable, Sendable {
     /// All groups of the routing. The backup may hold only some of them.
     public var routedGroups: [String]
     public var groups: [Item]
+    /// Nil for the key-value store.
+    public var keyspace: String?
 
     /// One group's file.
     public struct Item: Codable, Equatable, Sendable {
@@ -65,7 +67,7 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         case endedUnixMilliseconds = "ended_unix_ms"
         case router
         case routedGroups = "routed_groups"
-        case groups
+        case groups, keyspace
     }
 
     public init(

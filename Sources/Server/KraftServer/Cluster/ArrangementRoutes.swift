@@ -1,3 +1,4 @@
+import KraftBodies
 import KraftMultiRaft
 
 /// The routes that change the cluster's shape. Each translates between HTTP and a call of `KraftCluster`.
@@ -48,10 +49,13 @@ struct ArrangementRoutes: Sendable {
                         setsCopies: !request.isForwarded, timeout: request.timeout))
             },
             route("POST", "/v1/groups/{group}/replication") {
-                .begun(
+                let copies = try ReplicationRequest($0.body).copies
+                guard copies >= 0 else {
+                    throw HTTPFault.badRequest("copies: must be a whole number from 0 on")
+                }
+                return .begun(
                     try await cluster.setCopies(
-                        of: $0.group().string, to: ReplicationBody($0.body).copies,
-                        timeout: $0.timeout))
+                        of: $0.group().string, to: copies, timeout: $0.timeout))
             },
             route("DELETE", "/v1/groups/{group}/replication") {
                 .cancelled(
@@ -59,7 +63,7 @@ struct ArrangementRoutes: Sendable {
             },
             route("POST", "/v1/groups/{group}/home") { request in
                 let (name, home) = (
-                    try request.group().string, try HomeBody(request.body).datacenter
+                    try request.group().string, try HomeRequest(request.body).datacenter
                 )
                 try await cluster.setHome(of: name, to: home, timeout: request.timeout)
                 return .json(["group": .string(name), "datacenter": home.map(JSON.string) ?? .null])
@@ -74,13 +78,14 @@ struct ArrangementRoutes: Sendable {
                 let plan = try await cluster.split(
                     request.group().string, at: body.key, into: body.name?.string,
                     timeout: request.timeout)
-                return .json(
-                    ["plan": plan.id.json, "group": .string(plan.newGroup ?? "")], status: 202)
+                return .body(
+                    PlanReference(plan.id.description, group: plan.newGroup ?? ""), status: 202)
             },
             route("POST", "/v1/groups/{group}/merge") {
                 .begun(
                     try await cluster.merge(
-                        MergeBody($0.body).other.string, into: $0.group().string,
+                        GroupName(MergeRequest($0.body).with, in: "with").string,
+                        into: $0.group().string,
                         timeout: $0.timeout))
             },
             route("POST", "/v1/groups/{group}/move") { request in
@@ -108,10 +113,11 @@ struct ArrangementRoutes: Sendable {
                 .json(.array(try await cluster.migrations(timeout: $0.timeout).map(\.json)))
             },
             route("POST", "/v1/cluster/migrations") { request in
-                let body = try MigrationBody(request.body)
+                let body = try MigrationRequest(request.body)
                 return .begun(
                     try await cluster.migrate(
-                        body.group.string, from: body.from, to: body.to, timeout: request.timeout))
+                        GroupName(body.group, in: "group").string, from: body.from, to: body.to,
+                        timeout: request.timeout))
             },
             // Migrations that placement has ordered have the names of their groups as ids.
             route("DELETE", "/v1/cluster/migrations/{id}") { request in
@@ -159,10 +165,7 @@ struct ArrangementRoutes: Sendable {
                 } else {
                     warnings = try await cluster.leave(node, timeout: request.timeout)
                 }
-                return .json([
-                    "id": .node(node), "status": "left",
-                    "warnings": .array(warnings.map(JSON.string)),
-                ])
+                return .body(DepartureInfo(id: node.rawValue, warnings: warnings))
             },
             route("POST", "/v1/cluster/drain") { request in
                 let node = try NodeBody(request.body, needsAddress: false).node
@@ -172,10 +175,10 @@ struct ArrangementRoutes: Sendable {
                     status: 202)
             },
             route("POST", "/v1/cluster/maintenance") { request in
-                let body = try MaintenanceBody(request.body)
+                let body = try MaintenanceRequest(request.body)
                 try await cluster.setMaintenance(
-                    of: body.node, body.isEnabled, timeout: request.timeout)
-                return .json(["node_id": .node(body.node), "enabled": .bool(body.isEnabled)])
+                    of: body.nodeId, body.enabled, timeout: request.timeout)
+                return .body(body)
             },
         ]
     }
@@ -212,7 +215,7 @@ struct ArrangementRoutes: Sendable {
 
 extension HTTPAnswer {
     fileprivate static func begun(_ plan: ClusterPlan) -> HTTPAnswer {
-        .json(["plan": plan.id.json], status: 202)
+        .body(PlanReference(plan.id.description), status: 202)
     }
 
     fileprivate static func cancelled(_ plan: ClusterPlan.ID?) -> HTTPAnswer {

@@ -1,3 +1,4 @@
+import KraftBodies
 import KraftDirectory
 import KraftMultiRaft
 
@@ -7,16 +8,12 @@ extension ClusterPlan.ID {
 
 extension ClusterPlan.Status {
     var json: JSON {
-        let optional: KeyValuePairs<String, JSON?> = [
-            "id": id.json, "kind": .string(kind), "group": group.map(JSON.string) ?? JSON.null,
-            "step": .string(step), "percent": percent.map { JSON.integer(Int64($0)) } ?? JSON.null,
-            "bytes_moved": bytesMoved.map(JSON.unsigned),
-            "bytes_total": bytesTotal.map(JSON.unsigned),
-            "state": .string(state.rawValue), "waits_for": waitsFor.map(JSON.string),
-            "error": error.map(JSON.string),
-        ]
-        return .object(
-            optional.compactMap { name, value in value.map { .init(name: name, value: $0) } })
+        var info = PlanInfo()
+        (info.id, info.kind, info.group) = (id.description, kind, group)
+        (info.step, info.percent, info.state) = (step, percent, state.rawValue)
+        (info.bytesMoved, info.bytesTotal) = (bytesMoved, bytesTotal)
+        (info.waitsFor, info.error) = (waitsFor, error)
+        return info.json
     }
 }
 
@@ -34,66 +31,63 @@ extension KraftCluster.Migration {
 
 extension ClusterHealth {
     var json: JSON {
-        [
-            "status": .string(verdict.rawValue),
-            "groups": [
-                "total": .integer(Int64(total)),
-                "healthy": .integer(Int64(healthy)),
-                "leading": .integer(Int64(leading)),
-                "lagging": .integer(Int64(lagging)),
-                "leaderless": .integer(Int64(leaderless)),
-                "incomplete": .integer(Int64(incomplete)),
-            ],
-            "incomplete_since_unix_ms": incompleteSinceUnixMilliseconds.map(JSON.unsigned) ?? .null,
-            "reasons": .array(reasons.map(JSON.string)),
-        ]
+        var info = HealthInfo()
+        (info.status, info.reasons) = (verdict.rawValue, reasons)
+        (info.groups.total, info.groups.healthy, info.groups.leading) = (total, healthy, leading)
+        (info.groups.lagging, info.groups.leaderless) = (lagging, leaderless)
+        (info.groups.incomplete, info.incompleteSinceUnixMs) = (
+            incomplete, incompleteSinceUnixMilliseconds
+        )
+        return info.json
     }
 }
 
 extension PlacementPolicy {
     /// What people may set. The rest has good defaults.
     var json: JSON {
-        [
-            "balancing": .bool(isBalancing),
-            "replace_after_ms": .unsigned(replaceAfter.rawValue / 1_000_000),
-            "replace_in_maintenance_after_ms": .unsigned(
-                replaceInMaintenanceAfter.rawValue / 1_000_000),
-            "migrations_at_once": .integer(Int64(migrationsAtOnce)),
-            "migration_bytes_per_second": .unsigned(migrationBytesPerSecond),
-            "dividing": .bool(isDividing),
-            "split_size_bytes": .unsigned(splitSizeBytes),
-            "split_load_percent": .unsigned(splitLoadPercent),
-            "least_split_load": .unsigned(leastSplitLoad),
-            "merge_after_ms": .unsigned(mergeAfter.rawValue / 1_000_000),
-        ]
+        var body = PolicyRequest()
+        (body.balancing, body.dividing) = (isBalancing, isDividing)
+        body.replaceAfterMs = replaceAfter.rawValue / 1_000_000
+        body.replaceInMaintenanceAfterMs = replaceInMaintenanceAfter.rawValue / 1_000_000
+        body.mergeAfterMs = mergeAfter.rawValue / 1_000_000
+        body.migrationsAtOnce = UInt64(clamping: migrationsAtOnce)
+        (body.migrationBytesPerSecond, body.splitSizeBytes) = (
+            migrationBytesPerSecond, splitSizeBytes
+        )
+        (body.splitLoadPercent, body.leastSplitLoad) = (splitLoadPercent, leastSplitLoad)
+        return body.json
     }
 
     /// Takes over the fields of a request.
     mutating func take(_ body: [UInt8]) throws(HTTPFault) {
-        let fields = try JSONInput.object(
-            body,
-            known: [
-                "balancing", "replace_after_ms", "replace_in_maintenance_after_ms",
-                "migrations_at_once", "migration_bytes_per_second", "dividing", "split_size_bytes",
-                "split_load_percent", "least_split_load", "merge_after_ms",
-            ])
-        if let isBalancing = try fields.flag("balancing") { self.isBalancing = isBalancing }
-        if let time = try fields.milliseconds("replace_after_ms") { replaceAfter = time }
-        if let time = try fields.milliseconds("replace_in_maintenance_after_ms") {
-            replaceInMaintenanceAfter = time
+        func limited(_ value: UInt64?, _ field: String, _ limit: UInt64 = .max >> 1)
+            throws(HTTPFault) -> UInt64?
+        {
+            guard value ?? 0 <= limit else { throw .badRequest("\(field): at most \(limit)") }
+            return value
         }
-        if let count = try fields.count("migrations_at_once") { migrationsAtOnce = count }
-        if let rate = try fields.count("migration_bytes_per_second") {
-            migrationBytesPerSecond = UInt64(rate)
-            guard migrationBytesPerSecond >= PlacementPolicy.leastMigrationBytesPerSecond else {
+        func time(_ value: UInt64?, _ field: String) throws(HTTPFault) -> Nanoseconds? {
+            // A year.
+            try limited(value, field, 365 * 86_400_000).map { .milliseconds($0) }
+        }
+        let new = try PolicyRequest(body)
+        (isBalancing, isDividing) = (new.balancing ?? isBalancing, new.dividing ?? isDividing)
+        replaceAfter = try time(new.replaceAfterMs, "replace_after_ms") ?? replaceAfter
+        replaceInMaintenanceAfter =
+            try time(new.replaceInMaintenanceAfterMs, "replace_in_maintenance_after_ms")
+            ?? replaceInMaintenanceAfter
+        mergeAfter = try time(new.mergeAfterMs, "merge_after_ms") ?? mergeAfter
+        migrationsAtOnce = new.migrationsAtOnce.map { Int(clamping: $0) } ?? migrationsAtOnce
+        if let rate = try limited(new.migrationBytesPerSecond, "migration_bytes_per_second") {
+            guard rate >= PlacementPolicy.leastMigrationBytesPerSecond else {
                 throw .badRequest(PlacementPolicy.migrationRateFault)
             }
+            migrationBytesPerSecond = rate
         }
-        if let isDividing = try fields.flag("dividing") { self.isDividing = isDividing }
-        if let size = try fields.count("split_size_bytes") { splitSizeBytes = UInt64(size) }
-        if let share = try fields.count("split_load_percent") { splitLoadPercent = UInt64(share) }
-        if let load = try fields.count("least_split_load") { leastSplitLoad = UInt64(load) }
-        if let time = try fields.milliseconds("merge_after_ms") { mergeAfter = time }
+        splitSizeBytes = try limited(new.splitSizeBytes, "split_size_bytes") ?? splitSizeBytes
+        splitLoadPercent =
+            try limited(new.splitLoadPercent, "split_load_percent") ?? splitLoadPercent
+        leastSplitLoad = try limited(new.leastSplitLoad, "least_split_load") ?? leastSplitLoad
         if let fault { throw .badRequest(fault) }
     }
 }

@@ -1,4 +1,5 @@
 import Foundation
+import KraftBodies
 import KraftDirectory
 import KraftMultiRaft
 
@@ -97,13 +98,16 @@ struct GiveBody: Equatable {
     /// Nil for all keys.
     var borders: [[UInt8]]?
 
+    struct Request: JSONBody {
+        var to: String
+        @OrNull var borders: [String]?
+    }
+
     init(_ body: [UInt8]) throws(HTTPFault) {
-        let fields = try JSONInput.object(body, known: ["to", "borders"])
-        receiver = try fields.group("to")
-        guard let input = fields["borders"], input != .null else { return }
-        guard case .array(let texts) = input else { throw .badRequest("borders: must be a list") }
-        borders = try texts.map { text throws(HTTPFault) in
-            guard case .string(let text) = text, let border = Data(base64Encoded: text) else {
+        let request = try Request(body)
+        receiver = try GroupName(request.to, in: "to")
+        borders = try request.borders?.map { text throws(HTTPFault) in
+            guard let border = Data(base64Encoded: text) else {
                 throw .badRequest("borders: must be base64")
             }
             return Array(border)
@@ -132,21 +136,16 @@ extension Action.Order {
         }
         switch self {
         case .change(_, let change):
-            let additions = change.add.map { addition -> JSON in
-                ["node": .node(addition.node), "kind": .string("\(addition.kind)")]
-            }
-            return (
-                path("members"),
-                ["add": .array(additions), "remove": .array(change.remove.map(JSON.node))]
-            )
-        case .transfer(_, _, let to): return (path("transfer"), ["to": .node(to)])
+            let add = change.add.map { MembersRequest.Addition(node: $0.node, kind: "\($0.kind)") }
+            return (path("members"), MembersRequest(add: add, remove: change.remove).json)
+        case .transfer(_, _, let to): return (path("transfer"), TransferRequest(to: to).json)
         case .split(_, at: nil, into: let new?):
-            return (path("split"), ["name": .string(new.string)])
+            return (path("split"), SplitRequest(at: nil, name: new.string).json)
         case .merge(_, let receiver):
-            return (path("give"), ["to": .string(receiver.string), "borders": .null])
+            return (path("give"), GiveBody.Request(to: receiver.string, borders: nil).json)
         case .move(let part, _, let receiver):
-            let borders = part.borders.map { JSON.string(Data($0).base64EncodedString()) }
-            return (path("give"), ["to": .string(receiver.string), "borders": .array(borders)])
+            let borders = part.borders.map { Data($0).base64EncodedString() }
+            return (path("give"), GiveBody.Request(to: receiver.string, borders: borders).json)
         case .split, .remove, .own, .carve: return nil
         }
     }

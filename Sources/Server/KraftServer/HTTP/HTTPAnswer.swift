@@ -1,3 +1,5 @@
+import KraftBodies
+
 /// The answer to a request.
 public struct HTTPAnswer: Sendable, Equatable {
     public var status = 200
@@ -16,7 +18,7 @@ public struct HTTPAnswer: Sendable, Equatable {
     }
 
     /// What `make` returns, or the answer for its fault.
-    package init(_ make: () async throws(HTTPFault) -> HTTPAnswer) async {
+    public init(_ make: () async throws(HTTPFault) -> HTTPAnswer) async {
         do { self = try await make() } catch { self = .fault(error) }
     }
 
@@ -24,6 +26,10 @@ public struct HTTPAnswer: Sendable, Equatable {
         HTTPAnswer(
             status: status, headers: [Header(name: "Content-Type", value: "application/json")],
             body: Array(json.text.utf8))
+    }
+
+    package static func body(_ body: some JSONBody, status: Int = 200) -> HTTPAnswer {
+        .json(body.json, status: status)
     }
 
     public static func text(_ text: String, contentType: String) -> HTTPAnswer {

@@ -1,4 +1,4 @@
-import Foundation
+import KraftBodies
 import KraftMultiRaft
 
 /// An error answer: its status, its code and the optional fields of the contract.
@@ -83,17 +83,10 @@ public struct HTTPFault: Error, Equatable {
     }
 
     /// The error in another node's answer.
-    package init(passedOn answer: HTTPAnswer) {
+    public init(passedOn answer: HTTPAnswer) {
         self.init(status: answer.status, code: "unavailable", message: "status \(answer.status)")
-        guard let input = try? JSONDecoder().decode(JSONInput.self, from: Data(answer.body)),
-            case .object(let outer) = input, case .object(let error)? = outer["error"]
-        else { return }
-        func text(_ name: String) -> String? {
-            if case .string(let text)? = error[name] { text } else { nil }
-        }
-        code = text("code") ?? code
-        message = text("message") ?? message
-        (leader, group) = (text("leader"), text("group"))
+        guard let error = try? ErrorInfo(answer: answer.body).error else { return }
+        (code, message, leader, group) = (error.code, error.message, error.leader, error.group)
     }
 
     /// The HTTP status for an error code, and the code's name in the contract.
@@ -114,16 +107,17 @@ public struct HTTPFault: Error, Equatable {
     }
 
     var json: JSON {
-        var members: [JSON.Member] = [
-            .init(name: "code", value: .string(code)),
-            .init(name: "message", value: .string(message)),
-        ]
-        if let leader { members.append(.init(name: "leader", value: .string(leader))) }
-        if let group { members.append(.init(name: "group", value: .string(group))) }
-        if let version {
-            members.append(.init(name: "version", value: .unsigned(version.rawValue)))
-        }
-        if let reason { members.append(.init(name: "reason", value: .string(reason.rawValue))) }
-        return ["error": .object(members)]
+        var info = ErrorInfo()
+        (info.error.code, info.error.message) = (code, message)
+        (info.error.leader, info.error.group) = (leader, group)
+        (info.error.version, info.error.reason) = (version?.rawValue, reason?.rawValue)
+        return info.json
+    }
+}
+
+extension JSONBody {
+    /// Reads a request's body.
+    package init(_ body: [UInt8]) throws(HTTPFault) {
+        do { try self.init(request: body) } catch { throw HTTPFault(error.code, error.message) }
     }
 }

@@ -1,6 +1,7 @@
+import KraftBodies
 import KraftMultiRaft
 
-/// The body of requests to join or leave the cluster: `{"node_id","addr","http"}`.
+/// A `RosterRequest` that has been checked.
 struct NodeBody: Equatable {
     var node: NodeID
     /// The address of its peer port.
@@ -11,27 +12,13 @@ struct NodeBody: Equatable {
     static let addressSizeLimitBytes = 256
 
     init(_ body: [UInt8], needsAddress: Bool) throws(HTTPFault) {
-        let fields = try JSONInput.object(body, known: ["node_id", "addr", "http"])
-        guard let number = fields["node_id"] else { throw .badRequest("node_id: missing") }
-        guard let id = number.node else {
-            throw .badRequest("node_id: must be a node's id, from 1")
+        let request = try RosterRequest(body)
+        (node, address, http) = (request.nodeId, request.addr, request.http)
+        for case (let text?, let name) in [(address, "addr"), (http, "http")]
+        where text.utf8.count > NodeBody.addressSizeLimitBytes || !NodeBody.isHostAndPort(text) {
+            throw .badRequest("\(name): must be host:port with a port from 1")
         }
-        node = NodeID(id)
-        address = try NodeBody.address(fields["addr"], "addr")
-        http = try NodeBody.address(fields["http"], "http")
         if needsAddress, address == nil { throw .badRequest("addr: missing") }
-    }
-
-    private static func address(_ input: JSONInput?, _ name: String) throws(HTTPFault) -> String? {
-        switch input {
-        case nil, .null: return nil
-        case .string(let text):
-            guard text.utf8.count <= addressSizeLimitBytes, isHostAndPort(text) else {
-                throw .badRequest("\(name): must be host:port with a port from 1")
-            }
-            return text
-        default: throw .badRequest("\(name): must be a string, host:port")
-        }
     }
 
     private static func isHostAndPort(_ text: String) -> Bool {

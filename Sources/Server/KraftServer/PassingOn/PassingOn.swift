@@ -2,7 +2,7 @@ import KraftMultiRaft
 
 /// Decides which nodes a request is forwarded to, and what the outcome means. `Relay` carries it
 /// out.
-package enum PassingOn {
+enum PassingOn {
     /// The outcome of one attempt.
     enum Delivery: Sendable, Equatable {
         case answered(HTTPAnswer)
@@ -16,7 +16,7 @@ package enum PassingOn {
 
     /// The nodes to ask, the most likely first: `hint`, then those that report having groups. Nodes
     /// that aren't alive are asked only if no others are left.
-    package static func candidates(_ peers: [PeerStatus], hint: NodeID?) -> [NodeID] {
+    static func candidates(_ peers: [PeerStatus], hint: NodeID?) -> [NodeID] {
         let known = peers.filter { !$0.hasLeft && NodeInfo($0.info).http != nil }
         let alive = known.filter(\.isAlive)
         let usable = alive.isEmpty ? known : alive

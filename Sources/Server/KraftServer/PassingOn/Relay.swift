@@ -2,7 +2,7 @@ import KraftMultiRaft
 import Synchronization
 
 /// Forwards requests to other nodes, over the existing connections between peers.
-package final class Relay: Sendable {
+final class Relay: Sendable {
     /// The limit of forwarded requests in flight. Beyond it requests are `overloaded`.
     static let underWayLimit = 1_024
 
@@ -24,7 +24,7 @@ package final class Relay: Sendable {
     /// Forwards a request that this node would answer with `fault`.
     ///
     /// - `group`: the group that the request is about, if it is in the routing.
-    package func pass(
+    func pass(
         _ request: ServerRequest, group: GroupName?, instead fault: HTTPFault,
         deadline: ContinuousClock.Instant
     ) async throws(HTTPFault) -> HTTPAnswer {

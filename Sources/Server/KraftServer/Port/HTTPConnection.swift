@@ -20,7 +20,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// While more received bytes than this wait to be parsed, reading pauses.
     static let inputLimitBytes = 64 << 10
 
-    private let port: HTTPPort
+    let port: HTTPPort
     private let client: Client
     /// The connection's position in the port's table. Reserved until the current request has ended,
     /// even if the client disconnects.

@@ -20,6 +20,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     let loop: EventLoop
     let dispatcher: Dispatcher
     @exclusivity(unchecked) private var table: RouteTable
+    private let book: AddressBook
     private let whenEnded: () -> Void
     private var listener: TCPListener?
     /// Unchecked, like `touched`: accesses can't overlap, and each request makes several.
@@ -40,7 +41,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         whenEnded: @escaping () -> Void
     ) throws(LoopError) {
         (self.driver, loop, self.whenEnded) = (driver, driver.loop, whenEnded)
-        (dispatcher, table) = (server.dispatcher, server.dispatcher.table)
+        (dispatcher, table, book) = (server.dispatcher, server.dispatcher.table, server.book)
         fields = AnswerFields(node: server.kraft.node)
         peers = PeerRequests(driver)
         var limits = TCPListener.Limits()
@@ -58,6 +59,8 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         if table.isIncomplete { table = dispatcher.table }
         return table
     }
+
+    func address(of node: NodeID) -> String? { book.address(of: node, among: driver.peers) }
 
     /// The headers that every answer has.
     var commonFields: [UInt8] { fields.lines(now: loop.now) }

@@ -1,4 +1,4 @@
-import KraftHTTP
+import KraftMultiRaft
 
 /// A request that a route answers on the node's loop, which saves a task and two thread switches.
 ///
@@ -23,6 +23,14 @@ public struct LoopRequest {
     /// `Kraft-`.
     public func withPlainPart<Result>(_ body: (UnsafeRawBufferPointer) -> Result?) -> Result? {
         connection.withPlainPart(body)
+    }
+
+    /// Where a node's HTTP port is; nil if that isn't known.
+    public func address(of node: NodeID) -> String? { connection.port.address(of: node) }
+
+    /// Why the cluster can't use a feature of this format yet; nil if it can.
+    public func objection(to feature: String, of format: FormatVersion) -> KraftError? {
+        connection.port.driver.objection(to: feature, of: format)
     }
 
     public func answer(_ answer: HTTPAnswer) { connection.answer(answer) }

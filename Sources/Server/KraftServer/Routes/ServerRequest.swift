@@ -47,8 +47,8 @@ public struct ServerRequest: Sendable {
         }
     }
 
-    /// A request for another node.
-    package init(
+    /// A request for another node. Set its `deadline`.
+    public init(
         method: String, path: String, parameters: QueryParameters = QueryParameters(),
         headers: [HTTPAnswer.Header] = [], body: [UInt8] = []
     ) {
@@ -78,15 +78,24 @@ public struct ServerRequest: Sendable {
 
     /// The group that the first name in braces stands for. Throws `bad_request` if no group can have that name.
     public func group() throws(HTTPFault) -> GroupName {
-        guard let name = (try? text(at: 0)).flatMap({ GroupName($0) }) else {
-            throw .badRequest(
-                "name: a group's name is 1 to 128 of A-Z a-z 0-9 . _ : - and neither . nor ..")
-        }
-        return name
+        try GroupName((try? text(at: 0)) ?? "", in: "name")
     }
 
-    /// Throws `bad_request` unless the body is empty or an object without fields.
-    func checkNoFields() throws(HTTPFault) { _ = try JSONInput.optionalObject(body, known: []) }
+    /// The body as JSON. Throws `badRequest` with the name of a field that is missing, unknown, repeated, or of
+    /// another type.
+    public func decode<Body: Decodable>(_ type: Body.Type) throws(KraftError) -> Body {
+        try JSON(parsing: body).decode(type)
+    }
+
+    /// Throws `badRequest` unless the body is empty or an object without fields.
+    func checkNoFields() throws(KraftError) {
+        guard case .object(let fields) = body.isEmpty ? [:] : try JSON(parsing: body) else {
+            throw KraftError(.badRequest, "body: must be an object")
+        }
+        if let name = fields.first?.name {
+            throw KraftError(.badRequest, "\(name.prefix(40)): no such field here")
+        }
+    }
 
     // MARK: Passing on
 

@@ -1,3 +1,4 @@
+import KraftBodies
 import KraftDirectory
 import KraftMultiRaft
 
@@ -19,16 +20,13 @@ struct ClusterView {
     static let suspicion = Nanoseconds.seconds(10)
 
     var info: JSON {
-        [
-            "cluster_id": .string(status.clusterID),
-            "local_id": .node(status.node),
-            "member_count": .unsigned(UInt64(memberCount)),
-            "meta_leader": .node(directory?.leader ?? directoryLeader ?? NodeID.none),
-            "epoch": epoch.map { .unsigned($0.rawValue) } ?? .null,
-            "format": .unsigned(UInt64(status.format.rawValue)),
-            "lagging": .array(status.lagging.map(JSON.node)),
-            "members": members,
-        ]
+        var info = ClusterInfo()
+        (info.clusterId, info.localId) = (status.clusterID, status.node.rawValue)
+        (info.memberCount, info.members) = (memberCount, list)
+        info.metaLeader = (directory?.leader ?? directoryLeader)?.number
+        (info.epoch, info.format) = (epoch?.rawValue, Int(status.format.rawValue))
+        info.lagging = status.lagging.map(\.rawValue)
+        return info.json
     }
 
     /// The directory's group, if it is on this node.
@@ -43,63 +41,48 @@ struct ClusterView {
         )
     }
 
-    private func isInMaintenance(_ node: NodeID) -> JSON {
-        .bool(table.node(node)?.mode == .maintenance)
-    }
-
-    private func datacenter(of node: NodeID) -> JSON {
-        guard let name = table.node(node)?.datacenter, !name.isEmpty else { return .null }
-        return .string(name)
-    }
-
     private var memberCount: Int {
         status.peers.count { !$0.hasLeft } + (status.hasLeft ? 0 : 1)
     }
 
     /// All nodes known here, including former members.
-    var members: JSON {
-        var members = [(status.node, own)]
-        members += status.peers.map { ($0.node, member($0)) }
-        return .array(members.sorted { $0.0 < $1.0 }.map(\.1))
+    var members: JSON { list.json }
+
+    private var list: [MemberInfo] { ([own] + status.peers.map(member)).sorted { $0.id < $1.id } }
+
+    private var own: MemberInfo {
+        var info = member(
+            status.node, status.info, held: status.groups.count, led: status.groupsLed)
+        (info.addr, info.http) = (status.advertise ?? status.listen, http)
+        (info.status, info.lastSeenUnixMs) = (
+            status.hasLeft ? "left" : "alive", nowUnixMilliseconds
+        )
+        info.format = Int(FormatVersion.newest.rawValue)
+        return info
     }
 
-    private var own: JSON {
-        let own = internalGroups(on: status.node)
-        return [
-            "id": .node(status.node),
-            "addr": (status.advertise ?? status.listen).map(JSON.string) ?? .null,
-            "http": .string(http),
-            "status": status.hasLeft ? "left" : "alive",
-            "last_seen_unix_ms": .integer(nowUnixMilliseconds),
-            "leads": .unsigned(UInt64(max(0, status.groupsLed - own.led))),
-            "replicas": .unsigned(UInt64(max(0, status.groups.count - own.held))),
-            "maintenance": isInMaintenance(status.node),
-            "datacenter": datacenter(of: status.node),
-            "version": NodeInfo(status.info).version.map(JSON.string) ?? .null,
-            "format": .unsigned(UInt64(FormatVersion.newest.rawValue)),
-        ]
-    }
-
-    private func member(_ peer: PeerStatus) -> JSON {
-        let lastSeen = peer.sinceHeard.map {
+    private func member(_ peer: PeerStatus) -> MemberInfo {
+        var info = member(
+            peer.node, peer.info, held: peer.hasLeft ? 0 : peer.groups,
+            led: peer.isAlive && !peer.hasLeft ? peer.groupsLed : 0)
+        (info.addr, info.http) = (peer.address, NodeInfo(peer.info).http)
+        (info.status, info.format) = (
+            ClusterView.word(for: peer), peer.newestFormat.map { Int($0.rawValue) }
+        )
+        info.lastSeenUnixMs = peer.sinceHeard.map {
             nowUnixMilliseconds - Int64(clamping: $0.rawValue / 1_000_000)
         }
-        let own = internalGroups(on: peer.node)
-        let leads = peer.isAlive && !peer.hasLeft ? peer.groupsLed - own.led : 0
-        let replicas = peer.hasLeft ? 0 : peer.groups - own.held
-        return [
-            "id": .node(peer.node),
-            "addr": .string(peer.address),
-            "http": NodeInfo(peer.info).http.map(JSON.string) ?? .null,
-            "status": .string(ClusterView.word(for: peer)),
-            "last_seen_unix_ms": lastSeen.map(JSON.integer) ?? .null,
-            "leads": .unsigned(UInt64(max(0, leads))),
-            "replicas": .unsigned(UInt64(max(0, replicas))),
-            "maintenance": isInMaintenance(peer.node),
-            "datacenter": datacenter(of: peer.node),
-            "version": NodeInfo(peer.info).version.map(JSON.string) ?? .null,
-            "format": peer.newestFormat.map { .unsigned(UInt64($0.rawValue)) } ?? .null,
-        ]
+        return info
+    }
+
+    private func member(_ node: NodeID, _ told: String, held: Int, led: Int) -> MemberInfo {
+        let (own, record) = (internalGroups(on: node), table.node(node))
+        var info = MemberInfo()
+        (info.id, info.version) = (node.rawValue, NodeInfo(told).version)
+        (info.leads, info.replicas) = (max(0, led - own.led), max(0, held - own.held))
+        info.maintenance = record?.mode == .maintenance
+        info.datacenter = record.flatMap { $0.datacenter.isEmpty ? nil : $0.datacenter }
+        return info
     }
 
     static func word(for peer: PeerStatus) -> String {

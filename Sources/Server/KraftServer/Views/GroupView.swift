@@ -1,3 +1,4 @@
+import KraftBodies
 import KraftMultiRaft
 
 /// A group as `/v1/groups/{name}` shows it.
@@ -9,65 +10,45 @@ struct GroupView {
     var owned: KeyPart?
     /// The datacenter of its clients; nil if nobody has named one.
     var home: String?
+    var keyspace: String?
     /// Lists the exact intervals, which may be many.
     var isDetailed = false
 
     var json: JSON {
         // The digest belongs to its own applied index, read at the same moment.
         let applied = digest?.appliedIndex ?? status.appliedIndex
-        let whole: JSON = [
-            "name": .string(status.name.string),
-            "id": .string(status.id.description),
-            "incarnation": .unsigned(status.incarnation),
-            "epoch": .unsigned(status.epoch.rawValue),
-            "owns": owned.map { .string($0.description) } ?? .null,
-            "state": .string(status.state.rawValue),
-            "role": .string(status.role.rawValue),
-            "term": .unsigned(status.term.rawValue),
-            "leader": .node(status.leader),
-            "commit_index": .unsigned(max(status.commitIndex, applied).rawValue),
-            "applied_index": .unsigned(applied.rawValue),
-            "first_index": .unsigned(status.firstIndex.rawValue),
-            "last_index": .unsigned(max(status.lastIndex, applied).rawValue),
-            "snapshot": status.snapshot.map {
-                [
-                    "index": .unsigned($0.name.position.index.rawValue),
-                    "bytes": .unsigned($0.byteCount),
-                ]
-            } ?? .null,
-            "digest": digest.map { .string(GroupView.hex($0.digest)) } ?? .null,
-            "replicas": .array(replicas),
-            "joint": .bool(status.isJoint),
-            "change": status.change.map {
-                .string(ChangeID(group: status.name, position: $0).description)
-            } ?? .null,
-            "members_committed": .bool(status.isMembershipCommitted),
-            "quiesced": .bool(status.isQuiesced),
-            "home": home.map(JSON.string) ?? .null,
-        ]
-        guard isDetailed, let owned, case .object(let members) = whole else { return whole }
-        return .object(members + [.init(name: "intervals", value: GroupView.intervals(of: owned))])
+        var info = GroupInfo()
+        (info.name, info.id) = (status.name.string, status.id.description)
+        (info.incarnation, info.epoch) = (status.incarnation, status.epoch.rawValue)
+        (info.owns, info.home, info.keyspace) = (owned?.description, home, keyspace)
+        (info.state, info.role) = (status.state.rawValue, status.role.rawValue)
+        (info.term, info.leader) = (status.term.rawValue, status.leader.number)
+        info.commitIndex = max(status.commitIndex, applied).rawValue
+        (info.appliedIndex, info.firstIndex) = (applied.rawValue, status.firstIndex.rawValue)
+        info.lastIndex = max(status.lastIndex, applied).rawValue
+        info.snapshot = status.snapshot.map {
+            SnapshotInfo(index: $0.name.position.index.rawValue, bytes: $0.byteCount)
+        }
+        info.digest = digest.map { GroupView.hex($0.digest) }
+        info.replicas = status.replicas.map { replica in
+            var info = GroupInfo.Replica()
+            (info.node, info.kind) = (replica.node.rawValue, "\(replica.kind)")
+            (info.matchIndex, info.state) = (replica.matchIndex.rawValue, replica.state)
+            return info
+        }
+        info.change = status.change.map { ChangeID(group: status.name, position: $0).description }
+        (info.joint, info.quiesced) = (status.isJoint, status.isQuiesced)
+        info.membersCommitted = status.isMembershipCommitted
+        if isDetailed { info.intervals = owned.map(GroupView.intervals) }
+        return info.json
     }
 
-    /// Keys are percent-encoded, hashes are 16 hex digits.
-    private static func intervals(of part: KeyPart) -> JSON {
-        func text(_ position: [UInt8]) -> JSON {
-            guard part.placement != .key else { return .string(PercentCoding.encode(position)) }
-            return .string(hex(position.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }))
+    private static func intervals(of part: KeyPart) -> [GroupInfo.Interval] {
+        func text(_ position: [UInt8]) -> String {
+            guard part.placement != .key else { return PercentCoding.encode(position) }
+            return hex(position.reduce(UInt64(0)) { $0 << 8 | UInt64($1) })
         }
-        return .array(
-            part.intervals.map { ["start": text($0.start), "end": $0.end.map(text) ?? .null] })
-    }
-
-    private var replicas: [JSON] {
-        status.replicas.map { replica in
-            [
-                "node": .node(replica.node),
-                "kind": .string("\(replica.kind)"),
-                "match_index": .unsigned(replica.matchIndex.rawValue),
-                "state": .string(replica.state),
-            ]
-        }
+        return part.intervals.map { .init(start: text($0.start), end: $0.end.map(text)) }
     }
 
     static func hex(_ number: UInt64) -> String {
@@ -76,9 +57,7 @@ struct GroupView {
     }
 }
 
-extension JSON {
-    /// A node's id; null if there is none.
-    public static func node(_ node: NodeID) -> JSON {
-        node.isNone ? .null : .unsigned(UInt64(node.rawValue))
-    }
+extension NodeID {
+    /// Nil for `none`.
+    var number: UInt32? { isNone ? nil : rawValue }
 }

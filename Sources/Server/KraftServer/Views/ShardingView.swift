@@ -1,4 +1,4 @@
-import Foundation
+import KraftBodies
 import KraftMultiRaft
 
 /// Which group owns which keys, for `/v1/cluster/sharding`.
@@ -28,28 +28,12 @@ struct ShardingView {
         Set(router.owners.map(\.group).filter { groups[$0]?.size == nil })
     }
 
-    /// What another node answers to the same request.
-    fileprivate struct Answer: Decodable {
-        struct Row: Decodable {
-            var name: String
-            var leader: UInt32?
-            var replicas: [UInt32]
-            var keys: Int
-            var bytes: Int
-            var writesPerS: Double
-        }
-
-        var groups: [Row]
-    }
-
     /// Fills in what other nodes say about the missing groups. A group's leader knows best.
     mutating func add(_ answers: [HTTPAnswer]) {
         let wanted = missing
-        let decoder = JSONDecoder()
-        decoder.keyDecodingStrategy = .convertFromSnakeCase
         for answer in answers {
             let node = answer.header(ServerRequest.forwardedHeader)
-            let rows = (try? decoder.decode(Answer.self, from: Data(answer.body)))?.groups ?? []
+            let rows = (try? ShardingInfo(answer: answer.body))?.groups ?? []
             // A node lists no replicas of groups that it doesn't have.
             for row in rows where !row.replicas.isEmpty {
                 guard let name = GroupName(row.name), wanted.contains(name) else { continue }
@@ -62,15 +46,12 @@ struct ShardingView {
     /// A group that owns several ranges or prefixes is listed once for each.
     var json: JSON {
         let parts = router.partsByGroup
-        return [
-            "router": .string(router.kind.rawValue),
-            "whole_keys": .bool(router.hashing == .wholeKeys),
-            "epoch": .unsigned(router.version.rawValue),
-            "groups": .array(router.shares.map { entry($0, parts[$0.group]) }),
-            "imbalance": .number(imbalance),
-            "keyspace": .string(name),
-            "keyspaces": .array(names.map(JSON.string)),
-        ]
+        var info = ShardingInfo()
+        (info.router, info.wholeKeys) = (router.kind.rawValue, router.hashing == .wholeKeys)
+        (info.epoch, info.imbalance) = (router.version.rawValue, imbalance)
+        info.groups = router.shares.map { entry($0, parts[$0.group]) }
+        (info.keyspace, info.keyspaces) = (name, names)
+        return info.json
     }
 
     /// How much larger the largest group is than the mean, in bytes: 0.2 is 20 % more. 0 if all are
@@ -82,43 +63,32 @@ struct ShardingView {
         return Double(largest) * Double(sizes.count) / Double(total) - 1
     }
 
-    private func entry(_ share: Share, _ part: KeyPart?) -> JSON {
-        var members: [JSON.Member] = [.init(name: "name", value: .string(share.group.string))]
-        members += ShardingView.extent(share.extent)
-        let shard = groups[share.group]
-        members += [
-            .init(
-                name: "leader",
-                value: (shard?.leader ?? leader(share.group)).map(JSON.node) ?? .null),
-            .init(name: "replicas", value: .array(shard?.replicas.map(JSON.node) ?? [])),
-            .init(name: "keys", value: .unsigned(UInt64(shard?.size?.keyCount ?? 0))),
-            .init(name: "bytes", value: .unsigned(UInt64(shard?.size?.byteCount ?? 0))),
-            .init(name: "writes_per_s", value: .number(shard?.writesPerSecond ?? 0)),
-            .init(name: "epoch", value: .unsigned(share.epoch.rawValue)),
-            .init(name: "owns", value: part.map { .string($0.description) } ?? .null),
-        ]
-        return .object(members)
-    }
-
-    private static func extent(_ extent: Share.Extent) -> [JSON.Member] {
-        switch extent {
-        case .fraction(let fraction): [.init(name: "ring_share", value: .number(fraction))]
+    private func entry(_ share: Share, _ part: KeyPart?) -> ShardingInfo.Shard {
+        var info = ShardingInfo.Shard()
+        switch share.extent {
+        case .fraction(let fraction): info.ringShare = fraction
         case .range(let start, let end):
-            [
-                .init(name: "start", value: .string(PercentCoding.encode(start))),
-                .init(
-                    name: "end",
-                    value: end.map { .string(PercentCoding.encode($0)) } ?? .null),
-            ]
-        case .prefix(let prefix):
-            [.init(name: "prefix", value: .string(PercentCoding.encode(prefix)))]
-        case .custom: []
+            (info.start, info.end) = (
+                PercentCoding.encode(start), .some(end.map(PercentCoding.encode))
+            )
+        case .prefix(let prefix): info.prefix = PercentCoding.encode(prefix)
+        case .custom: break
         }
+        let shard = groups[share.group]
+        (info.name, info.leader) = (
+            share.group.string, (shard?.leader ?? leader(share.group))?.number
+        )
+        (info.replicas, info.writesPerS) = (
+            shard?.replicas.map(\.rawValue) ?? [], shard?.writesPerSecond ?? 0
+        )
+        (info.keys, info.bytes) = (shard?.size?.keyCount ?? 0, shard?.size?.byteCount ?? 0)
+        (info.epoch, info.owns) = (share.epoch.rawValue, part?.description)
+        return info
     }
 }
 
 extension ShardingView.Shard {
-    fileprivate init(_ row: ShardingView.Answer.Row) {
+    fileprivate init(_ row: ShardingInfo.Shard) {
         leader = row.leader.map { NodeID($0) } ?? .none
         replicas = row.replicas.map { NodeID($0) }
         // A witness shows an empty group.

@@ -1,3 +1,4 @@
+import KraftBodies
 import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
@@ -60,14 +61,17 @@ struct KeyRoutes: Sendable {
 
     private func changeSessions(
         _ name: GroupName, _ work: SessionWork, _ timeout: Duration
-    ) async throws(HTTPFault) -> HTTPAnswer {
+    ) async throws -> HTTPAnswer {
         let keyspace = try store.get()
         do throws(KraftError) {
             _ = try manager.group(name.string, of: KeyValueStore.self)
             try await keyspace.change(work.change, in: name, timeout: timeout)
             return .json([:])
         } catch {
-            throw await .ofGroup(error, name, isRouted: true, server.book)
+            guard error.code == .notFound else { throw error }
+            var fault = HTTPFault.inGroup(name, .unavailable, error.message)
+            fault.elsewhere = .anyHolder
+            throw fault
         }
     }
 
@@ -92,28 +96,25 @@ struct KeyRoutes: Sendable {
 
     private func openSession(
         _ parameters: QueryParameters, _ body: [UInt8], _ deadline: ContinuousClock.Instant
-    ) async throws(HTTPFault) -> HTTPAnswer {
-        let field = try JSONInput.optionalObject(body, known: ["ttl_ms"]).count("ttl_ms")
+    ) async throws -> HTTPAnswer {
+        let field = try SessionRequest(body).ttlMs
         if let field, let other = try parameters.unsigned("ttl_ms"), other != field {
-            throw .badRequest("ttl_ms: given twice, as a parameter and as a field")
+            throw HTTPFault.badRequest("ttl_ms: given twice, as a parameter and as a field")
         }
         _ = try store.get()
         let range = SessionToken.ttlRange
         let ttl =
-            try parameters.unsigned("ttl_ms") ?? field.map { UInt64($0) }
+            try parameters.unsigned("ttl_ms") ?? field
             ?? SessionToken.ttlDefaultMilliseconds
         guard range.contains(ttl) else {
-            throw .badRequest("ttl_ms: must be from \(range.lowerBound) to \(range.upperBound)")
+            throw HTTPFault.badRequest(
+                "ttl_ms: must be from \(range.lowerBound) to \(range.upperBound)")
         }
         guard let prefersBrief = Bool(parameters["brief"] ?? "false") else {
-            throw .badRequest("brief: must be true or false")
+            throw HTTPFault.badRequest("brief: must be true or false")
         }
-        do throws(KraftError) {
-            let token = try await sessions.begin(
-                ttlMilliseconds: ttl, prefersBrief: prefersBrief, deadline: deadline)
-            return .json(token.json, status: 201)
-        } catch {
-            throw await server.book.fault(error)
-        }
+        let token = try await sessions.begin(
+            ttlMilliseconds: ttl, prefersBrief: prefersBrief, deadline: deadline)
+        return .json(token.json, status: 201)
     }
 }

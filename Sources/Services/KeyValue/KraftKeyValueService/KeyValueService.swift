@@ -1,5 +1,4 @@
 import KraftKeyValue
-import KraftLoop
 import KraftMultiRaft
 import KraftServer
 import Synchronization
@@ -23,6 +22,16 @@ public final class KeyValueService: KraftService {
         (self.kraft, self.router, self.redis) = (kraft, router, redis)
     }
 
+    /// Whether a group holds keys of the store. Those may have any name, unless it is that of one of Kraft's own groups
+    /// or of a group in a keyspace of the other services: `accounts.2` or `accounts.2.5` for `accounts`.
+    public static func owns(_ group: GroupName, beside others: [any KraftService]) -> Bool {
+        let parts = group.string.split(separator: ".", omittingEmptySubsequences: false)
+        let isNumbered =
+            parts.count > 1 && parts.dropFirst().allSatisfy { $0.allSatisfy(\.isNumber) }
+        let isOthers = isNumbered && others.contains { $0.keyspaces.contains(String(parts[0])) }
+        return !isOthers && !group.string.hasPrefix("kraft.")
+    }
+
     /// Sets the cluster's routing, if this node didn't know it when it started.
     public func settle(_ router: Router) async throws(KraftError) {
         store.settle(
@@ -39,19 +48,13 @@ public final class KeyValueService: KraftService {
     public func start(on server: KraftServer) async throws -> [HTTPRoute] {
         defer { started.continuation.finish() }
         if let router { try await settle(router) }
-        let sessions = SessionKeeper(manager: kraft, store: store, relay: server.relay)
-        let made = await kraft.onDriver { [store] driver in
-            KeyRoutes(server: server, store: store, loop: KeyLoop(driver, server, store, sessions))
-        }
-        guard let made else { throw KraftError(.unavailable, "the node is not running") }
+        let made = KeyRoutes(
+            server: server, store: store, loop: KeyLoop(store, SessionKeeper(server, store)))
         var address: String?
         if let redis {
-            address = try await server.open(redis) { driver, address throws(LoopError) in
-                let port = try RedisPort(
-                    driver, node: server.kraft.node, made.store,
-                    listen: address)
-                return (port, port.boundPort)
-            }.address
+            address = try await server.listen(on: redis) {
+                RedisPort($0, node: server.kraft.node, made.store)
+            }
         }
         running.withLock { $0 = (made, address) }
         return made.routes

@@ -106,7 +106,7 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
     override func failed(_ error: KraftError) {
         guard let job = current.take() else { return }
         guard error.code != .notFound else { return job.request.runTask() }
-        job.request.answer(.fault(.ofKey(error, address: loop.address(of:))))
+        job.request.answer(.fault(.ofKey(error, address: job.request.address(of:))))
     }
 
     private func answer(_ job: Open, _ answer: HTTPAnswer) {

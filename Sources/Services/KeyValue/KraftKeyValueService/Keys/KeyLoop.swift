@@ -7,17 +7,12 @@ import KraftServer
 /// `@unchecked Sendable`: loop-confined.
 final class KeyLoop: @unchecked Sendable {
     let sessions: SessionKeeper
-    private let driver: NodeDriver
-    private let server: KraftServer
     private let store: StoreKeyspace
     /// By the requests' places. Unchecked: accesses can't overlap, and each request makes several.
     @exclusivity(unchecked) private var jobs: [KeyJob] = []
 
-    init(
-        _ driver: NodeDriver, _ server: KraftServer, _ store: StoreKeyspace,
-        _ sessions: SessionKeeper
-    ) {
-        (self.driver, self.server, self.store, self.sessions) = (driver, server, store, sessions)
+    init(_ store: StoreKeyspace, _ sessions: SessionKeeper) {
+        (self.store, self.sessions) = (store, sessions)
     }
 
     /// Returns false if another node must be asked over HTTP.
@@ -33,16 +28,14 @@ final class KeyLoop: @unchecked Sendable {
             return true
         }
         let call = try KeyCall(action, request.whole)
-        if case .guardedWrite = call.work, let objection = driver.objectionToGuards {
+        if case .guardedWrite = call.work,
+            let objection = request.objection(
+                to: "this use of If-Match or If-None-Match", of: FormatVersion(4))
+        {
             throw HTTPFault(objection) { _ in nil }
         }
         if call.request.isForwarded { job.staysHere = true }
         job.start(call.work, request, call.session, call.preconditions, in: keyspace)
         return true
-    }
-
-    func address(of node: NodeID) -> String? {
-        node == server.kraft.node
-            ? server.book.own : AddressBook.address(of: node, among: driver.peers)
     }
 }

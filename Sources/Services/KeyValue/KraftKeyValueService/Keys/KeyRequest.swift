@@ -145,13 +145,6 @@ enum KeyRequest: Equatable {
     }
 }
 
-extension NodeDriver {
-    /// Why no `GuardedCommand` may be proposed or forwarded yet; nil if it may.
-    var objectionToGuards: KraftError? {
-        objection(to: "this use of If-Match or If-None-Match", of: FormatVersion(4))
-    }
-}
-
 extension HTTPAnswer {
     /// The answer to a write whose reply is still encoded.
     init(_ reply: UnsafeRawBufferPointer, group: GroupName, index: LogIndex) {

@@ -1,3 +1,4 @@
+import KraftBodies
 import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
@@ -106,9 +107,9 @@ extension HTTPAnswer {
     /// The version that the answer to a request about a key names.
     fileprivate var keyVersion: LogIndex? {
         if let text = header("Kraft-Version") { return UInt64(text).map { LogIndex($0) } }
-        guard case .object(var fields)? = try? JSONInput(body) else { return nil }
-        if case .object(let error)? = fields["error"] { fields = error }
-        return fields["version"]?.integer.flatMap { UInt64(exactly: $0) }.map { LogIndex($0) }
+        let version =
+            (try? ErrorInfo(answer: body))?.error.version ?? (try? WriteInfo(answer: body))?.version
+        return version.map { LogIndex($0) }
     }
 
     mutating func addTag(_ version: LogIndex) {

@@ -1,4 +1,5 @@
 import Foundation
+import KraftBodies
 import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
@@ -104,31 +105,23 @@ struct ScanRequest: Equatable {
 
     func answer(_ items: [KeyScan.Item], next: [UInt8]?) throws(HTTPFault) -> HTTPAnswer {
         var items = items[...]
-        var rest = JSON.null
-        if let next { rest = .string(try continuation(at: next, after: &items)) }
-        var found: [JSON] = []
-        found.reserveCapacity(items.count)
-        for item in items {
+        var rest: String?
+        if let next { rest = try continuation(at: next, after: &items) }
+        let found = items.map { item in
             // One binary key or value must not cost the others their text.
-            let (key, isKeyBinary) = json(item.key)
-            let (value, isValueBinary) = json(item.value)
-            var fields: [JSON.Member] = [
-                .init(name: "key", value: key), .init(name: "value", value: value),
-                .init(name: "version", value: .unsigned(item.version.rawValue)),
-            ]
-            if isKeyBinary { fields.append(.init(name: "key_encoding", value: "base64")) }
-            if isValueBinary { fields.append(.init(name: "encoding", value: "base64")) }
-            found.append(.object(fields))
+            var info = ScanInfo.Item()
+            (info.key, info.keyEncoding) = text(item.key)
+            (info.value, info.encoding) = text(item.value)
+            info.version = item.version.rawValue
+            return info
         }
-        return .json(["items": .array(found), "next": rest])
+        return .body(ScanInfo(items: found, next: rest))
     }
 
-    /// Also says whether it is base64 although text was asked for.
-    private func json(_ bytes: [UInt8]) -> (JSON, isBinary: Bool) {
-        if !isBase64, let text = String(validating: bytes, as: UTF8.self) {
-            return (.string(text), false)
-        }
-        return (.string(Data(bytes).base64EncodedString()), !isBase64)
+    /// Also says if it is base64 although text was asked for.
+    private func text(_ bytes: [UInt8]) -> (String, encoding: String?) {
+        if !isBase64, let text = String(validating: bytes, as: UTF8.self) { return (text, nil) }
+        return (Data(bytes).base64EncodedString(), isBase64 ? nil : "base64")
     }
 
     /// The `start` with which a client goes on at a key. If no text leads there, items are left for the next answer.

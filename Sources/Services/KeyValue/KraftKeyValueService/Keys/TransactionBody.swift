@@ -1,4 +1,5 @@
 import Foundation
+import KraftBodies
 import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
@@ -14,99 +15,43 @@ struct TransactionBody {
         case "base64": isBase64 = true
         default: throw .badRequest("encoding: must be text or base64")
         }
-        try TransactionBody.checkLength(of: body)
-        let fields = try JSONInput.object(body, known: ["conditions", "writes"])
-        for (place, item) in try TransactionBody.list(fields, "conditions").enumerated() {
-            let name = "conditions[\(place)]"
-            let condition = try item.object(name, known: ["key", "version"])
-            guard let number = condition["version"]?.integer, let version = UInt64(exactly: number)
-            else { throw .badRequest("\(name).version: must be a whole number from 0 on") }
-            transaction.require(
-                try TransactionBody.key(condition, name, isBase64), version: LogIndex(version))
+        func bytes(_ text: String, _ name: @autoclosure () -> String) throws(HTTPFault) -> [UInt8] {
+            guard isBase64 else { return Array(text.utf8) }
+            guard let data = Data(base64Encoded: text) else {
+                throw .badRequest("\(name()): must be base64, as encoding=base64 says")
+            }
+            return Array(data)
         }
-        for (place, item) in try TransactionBody.list(fields, "writes").enumerated() {
-            transaction.add(try TransactionBody.command(item, "writes[\(place)]", isBase64))
+        func key(_ text: String, _ name: @autoclosure () -> String) throws(HTTPFault)
+            -> KeyValueStore.Key
+        {
+            guard let key = KeyValueStore.Key(try bytes(text, "\(name()).key")) else {
+                throw .badRequest(
+                    "\(name()).key: must be 1 to \(KeyValueStore.keySizeLimitBytes) bytes")
+            }
+            return key
+        }
+        let request = try TransactionRequest(body)
+        for (place, condition) in (request.conditions ?? []).enumerated() {
+            transaction.require(
+                try key(condition.key, "conditions[\(place)]"), version: LogIndex(condition.version)
+            )
+        }
+        for (place, write) in (request.writes ?? []).enumerated() {
+            switch (write.put, write.delete, write.increment) {
+            case (let put?, nil, nil):
+                let value = try bytes(put.value, "writes[\(place)].put.value")
+                transaction.add(.put(try key(put.key, "writes[\(place)].put"), value: value))
+            case (nil, let delete?, nil):
+                transaction.add(.delete(try key(delete.key, "writes[\(place)].delete")))
+            case (nil, nil, let increment?):
+                transaction.add(
+                    .increment(
+                        try key(increment.key, "writes[\(place)].increment"), by: increment.by))
+            default: throw .badRequest("writes[\(place)]: must be one of put, delete and increment")
+            }
         }
         guard !transaction.isEmpty else { throw .badRequest("writes: nothing to do") }
-    }
-
-    /// Values in JSON need far more memory and time than their bytes. So they are counted before they are
-    /// read, at least roughly.
-    private static func checkLength(of body: [UInt8]) throws(HTTPFault) {
-        var (count, isText, isEscaped) = (0, false, false)
-        for byte in body {
-            if isEscaped {
-                isEscaped = false
-                continue
-            }
-            switch byte {
-            // The decoder would also accept UTF-16, where this search would be wrong.
-            case 0: throw JSONInput.notUTF8
-            case UInt8(ascii: "\\"): isEscaped = isText
-            case UInt8(ascii: "\""): isText.toggle()
-            case UInt8(ascii: ","), UInt8(ascii: "{"), UInt8(ascii: "["): if !isText { count += 1 }
-            default: break
-            }
-        }
-        // A part has about four.
-        guard count <= 16 * Transaction.partLimit else {
-            throw .tooLarge("a transaction has at most \(Transaction.partLimit) parts")
-        }
-    }
-
-    private static func list(
-        _ fields: [String: JSONInput], _ name: String
-    ) throws(HTTPFault) -> [JSONInput] {
-        switch fields[name] {
-        case nil, .null: return []
-        case .array(let items): return items
-        default: throw .badRequest("\(name): must be a list")
-        }
-    }
-
-    private static func command(
-        _ item: JSONInput, _ name: String, _ isBase64: Bool
-    ) throws(HTTPFault) -> KeyValueStore.Command {
-        let kinds = try item.object(name, known: ["put", "delete", "increment"])
-        guard kinds.count == 1, let (kind, input) = kinds.first else {
-            throw .badRequest("\(name): must be one of put, delete and increment")
-        }
-        let name = "\(name).\(kind)"
-        switch kind {
-        case "put":
-            let fields = try input.object(name, known: ["key", "value"])
-            let value = try bytes(fields["value"], "\(name).value", isBase64)
-            return .put(try key(fields, name, isBase64), value: value)
-        case "delete":
-            return .delete(try key(try input.object(name, known: ["key"]), name, isBase64))
-        default:
-            let fields = try input.object(name, known: ["key", "by"])
-            guard let by = (fields["by"] ?? .number(1)).integer else {
-                throw .badRequest("\(name).by: must be a signed 64-bit whole number")
-            }
-            return .increment(try key(fields, name, isBase64), by: by)
-        }
-    }
-
-    private static func key(
-        _ fields: [String: JSONInput], _ name: String, _ isBase64: Bool
-    ) throws(HTTPFault) -> KeyValueStore.Key {
-        let bytes = try bytes(fields["key"], "\(name).key", isBase64)
-        guard let key = KeyValueStore.Key(bytes) else {
-            throw .badRequest("\(name).key: must be 1 to \(KeyValueStore.keySizeLimitBytes) bytes")
-        }
-        return key
-    }
-
-    private static func bytes(
-        _ input: JSONInput?, _ name: String, _ isBase64: Bool
-    ) throws(HTTPFault) -> [UInt8] {
-        guard case .string(let text)? = input else { throw .badRequest("\(name): must be a text") }
-        guard isBase64 else { return Array(text.utf8) }
-        guard let data = Data(base64Encoded: text) else {
-            throw .badRequest("\(name): must be base64, as encoding=base64 says")
-        }
-        return Array(data)
     }
 
     // MARK: Answers
@@ -117,7 +62,7 @@ struct TransactionBody {
         case .committed:
             let digits = String(id, radix: 16)
             let text = String(repeating: "0", count: 16 - digits.count) + digits
-            return .json(["txn": .string(text), "committed": true])
+            return .body(TransactionInfo(txn: text))
         case .refused(.condition(let place, let actual)):
             var fault = HTTPFault(
                 .conflict,

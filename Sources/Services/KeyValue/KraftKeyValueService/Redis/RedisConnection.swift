@@ -1,10 +1,10 @@
 import KraftKeyValue
-import KraftLoop
 import KraftMultiRaft
 import KraftRedis
+import KraftServer
 
 /// One client of the Redis port. Loop-confined.
-final class RedisConnection: TCPConnectionDelegate {
+final class RedisConnection: PortClient {
     /// A command that isn't complete may have this size without a share of the port's memory.
     private static let freeInputBytes = 64 << 10
 
@@ -12,7 +12,7 @@ final class RedisConnection: TCPConnectionDelegate {
         "ERR unavailable a transaction has locked the key for too long"
 
     private let port: RedisPort
-    private let socket: TCPConnection
+    private let socket: PortSocket
     /// The connection's position in the port's table. Reserved until the current run has ended,
     /// even if the client disconnects.
     let place: Int
@@ -47,7 +47,7 @@ final class RedisConnection: TCPConnectionDelegate {
     /// Has output for the next `flush`.
     var isTouched = false
 
-    init(_ port: RedisPort, _ socket: TCPConnection, place: Int, number: Int64) {
+    init(_ port: RedisPort, _ socket: PortSocket, place: Int, number: Int64) {
         (self.port, self.socket, self.place, self.number) = (port, socket, place, number)
         lastRead = port.loop.now
     }
@@ -87,22 +87,20 @@ final class RedisConnection: TCPConnectionDelegate {
         port.touch(self)
     }
 
-    func connected(_ connection: TCPConnection) {}
-
-    func received(_ connection: TCPConnection, _ bytes: UnsafeRawBufferPointer) {
+    func received(_ bytes: UnsafeRawBufferPointer) {
         lastRead = port.loop.now
         stream.receive(bytes)
         advance()
     }
 
-    func ended(_ connection: TCPConnection) {
+    func inputEnded() {
         hasInputEnded = true
         port.touch(self)
     }
 
-    func wrote(_ connection: TCPConnection, _ owner: AnyObject) { port.touch(self) }
+    func wrote() { port.touch(self) }
 
-    func closed(_ connection: TCPConnection, _ error: LoopError) { close() }
+    func closed() { close() }
 
     func close() {
         guard !isClosed else { return }
@@ -184,7 +182,7 @@ final class RedisConnection: TCPConnectionDelegate {
         if isWaitingForRouting { return true }
         guard port.routing == nil, port.mayLearnRouting else { return false }
         isWaitingForRouting = true
-        port.delays.add(RedisPort.pauseMilliseconds) { [self] in
+        port.loop.after(milliseconds: RedisPort.pauseMilliseconds) { [self] in
             isWaitingForRouting = false
             port.touch(self)
         }

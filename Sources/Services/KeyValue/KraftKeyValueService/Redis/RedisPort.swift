@@ -1,5 +1,4 @@
 import KraftKeyValue
-import KraftLoop
 import KraftMultiRaft
 import KraftRedis
 import KraftRouting
@@ -7,9 +6,7 @@ import KraftServer
 
 /// The Redis port, on the node's own loop. All commands that arrive in one turn of the loop are
 /// proposed together, and each connection gets its answers with one system call.
-///
-/// `@unchecked Sendable`: loop-confined; other threads only pass it to the loop.
-final class RedisPort: LoopServer, @unchecked Sendable {
+final class RedisPort: PortHandler {
     /// How long a command may take.
     static let timeout = Nanoseconds(.milliseconds(QueryParameters.timeoutDefaultMilliseconds))
     /// A client that reads nothing of its answers for this long is disconnected. Idle clients may
@@ -18,28 +15,23 @@ final class RedisPort: LoopServer, @unchecked Sendable {
     /// While the port is full, clients that have sent no command this long after connecting are
     /// disconnected, to make room for new ones.
     static let silenceLimitNanoseconds: UInt64 = 1_000_000_000
-    private static let sweepIntervalMilliseconds: UInt64 = 5_000
     /// Before a call is started again whose keys have moved.
     static let pauseMilliseconds: UInt64 = 5
     /// Commands on all keys refresh the routing if it is older than this.
     private static let routingAgeNanoseconds: UInt64 = 100_000_000
-    private static let endPatienceNanoseconds: UInt64 = 1_000_000_000
     /// How stale the state may be that a client with `READONLY` scans.
     private static let stalenessLimit = Duration.seconds(3_600)
     /// Further clients are told that there are too many. The rest of the connections is for that.
     private static let clientLimit = KraftServer.connectionLimit * 15 / 16
 
-    let driver: NodeDriver
-    let loop: EventLoop
+    let loop: ServicePort
     private let node: NodeID
     private let store: StoreKeyspace
-    private var listener: TCPListener?
     /// Unchecked, like `touched` and `turnRouter`: accesses can't overlap, and each request makes
     /// several.
     @exclusivity(unchecked) private var connections: [RedisConnection?] = []
     private var freePlaces: [Int] = []
     @exclusivity(unchecked) private var touched: [RedisConnection] = []
-    private var sweeper: LoopTimer?
     /// The routing for this turn, if it was needed.
     @exclusivity(unchecked) private var turnRouter: KraftRouting.Router?
     /// The groups that had keys at this version of the routing.
@@ -50,37 +42,17 @@ final class RedisPort: LoopServer, @unchecked Sendable {
     /// The clients may be idle for hours.
     var memory = BodyBudget(limitBytes: KraftServer.bodyBudgetBytes)
     @exclusivity(unchecked) var unread = UnreadAnswers()
-    let delays: Delays
     /// The number of connections so far.
     private var acceptedCount: Int64 = 0
     private let openedAt: UInt64
 
-    /// Throws if it can't listen on the address.
-    init(
-        _ driver: NodeDriver, node: NodeID, _ store: StoreKeyspace, listen address: NetworkAddress
-    ) throws(LoopError) {
-        (self.driver, self.node, self.store, loop) = (driver, node, store, driver.loop)
-        (delays, openedAt) = (Delays(driver.loop), driver.loop.now)
-        var limits = TCPListener.Limits()
-        limits.connections = KraftServer.connectionLimit
-        limits.letsWait = true
-        listener = try TCPListener(loop, address, limits: limits) { [unowned self] socket in
-            accept(socket)
-        }
-        _ = driver.add(self)
+    init(_ loop: ServicePort, node: NodeID, _ store: StoreKeyspace) {
+        (self.loop, self.node, self.store, openedAt) = (loop, node, store, loop.now)
     }
-
-    var boundPort: UInt16 { listener?.bound.port ?? 0 }
 
     // MARK: Connections
 
-    private func accept(_ socket: TCPConnection) -> any TCPConnectionDelegate {
-        socket.staysHalfOpen = true
-        if sweeper == nil {
-            sweeper = LoopTimer(loop, everyMilliseconds: RedisPort.sweepIntervalMilliseconds) {
-                [unowned self] in sweep()
-            }
-        }
+    func accept(_ socket: PortSocket) -> any PortClient {
         let place = freePlaces.popLast() ?? connections.count
         if place == connections.count { connections.append(nil) }
         acceptedCount += 1
@@ -111,17 +83,14 @@ final class RedisPort: LoopServer, @unchecked Sendable {
         return silent != nil
     }
 
-    private func sweep() {
+    func sweep() -> Bool {
         for connection in connections { connection?.closeIfStuck(now: loop.now) }
-        if listener?.hasWaiting == true {
+        if loop.hasWaiting {
             for connection in connections where connection?.isSilent(now: loop.now) == true {
                 connection?.close()
             }
         }
-        if freePlaces.count == connections.count {
-            sweeper?.stop()
-            sweeper = nil
-        }
+        return connectionCount > 0
     }
 
     func touch(_ connection: RedisConnection) {
@@ -173,7 +142,7 @@ final class RedisPort: LoopServer, @unchecked Sendable {
 
     /// Whether the routing may still be unknown only because the node has just started.
     var mayLearnRouting: Bool {
-        driver.acceptsRequests && loop.now - openedAt < UInt64(RedisPort.timeout.rawValue)
+        loop.isServing && loop.now - openedAt < UInt64(RedisPort.timeout.rawValue)
     }
     /// While this stays the same, so do the groups' numbers.
     var routing: Epoch? { router?.version }
@@ -221,23 +190,14 @@ final class RedisPort: LoopServer, @unchecked Sendable {
 
     func facts(for connection: RedisConnection) -> RedisFacts {
         RedisFacts(
-            time: driver.clusterTime, connection: connection.number,
+            time: loop.clusterTime, connection: connection.number,
             connectionCount: connectionCount,
             information: [
                 ("kraft_node", "\(node)"), ("kraft_groups", "\(groups?.numbers.count ?? 0)"),
             ])
     }
 
-    // MARK: LoopServer
-
-    func completed(
-        _ token: RequestToken, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
-    ) {}
-
-    func readReady(_ token: RequestToken, _ slot: GroupSlot) {}
-
-    func received(_ message: [UInt8], from node: NodeID) {}
-    func disconnected(from node: NodeID) {}
+    // MARK: Turns, and the end
 
     func turnEnds() {
         while !touched.isEmpty {
@@ -248,28 +208,10 @@ final class RedisPort: LoopServer, @unchecked Sendable {
         turnRouter = nil
     }
 
-    /// All calls have ended by now.
-    func abandoned() { turnEnds() }
-
-    // MARK: The end
-
-    func end(then: @escaping () -> Void) {
+    func stop() {
         isStopping = true
-        listener?.close()
         for connection in connections where connection?.isOwing == false { connection?.close() }
-        turnEnds()
-        let limit = loop.now + RedisPort.endPatienceNanoseconds
-        var isOver = false
-        var timer: LoopTimer?
-        func look() {
-            let isOwing = connections.contains { $0?.isOwing == true }
-            guard !isOver, !isOwing || EventLoop.clock >= limit else { return }
-            isOver = true
-            timer?.stop()
-            sweeper?.stop()
-            then()
-        }
-        timer = LoopTimer(loop, everyMilliseconds: 10) { look() }
-        look()
     }
+
+    var isOwing: Bool { connections.contains { $0?.isOwing == true } }
 }

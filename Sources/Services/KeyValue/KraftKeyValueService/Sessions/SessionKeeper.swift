@@ -18,9 +18,8 @@ final class SessionKeeper: Sendable {
     /// After a group had no room for a session, the next ones are brief for this long without asking.
     private static let pauseWhenFull: Duration = .seconds(1)
 
-    private let manager: KraftMultiRaft
+    private let server: KraftServer
     private let store: StoreKeyspace
-    private let relay: Relay
     private let state = Mutex(State())
     private let wakeUps = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
 
@@ -32,10 +31,8 @@ final class SessionKeeper: Sendable {
         var isStopped = false
     }
 
-    init(manager: KraftMultiRaft, store: StoreKeyspace, relay: Relay) {
-        self.manager = manager
-        self.store = store
-        self.relay = relay
+    init(_ server: KraftServer, _ store: StoreKeyspace) {
+        (self.server, self.store) = (server, store)
     }
 
     /// Those that have keys. When others get some, they get the sessions, too.
@@ -69,7 +66,7 @@ final class SessionKeeper: Sendable {
 
     private func brief(ttlMilliseconds: UInt64) async -> SessionToken? {
         guard ttlMilliseconds <= SessionToken.ttlDefaultMilliseconds else { return nil }
-        return await manager.sessionBirth().map { SessionToken(brief: .random(), born: $0) }
+        return await server.kraft.sessionBirth().map { SessionToken(brief: .random(), born: $0) }
     }
 
     /// Opens one session in all groups. If one group fails, the session can't be used.
@@ -127,14 +124,14 @@ final class SessionKeeper: Sendable {
     private func passOn(
         _ work: SessionWork, to name: GroupName, timeout: Duration
     ) async throws(KraftError) {
-        let request = ServerRequest(
+        var request = ServerRequest(
             method: "POST", path: "/v1/groups/\(PercentCoding.encode(name.string.utf8))/sessions",
-            parameters: QueryParameters(), body: Array(work.json.text.utf8))
+            body: Array(work.json.text.utf8))
+        request.deadline += timeout
         var fault = HTTPFault.inGroup(name, .unavailable, "no such group on this node")
         fault.elsewhere = .anyHolder
         do throws(HTTPFault) {
-            let answer = try await relay.pass(
-                request, group: name, instead: fault, deadline: .now + timeout)
+            let answer = try await server.passingOn(request) { [fault] in throw fault }
             guard answer.status != 200 else { return }
             fault = HTTPFault(passedOn: answer)
         } catch {

@@ -1,3 +1,4 @@
+import KraftBodies
 import KraftMultiRaft
 import KraftServer
 
@@ -20,10 +21,9 @@ struct SessionToken: Hashable, Sendable {
 
     /// What `POST /v1/sessions` answers.
     var json: JSON {
-        guard birth != nil else {
-            return ["session": .string(text), "ttl_ms": .unsigned(ttlMilliseconds)]
-        }
-        return ["session": .string(text), "ttl_ms": .unsigned(ttlMilliseconds), "brief": true]
+        var info = SessionInfo()
+        (info.session, info.ttlMs, info.brief) = (text, ttlMilliseconds, birth == nil ? nil : true)
+        return info.json
     }
 
     init(id: SessionID, ttlMilliseconds: UInt64) {

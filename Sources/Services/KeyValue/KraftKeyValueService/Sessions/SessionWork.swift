@@ -1,3 +1,4 @@
+import KraftBodies
 import KraftMultiRaft
 import KraftServer
 
@@ -8,16 +9,16 @@ enum SessionWork: Equatable, Sendable {
     case touch([SessionID])
     case close(SessionID)
 
+    private struct Request: JSONBody { var open: String?, touch: [String]?, close: String? }
+
     init(_ body: [UInt8]) throws(HTTPFault) {
-        let fields = try JSONInput.object(body, known: ["open", "touch", "close"])
-        if case .string(let text)? = fields["open"], let token = SessionToken(text) {
+        let request = try Request(body)
+        if let token = request.open.flatMap({ SessionToken($0) }) {
             self = .open(token)
-        } else if case .string(let text)? = fields["close"], let id = SessionWork.id(text) {
+        } else if let id = request.close.flatMap(SessionWork.id) {
             self = .close(id)
-        } else if case .array(let items)? = fields["touch"] {
-            let ids = items.compactMap { item in
-                if case .string(let text) = item { SessionWork.id(text) } else { nil }
-            }
+        } else if let items = request.touch {
+            let ids = items.compactMap(SessionWork.id)
             guard ids.count == items.count else { throw .badRequest("touch: must be sessions") }
             self = .touch(ids)
         } else {
@@ -31,9 +32,9 @@ enum SessionWork: Equatable, Sendable {
 
     var json: JSON {
         switch self {
-        case .open(let token): ["open": .string(token.text)]
-        case .touch(let ids): ["touch": .array(ids.map { .string("\($0)") })]
-        case .close(let id): ["close": .string("\(id)")]
+        case .open(let token): Request(open: token.text).json
+        case .touch(let ids): Request(touch: ids.map { "\($0)" }).json
+        case .close(let id): Request(close: "\(id)").json
         }
     }
 

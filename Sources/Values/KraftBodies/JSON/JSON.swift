@@ -1,4 +1,4 @@
-/// A JSON document to be written. Objects keep their order, and 64-bit integers all their digits.
+/// A JSON document. Objects keep their order, and 64-bit integers all their digits.
 public enum JSON: Sendable, Equatable {
     case null
     case bool(Bool)

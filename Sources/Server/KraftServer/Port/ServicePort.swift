@@ -1,0 +1,142 @@
+import KraftLoop
+import KraftMultiRaft
+
+/// Speaks a service's own protocol on a port. All calls come on the node's loop, and must not block.
+public protocol PortHandler: AnyObject {
+    /// Returns who gets the events of a new connection.
+    func accept(_ socket: PortSocket) -> any PortClient
+    /// All requests of this turn of the loop have been handled. Send their answers now, in one piece for each client.
+    func turnEnds()
+    /// Called every five seconds after a connection was accepted, until it returns false. For clients that are stuck.
+    func sweep() -> Bool
+    /// The node has shut down, and no more connections are accepted.
+    func stop()
+    /// Whether answers are still unsent. After `stop`, the node waits up to a second for them.
+    var isOwing: Bool { get }
+}
+
+/// Gets the events of one connection, on the node's loop.
+public protocol PortClient: AnyObject {
+    /// The bytes are valid only during the call.
+    func received(_ bytes: UnsafeRawBufferPointer)
+    /// The other side sends no more, but may still wait for answers.
+    func inputEnded()
+    /// Bytes that had to wait have been sent.
+    func wrote()
+    /// The connection was lost.
+    func closed()
+}
+
+/// A connection of a service's port. Use it only on the node's loop.
+public struct PortSocket {
+    fileprivate let connection: TCPConnection
+
+    /// The bytes that the kernel hasn't taken yet. Nothing limits them, so stop answering while they are many.
+    public var queuedBytes: Int { connection.queuedBytes }
+    /// The bytes that haven't reached the other side yet. Costs a system call.
+    public var unsentBytes: Int { connection.unsentBytes }
+
+    public func send(_ bytes: UnsafeRawBufferPointer) { connection.send(bytes) }
+    /// Pauses or resumes `received`.
+    public func setReading(_ isReading: Bool) { connection.setReading(isReading) }
+    public func close() { connection.close() }
+}
+
+/// A port that a service has opened with ``KraftServer/listen(on:_:)``. Use it only on the node's loop.
+public final class ServicePort {
+    private static let sweepIntervalMilliseconds: UInt64 = 5_000
+    private static let endPatienceNanoseconds: UInt64 = 1_000_000_000
+
+    private let driver: NodeDriver
+    private let loop: EventLoop
+    private let delays: Delays
+    private var listener: TCPListener?
+    private var sweeper: LoopTimer?
+
+    private init(_ driver: NodeDriver) {
+        (self.driver, loop, delays) = (driver, driver.loop, Delays(driver.loop))
+    }
+
+    /// When this turn of the loop began, in nanoseconds of a monotonic clock.
+    public var now: UInt64 { loop.now }
+    /// About what the clocks of the groups show.
+    public var clusterTime: GroupTime { driver.clusterTime }
+    /// False once the node shuts down or its disk has failed.
+    public var isServing: Bool { driver.acceptsRequests }
+    /// Whether clients wait because the port has ``KraftServer/connectionLimit`` connections.
+    public var hasWaiting: Bool { listener?.hasWaiting == true }
+
+    /// Calls `then` once, and never before this call returns.
+    public func after(milliseconds: UInt64, then: @escaping () -> Void) {
+        delays.add(milliseconds, then: then)
+    }
+
+    /// Returns the number of the port.
+    static func open(
+        _ driver: NodeDriver, _ address: NetworkAddress, _ make: (ServicePort) -> any PortHandler
+    ) throws(LoopError) -> UInt16 {
+        let port = ServicePort(driver)
+        let server = Server(port, make(port))
+        var limits = TCPListener.Limits()
+        (limits.connections, limits.letsWait) = (KraftServer.connectionLimit, true)
+        port.listener = try TCPListener(driver.loop, address, limits: limits) { [unowned server] in
+            server.accept($0)
+        }
+        _ = driver.add(server)
+        return port.listener?.bound.port ?? 0
+    }
+
+    private final class Server: LoopServer {
+        let port: ServicePort
+        let handler: any PortHandler
+
+        init(_ port: ServicePort, _ handler: any PortHandler) {
+            (self.port, self.handler) = (port, handler)
+        }
+
+        func accept(_ connection: TCPConnection) -> any TCPConnectionDelegate {
+            connection.staysHalfOpen = true
+            if port.sweeper == nil {
+                port.sweeper = LoopTimer(port.loop, everyMilliseconds: sweepIntervalMilliseconds) {
+                    [unowned self] in
+                    if !handler.sweep() { port.sweeper.take()?.stop() }
+                }
+            }
+            return Events(handler.accept(PortSocket(connection: connection)))
+        }
+
+        func completed(_: RequestToken, _: Completion.Outcome, reply: UnsafeRawBufferPointer) {}
+        func readReady(_: RequestToken, _: GroupSlot) {}
+        func received(_ message: [UInt8], from node: NodeID) {}
+        func disconnected(from node: NodeID) {}
+        func turnEnds() { handler.turnEnds() }
+        func abandoned() { handler.turnEnds() }
+
+        func end(then: @escaping () -> Void) {
+            port.listener?.close()
+            port.sweeper.take()?.stop()
+            handler.stop()
+            handler.turnEnds()
+            guard handler.isOwing else { return then() }
+            let limit = port.now + endPatienceNanoseconds
+            port.sweeper = LoopTimer(port.loop, everyMilliseconds: 10) { [self] in
+                guard !handler.isOwing || EventLoop.clock >= limit, let timer = port.sweeper.take()
+                else { return }
+                timer.stop()
+                then()
+            }
+        }
+    }
+
+    private final class Events: TCPConnectionDelegate {
+        let client: any PortClient
+
+        init(_ client: any PortClient) { self.client = client }
+
+        func connected(_: TCPConnection) {}
+        func received(_: TCPConnection, _ bytes: UnsafeRawBufferPointer) { client.received(bytes) }
+        func ended(_: TCPConnection) { client.inputEnded() }
+        func wrote(_: TCPConnection, _: AnyObject) { client.wrote() }
+        func closed(_: TCPConnection, _: LoopError) { client.closed() }
+    }
+}

@@ -1,0 +1,125 @@
+import RaftCore
+
+/// `/v1/groups/{name}/transfer`.
+package struct TransferRequest: JSONBody {
+    /// Released clients may send other fields.
+    package static var refusesOtherFields: Bool { false }
+
+    package var to: NodeID
+    package init(to: NodeID) { self.to = to }
+}
+
+/// `/v1/groups/{name}/elect`.
+package struct ElectRequest: JSONBody {
+    package static var mayBeMissing: Bool { true }
+
+    package var node: NodeID?
+    package init(node: NodeID?) { self.node = node }
+}
+
+/// `/v1/groups/{name}/members`.
+package struct MembersRequest: JSONBody {
+    package struct Addition: JSONBody {
+        package var node: NodeID
+        /// `voter` if there is none.
+        package var kind: String?
+        package init(node: NodeID, kind: String) { (self.node, self.kind) = (node, kind) }
+    }
+
+    package var add: [Addition]?
+    package var remove: [NodeID]?
+    package init(add: [Addition], remove: [NodeID]) { (self.add, self.remove) = (add, remove) }
+}
+
+/// `/v1/groups/{name}/replication`.
+package struct ReplicationRequest: JSONBody {
+    package var copies: Int
+    package init(copies: Int) { self.copies = copies }
+}
+
+/// `/v1/groups/{name}/split`.
+package struct SplitRequest: JSONBody {
+    package static var mayBeMissing: Bool { true }
+
+    package var at: String?
+    package var name: String?
+    package init(at: String?, name: String?) { (self.at, self.name) = (at, name) }
+}
+
+/// `/v1/groups/{name}/merge`.
+package struct MergeRequest: JSONBody {
+    package var with: String
+    package init(with: String) { self.with = with }
+}
+
+/// `/v1/groups/{name}/move`.
+package struct MoveRequest: JSONBody {
+    package var start: String?
+    package var end: String?
+    package var to: String
+    package init(start: String?, end: String?, to: String) {
+        (self.start, self.end, self.to) = (start, end, to)
+    }
+}
+
+/// `/v1/cluster/join`, `/leave` and `/drain`.
+package struct RosterRequest: JSONBody {
+    package var nodeId: NodeID
+    package var addr: String?
+    package var http: String?
+    package init(_ node: NodeID, addr: String? = nil) { (nodeId, self.addr) = (node, addr) }
+}
+
+/// `/v1/cluster/maintenance`.
+package struct MaintenanceRequest: JSONBody {
+    package var nodeId: NodeID
+    package var enabled: Bool
+    package init(_ node: NodeID, enabled: Bool) { (nodeId, self.enabled) = (node, enabled) }
+}
+
+/// `/v1/cluster/migrations`.
+package struct MigrationRequest: JSONBody {
+    package var group: String
+    package var from: NodeID
+    package var to: NodeID
+    package init(group: String, from: NodeID, to: NodeID) {
+        (self.group, self.from, self.to) = (group, from, to)
+    }
+}
+
+/// `POST /v1/groups`.
+package struct NewGroupRequest: JSONBody {
+    package var name: String
+    package var start: String?
+    package var end: String?
+    package var prefix: String?
+    package var replicas: [NodeID]?
+    package init(name: String) { self.name = name }
+}
+
+/// `/v1/groups/{name}/home`.
+package struct HomeRequest: JSONBody {
+    /// Null takes the home away, so the field must be there.
+    @OrNull package var datacenter: String?
+    package init(datacenter: String?) { self.datacenter = datacenter }
+
+    package init(from decoder: any Decoder) throws {
+        datacenter = try decoder.container(keyedBy: CodingKeys.self).decode(
+            String?.self, forKey: .datacenter)
+    }
+}
+
+/// `/v1/cluster/policy`, and its answer. A request leaves out what stays as it is.
+package struct PolicyRequest: JSONBody {
+    package var balancing: Bool?
+    package var replaceAfterMs: UInt64?
+    package var replaceInMaintenanceAfterMs: UInt64?
+    package var migrationsAtOnce: UInt64?
+    package var migrationBytesPerSecond: UInt64?
+    package var dividing: Bool?
+    package var splitSizeBytes: UInt64?
+    package var splitLoadPercent: UInt64?
+    package var leastSplitLoad: UInt64?
+    package var mergeAfterMs: UInt64?
+    package init() {}
+}

@@ -1,0 +1,159 @@
+import KraftBase
+
+extension JSON {
+    /// Reads a document in UTF-8. Throws `badRequest` if it isn't one, is nested far too deeply, or has a field twice.
+    ///
+    /// - `valueLimit`: throws `tooLarge` if there are more values. They need far more memory than their bytes.
+    public init(parsing bytes: [UInt8], valueLimit: Int = .max) throws(KraftError) {
+        var parser = JSONParser(rest: bytes[...], valuesLeft: valueLimit)
+        // Some editors begin a file with a byte order mark.
+        _ = parser.skip("\u{FEFF}")
+        self = try parser.value()
+        guard parser.peek() == nil else { throw parser.invalid }
+    }
+}
+
+private struct JSONParser {
+    private static let depthLimit = 32
+
+    var rest: ArraySlice<UInt8>
+    var valuesLeft: Int
+    /// Leads to the value that is being read: the names of fields, and places in lists.
+    var path: [(name: String?, place: Int)] = []
+
+    var invalid: KraftError {
+        let words = rest.contains(0) ? " in UTF-8: it has a zero byte" : ""
+        return KraftError(.badRequest, "body: not valid JSON\(words)")
+    }
+
+    /// The next byte that isn't white space.
+    mutating func peek() -> Unicode.Scalar? {
+        while let byte = rest.first, byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 {
+            rest.removeFirst()
+        }
+        return rest.first.map { Unicode.Scalar($0) }
+    }
+
+    mutating func skip(_ text: String) -> Bool {
+        guard rest.starts(with: text.utf8) else { return false }
+        rest.removeFirst(text.utf8.count)
+        return true
+    }
+
+    mutating func value() throws(KraftError) -> JSON {
+        guard valuesLeft > 0 else { throw KraftError(.tooLarge, "body: has too many values") }
+        valuesLeft -= 1
+        guard path.count <= JSONParser.depthLimit else {
+            throw KraftError(.badRequest, "body: nested more than \(JSONParser.depthLimit) deep")
+        }
+        switch peek() {
+        case "{": return try object()
+        case "[":
+            var items: [JSON] = []
+            while try hasMore(before: "]", isFirst: items.isEmpty) {
+                path.append((nil, items.count))
+                items.append(try value())
+                path.removeLast()
+            }
+            return .array(items)
+        case "\"": return .string(try string())
+        case "n" where skip("null"): return .null
+        case "t" where skip("true"): return .bool(true)
+        case "f" where skip("false"): return .bool(false)
+        default: return try number()
+        }
+    }
+
+    /// Reads up to the next item of a list or object, or past its end. A comma may follow the last item.
+    private mutating func hasMore(before end: Unicode.Scalar, isFirst: Bool) throws(KraftError)
+        -> Bool
+    {
+        guard isFirst || peek() == "," || peek() == end else { throw invalid }
+        if isFirst || peek() == "," { rest.removeFirst() }
+        guard peek() == end else { return true }
+        rest.removeFirst()
+        return false
+    }
+
+    private mutating func object() throws(KraftError) -> JSON {
+        var members: [JSON.Member] = []
+        var names = Set<String>()  // ordered: only looked up
+        while try hasMore(before: "}", isFirst: members.isEmpty) {
+            let name = try string()
+            path.append((name, 0))
+            guard names.insert(name).inserted else {
+                let steps = path.map { step in
+                    step.name.map { ".\($0.prefix(40))" } ?? "[\(step.place)]"
+                }
+                let field = steps.joined().dropFirst(path[0].name == nil ? 0 : 1).suffix(200)
+                throw KraftError(.badRequest, "\(field): given twice")
+            }
+            guard peek() == ":", skip(":") else { throw invalid }
+            members.append(.init(name: name, value: try value()))
+            path.removeLast()
+        }
+        return .object(members)
+    }
+
+    private mutating func string() throws(KraftError) -> String {
+        guard skip("\"") else { throw invalid }
+        var bytes: [UInt8] = []
+        while true {
+            let plain = rest.prefix { $0 >= 0x20 && $0 != 0x22 && $0 != 0x5C }
+            bytes += plain
+            rest.removeFirst(plain.count)
+            if skip("\"") { break }
+            guard skip("\\"), let scalar = escape() else { throw invalid }
+            bytes += scalar.utf8
+        }
+        guard let text = String(validating: bytes, as: UTF8.self) else { throw invalid }
+        return text
+    }
+
+    private mutating func escape() -> Unicode.Scalar? {
+        switch rest.popFirst().map({ Unicode.Scalar($0) }) {
+        case let same? where same == "\"" || same == "\\" || same == "/": return same
+        case "b": return "\u{8}"
+        case "f": return "\u{C}"
+        case "n": return "\n"
+        case "r": return "\r"
+        case "t": return "\t"
+        case "u":
+            guard let high = hexDigits() else { return nil }
+            guard (0xD800..<0xDC00).contains(high) else { return Unicode.Scalar(high) }
+            guard skip("\\u"), let low = hexDigits(), (0xDC00..<0xE000).contains(low) else {
+                return nil
+            }
+            return Unicode.Scalar(0x10000 + (high - 0xD800) << 10 + (low - 0xDC00))
+        default: return nil
+        }
+    }
+
+    private mutating func hexDigits() -> UInt32? {
+        // A sign is below "0".
+        guard rest.count >= 4, rest[rest.startIndex] >= 0x30 else { return nil }
+        defer { rest.removeFirst(4) }
+        return UInt32(String(decoding: rest.prefix(4), as: UTF8.self), radix: 16)
+    }
+
+    private mutating func number() throws(KraftError) -> JSON {
+        let whole = rest
+        _ = skip("-")
+        guard skip("0") || skipDigits(), !skip(".") || skipDigits() else { throw invalid }
+        if skip("e") || skip("E") {
+            _ = skip("+") || skip("-")
+            guard skipDigits() else { throw invalid }
+        }
+        let text = String(decoding: whole[..<rest.startIndex], as: UTF8.self)
+        if let integer = Int64(text) { return .integer(integer) }
+        if let unsigned = UInt64(text) { return .unsigned(unsigned) }
+        guard let number = Double(text), number.isFinite else { throw invalid }
+        return .number(number)
+    }
+
+    private mutating func skipDigits() -> Bool {
+        let count = rest.prefix { (0x30...0x39).contains($0) }.count
+        rest.removeFirst(count)
+        return count > 0
+    }
+}

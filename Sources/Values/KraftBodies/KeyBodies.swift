@@ -1,0 +1,99 @@
+import KraftBase
+
+/// The answer to a write of one key. It has the fields that its kind of write has.
+package struct WriteInfo: JSONBody {
+    package var group: String?
+    package var index: UInt64?
+    package var version: UInt64?
+    package var existed: Bool?
+    package var length: UInt64?
+    package var value: Int64?
+    package var set: Bool?
+    package init() {}
+}
+
+/// `GET /v1/kv`.
+package struct ScanInfo: JSONBody {
+    package struct Item: JSONBody {
+        package var key = ""
+        package var value = ""
+        package var version: UInt64 = 0
+        /// `base64` if the key or the value is in that, although text was asked for.
+        package var keyEncoding: String?
+        package var encoding: String?
+        package init() {}
+    }
+
+    package var items: [Item]
+    @OrNull package var next: String?
+    package init(items: [Item], next: String?) { (self.items, self.next) = (items, next) }
+}
+
+/// `POST /v1/sessions`.
+package struct SessionRequest: JSONBody {
+    package static var mayBeMissing: Bool { true }
+
+    package var ttlMs: UInt64?
+}
+
+package struct SessionInfo: JSONBody {
+    package var session = ""
+    package var ttlMs: UInt64?
+    package var brief: Bool?
+    package init() {}
+}
+
+/// `POST /v1/txn`.
+package struct TransactionRequest: JSONBody {
+    /// A part has about four.
+    package static var valueLimit: Int { 16 * Transaction.partLimit }
+
+    package struct Condition: JSONBody {
+        package var key: String
+        package var version: UInt64
+        package init(key: String, version: UInt64) { (self.key, self.version) = (key, version) }
+    }
+
+    package struct Put: JSONBody {
+        package var key: String
+        package var value: String
+    }
+
+    package struct Delete: JSONBody { package var key: String }
+
+    package struct Increment: JSONBody {
+        package var key: String
+        package var by: Int64
+    }
+
+    /// Has exactly one of the three.
+    package struct Write: JSONBody {
+        package var put: Put?
+        package var delete: Delete?
+        package var increment: Increment?
+        package init(put key: String, _ value: String) { put = Put(key: key, value: value) }
+        package init(delete key: String) { delete = Delete(key: key) }
+        package init(increment key: String, by: Int64) { increment = Increment(key: key, by: by) }
+    }
+
+    package var conditions: [Condition]?
+    package var writes: [Write]?
+    package init(conditions: [Condition], writes: [Write]) {
+        (self.conditions, self.writes) = (conditions, writes)
+    }
+}
+
+extension TransactionRequest.Increment {
+    /// `by` is 1 if it is left out. Null is refused: the client has probably lost its number.
+    package init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        key = try fields.decode(String.self, forKey: .key)
+        by = fields.contains(.by) ? try fields.decode(Int64.self, forKey: .by) : 1
+    }
+}
+
+package struct TransactionInfo: JSONBody {
+    package var txn: String?
+    package var committed = true
+    package init(txn: String) { self.txn = txn }
+}
