@@ -126,6 +126,8 @@ module ~ /^import / {
 
     if (module ~ /^(CLibuv|CKraftUV)$/ && target != "KraftLoop")
         fail("libuv", "only KraftLoop imports " module)
+    else if (module == "KraftLoop" && path ~ /^Sources\/Services\//)
+        fail("libuv", "a service opens its ports with KraftServer.listen, not with " module)
     else if (target != "" && is_ours(module) && !reaches(target, module))
         fail("import-direction", target " must not import " module)
     else if (isValue && !is_ours(module) && !is_value_library(module))

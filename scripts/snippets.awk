@@ -47,7 +47,8 @@ function finish_block(    shown, text) {
 function finish_file() {
     if (body != "") printf "%s%s", imports, body >(out "/snippets-" ++files ".swift")
     body = hidden = ""
-    imports = "import KraftClient\nimport KraftKeyValue\nimport Kraft\nimport KraftTestKit\n"
+    imports = "import KraftClient\nimport KraftKeyValue\nimport Kraft\nimport KraftTestKit\n" \
+        "import KraftServer\n"
     isHidden = isCode = 0
 }
 

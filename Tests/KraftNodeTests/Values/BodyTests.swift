@@ -63,7 +63,7 @@ import Testing
         }
     }
 
-    @Test func `whatever is read means the same to Foundation`() throws {
+    @Test func `whatever is read means the same to Foundation`() {
         let samples = [
             BodyTests.order, #"["\u00e9\ud83d\ude00\/\b\f\r\t\\\"",true,false,null,{},[]]"#,
             " [ -0 , 1.5e+3 , 18446744073709551615 , 1E-2 ] ",
@@ -84,7 +84,7 @@ import Testing
             return try? JSONDecoder().decode(Texts.self, from: Data(bytes)).all
         }
         var readCount = 0
-        try FuzzRounds(4_000, environment: ProcessInfo.processInfo.environment).run { mutator in
+        FuzzRounds(4_000, environment: ProcessInfo.processInfo.environment).run { mutator in
             var bytes = mutator.random.pick(samples)
             mutator.mutate(&bytes, others: samples)
             guard let json = try? JSON(parsing: bytes) else { return }
