@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import KraftBodies
 import KraftHTTPClient
+import KraftHarness
 import KraftKeyValueService
 import KraftMultiRaft
 import KraftServer
@@ -76,7 +77,8 @@ private struct Poll: KraftService {
         _ body: (KraftMultiRaft, String) async throws -> Void
     ) async throws {
         var configuration = KraftConfiguration(
-            node: node, dataDirectory: "\(folder)/\(node)", listen: "127.0.0.1:0")
+            node: node, dataDirectory: "\(folder)/\(node)",
+            listen: "127.0.0.1:\(FreePorts.find(1)[0])")
         configuration.join = join.map { [$0] } ?? []
         configuration.logger.logLevel = .error
         let kraft = try KraftMultiRaft(configuration)
