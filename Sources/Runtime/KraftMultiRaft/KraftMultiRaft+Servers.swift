@@ -45,6 +45,19 @@ extension KraftMultiRaft {
         keyspaces.host(named: name).flatMap { $0.isAdopted ? nil : $0.backups }
     }
 
+    /// Updates a keyspace's table with what the groups on the other nodes say about their keys.
+    package func learnFromOthers(_ table: KeyspaceTable, timeout: Duration) async {
+        let request = KeyspaceRequest(table.firstGroups[0], .claims, timeout: timeout)
+        await withTaskGroup { tasks in
+            for node in await livingPeers() {
+                tasks.addTask {
+                    guard case .done(let bytes) = await self.ask(node, request) else { return }
+                    _ = try? table.learn(bytes.withUnsafeBytes { [Claim](bytes: $0) })
+                }
+            }
+        }
+    }
+
     /// Sets parts of the node's info, which is taken for a list like `a=1;b=2`. Nil removes a part.
     /// Throws `configuration` if the result is longer than 256 bytes.
     package func amendInfo(_ parts: KeyValuePairs<String, String?>) async throws(KraftError) {

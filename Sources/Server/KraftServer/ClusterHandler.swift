@@ -99,6 +99,12 @@ final class ClusterHandler: Sendable {
             throw fault
         }
         let groups = await manager.status().groups
+        // Without a directory, a node learns of a split elsewhere only when one of its requests meets it.
+        if !request.isForwarded, table.division != nil,
+            !Set(table.claims.map(\.group)).isSubset(of: groups.map(\.name))
+        {
+            await manager.learnFromOthers(table, timeout: min(request.timeout / 4, .seconds(1)))
+        }
         let (rates, sizes) = (await readRates(), await manager.stateSizes(of: groups.map(\.name)))
         var view = ShardingView(router: table.router, groups: [:], leader: manager.keyspaces.leader)
         for group in groups {
