@@ -29,17 +29,6 @@ extension KraftMultiRaft {
         return sizes
     }
 
-    /// Takes over what groups say about their keys. Returns false if nothing is new.
-    @discardableResult
-    package func learn(_ claims: [Claim]) -> Bool {
-        let tables = keyspaces.tables
-        // A keyspace whose groups may have any name gets those that fit no other.
-        let others = claims.filter { claim in
-            !tables.contains { $0.division != nil && $0.contains(claim.group) }
-        }
-        return tables.count { (try? $0.learn($0.division == nil ? others : claims)) == true } > 0
-    }
-
     /// This node's share in backups of a keyspace that `keyspace` has opened.
     package func backups(ofKeyspace name: String) -> BackupService? {
         keyspaces.host(named: name).flatMap { $0.isAdopted ? nil : $0.backups }
