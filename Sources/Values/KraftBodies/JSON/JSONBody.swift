@@ -20,7 +20,7 @@ extension JSONBody {
     package init(request bytes: [UInt8]) throws(KraftError) {
         let json: JSON =
             bytes.isEmpty && Self.mayBeMissing
-            ? [:] : try JSON(parsing: bytes, valueLimit: Self.valueLimit)
+            ? .object([]) : try JSON(parsing: bytes, valueLimit: Self.valueLimit)
         self = try JSONReader(json, isSnakeCase: true, isStrict: Self.refusesOtherFields).whole()
     }
 

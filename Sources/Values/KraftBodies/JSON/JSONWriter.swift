@@ -2,7 +2,7 @@
 final class JSONWriter: Encoder, SingleValueEncodingContainer {
     private let isSnakeCase: Bool
     /// A scalar, or an empty object or list that says what `parts` are.
-    private var content: JSON = [:]
+    private var content = JSON.object([])
     private var parts: [(name: String, writer: JSONWriter)] = []
 
     init(isSnakeCase: Bool) { self.isSnakeCase = isSnakeCase }
