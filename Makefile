@@ -107,7 +107,7 @@ lint: ## checks format, imports, purity of the values, scripts, and that all mut
 
 format: ## formats the Swift sources in place
 	@swift format -i --parallel --recursive Package.swift Sources Tests/*Tests Tests/BugHunting \
-		Benchmarks $(wildcard Examples/*/Package.swift Examples/*/Sources Examples/*/Tests)
+		Benchmarks $(wildcard Examples/*/*.swift Examples/*/Sources Examples/*/Tests)
 
 releases: build ## checks that the programs and data of earlier releases still work
 	@scripts/setup jq python3
