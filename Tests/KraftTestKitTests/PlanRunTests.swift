@@ -4,8 +4,10 @@ import Testing
 @Suite struct PlanRunTests {
     private static let count: UInt64 = _isDebugAssertConfiguration() ? 2 : 50
     /// Seeds that failed once: members that caught up from the log were given up again and again; a replica
-    /// that never got its group's first state wasn't told that the group had gone on without it.
-    private static let former: [UInt64] = [1322, 1466, 5226]
+    /// that never got its group's first state wasn't told that the group had gone on without it; a migration
+    /// waited for a node that had left; a founder never created its replica; a plan outlived its number of
+    /// copies; a keyspace with a lost group couldn't be deleted.
+    private static let former: [UInt64] = [1322, 1466, 5226, 708, 71, 130, 211]
 
     @Test func `a cluster arranges itself although the directory's leader is killed at each step`()
     {

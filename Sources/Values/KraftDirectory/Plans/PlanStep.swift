@@ -253,9 +253,10 @@ extension Directory {
             return progress(of: new, in: group)
         }
         if let new, new.kind != .learner, old == nil {
-            guard let node = reports.node(from), node.silence == nil, node.holds(name) else {
-                return .done
-            }
+            // A node that has left reports no more, so its last report may be out of date.
+            guard let node = reports.node(from), node.silence == nil, node.holds(name),
+                table.node(from)?.mode != .left
+            else { return .done }
             return .wait(.cleanup, for: "node \(from) to delete its replica")
         }
         guard let old else { return .fail("node \(from) has no replica of \(name)") }
