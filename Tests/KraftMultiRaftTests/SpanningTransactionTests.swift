@@ -45,6 +45,26 @@ struct SpanningTransactionTests {
         }
     }
 
+    @Test func `a transaction that is repeated while its node shuts down ends`() async throws {
+        try await TestCluster.with(nodes: 1) { cluster in
+            let (cash, _) = try await open(try await cluster.start(1))
+            let end = Flag()
+            await withTaskGroup { tasks in
+                for _ in 0..<4 {
+                    tasks.addTask {
+                        while !end.isSet { _ = try? await cash.transaction([.init(account: "x")]) }
+                    }
+                }
+                await cluster.stop(1)
+                end.set()
+            }
+            let error = await #expect(throws: KraftError.self) {
+                try await cash.transaction([.init(account: "x")])
+            }
+            #expect(error?.code == .unavailable)
+        }
+    }
+
     /// A coordinator locks `x` in `debts`, perhaps commits in `cash`, and dies.
     private func abandon(
         isCommitted: Bool, _ cash: Keyspace<Accounts>, _ debts: Keyspace<Accounts>

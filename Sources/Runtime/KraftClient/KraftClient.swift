@@ -1,5 +1,6 @@
 import KraftKeyspaces
 import KraftLoop
+import Synchronization
 
 /// Uses the keyspaces of a cluster from a program outside it.
 ///
@@ -19,6 +20,7 @@ import KraftLoop
 public final class KraftClient: Sendable {
     private let nodes: ClientNodes
     private let caller: Caller
+    private let tables = Mutex([String: KeyspaceTable]())
 
     /// Connects to nothing yet.
     ///
@@ -71,12 +73,23 @@ public final class KraftClient: Sendable {
                     guard let division else {
                         throw KraftError(.unavailable, "node \(node) has a newer version")
                     }
-                    return Keyspace(try KeyspaceTable(name, division, owner: caller), caller)
+                    return Keyspace(try table(name, division), caller)
                 } catch {
                     failure = error.knownToHaveNoEffect
                 }
             }
             try await pause.wait(after: failure, deadline: deadline)
+        }
+    }
+
+    /// All handles of a keyspace share one table, unless it was created again with other borders.
+    private func table(_ name: String, _ division: KeyDivision) throws(KraftError) -> KeyspaceTable
+    {
+        let fresh = try KeyspaceTable(name, division, owner: nodes)
+        return tables.withLock { tables in
+            if let known = tables[name], known.beganLike(fresh) { return known }
+            tables.updateValue(fresh, forKey: name)?.close()
+            return fresh
         }
     }
 

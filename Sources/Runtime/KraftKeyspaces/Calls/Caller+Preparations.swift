@@ -64,7 +64,7 @@ extension Caller {
         }
         guard contact.sessions.hasRoom else {
             let reason = "too many commands are on their way to the group"
-            pause(call, or: KraftError(.overloaded, reason, group: contact.name))
+            recover(call, from: KraftError(.overloaded, reason, group: contact.name))
             return false
         }
         let start = network.sessionStart(in: contact)

@@ -16,9 +16,12 @@ public final class LoopKeyspace: Sendable {
         caller.network.execute(job)
     }
 
-    /// Calls `then` once, to the nearest two milliseconds, and never before this call returns.
-    public func after(_ pause: Duration, _ then: @escaping () -> Void) {
+    /// Calls `then` once, to the nearest two milliseconds, or earlier if the node ends. Returns false instead once the
+    /// node has stopped serving.
+    public func after(_ pause: Duration, _ then: @escaping () -> Void) -> Bool {
+        guard caller.network.obstacleToCalls == nil else { return false }
         caller.network.after(pause, then)
+        return true
     }
 
     // MARK: Routing
@@ -103,7 +106,7 @@ public final class LoopKeyspace: Sendable {
     // MARK: Transactions
 
     /// Carries out a transaction. If others are in the way or the routing changes, tries again until the timeout.
-    /// `then` is called once, and never before this call returns.
+    /// `then` is called once.
     ///
     /// - `session`: in which it takes effect once, however often it is carried out.
     public func carryOut(

@@ -33,12 +33,13 @@ final class TransactionRun {
     }
 
     /// - `isPatient`: whether groups that are unavailable or overloaded are asked again until the deadline.
+    /// - `then`: called once; before this call returns if there is nothing to do, or it is refused.
     func start(
         timeout: Nanoseconds, isPatient: Bool, then: @escaping (Transaction.Outcome) -> Void
     ) {
         guard objection == nil, coordinator.home != nil else {
             let outcome = objection.map { Transaction.Outcome.failed($0) }
-            return caller.network.after(.zero) { then(outcome ?? .committed(replies: [])) }
+            return then(outcome ?? .committed(replies: []))
         }
         (deadline, self.isPatient, self.then) = (caller.network.now + timeout, isPatient, then)
         caller.transactions.count += 1

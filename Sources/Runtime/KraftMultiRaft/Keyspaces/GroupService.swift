@@ -42,6 +42,10 @@ final class GroupService: LoopServer, @unchecked Sendable {
         guard let box = driver.groups[group.slot]?.box, host(of: group)?.holds(box) == true else {
             return .absent
         }
+        // Other nodes can answer queries sooner than a state that is being restored.
+        if box.readiness != .ready, driver.peersSeen.values.contains(where: \.isAlive) {
+            return .witness
+        }
         if driver.groups[group.slot]?.leader == node { return .leader }
         return driver.engine.holdsData(GroupSlot(rawValue: group.slot)) ? .follower : .witness
     }

@@ -203,6 +203,8 @@ final class RedisConnection: PortClient {
             return stream.fail(
                 call: call, "ERR unavailable this node has not learned the routing yet")
         }
+        startDepth += 1
+        defer { startDepth -= 1 }
         if var transaction = stream.calls[call].transaction {
             // Fewer replies always fit.
             if transaction.steps.count > 3 { transaction.needsReplies = true }
@@ -211,8 +213,6 @@ final class RedisConnection: PortClient {
         while jobs.count <= call { jobs.append(RedisJob(self, number: jobs.count)) }
         // Otherwise the call is divided, so that one locked key doesn't hold up the others.
         jobs[call].waitsForLocks = timeout != nil || stream.calls[call].isSingle
-        startDepth += 1
-        defer { startDepth -= 1 }
         let hasBegun = port.start(
             stream.calls[call], kind, in: group, isLocal: stream.allowsLocalReads,
             timeout: timeout ?? RedisPort.timeout, jobs[call])
@@ -223,10 +223,11 @@ final class RedisConnection: PortClient {
     private func follow(_ call: Int) {
         guard port.loop.now - runStart < RedisPort.timeout.rawValue, let keyspace = port.keyspace
         else { return giveUp(call) }
-        keyspace.after(.milliseconds(RedisPort.pauseMilliseconds)) { [self] in
+        let isWaiting = keyspace.after(.milliseconds(RedisPort.pauseMilliseconds)) { [self] in
             startRest(of: call)
             callEnded()
         }
+        if !isWaiting { stream.fail(call: call, "ERR unavailable the node is shutting down") }
     }
 
     /// Starts those commands of a call that haven't ended, or as many of them as `divide` has left.
