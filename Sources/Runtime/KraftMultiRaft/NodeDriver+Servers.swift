@@ -68,27 +68,6 @@ extension NodeDriver {
             deadline: deadline, now: now)
     }
 
-    /// The group with this name, if its state machine is an `S` and can be used now.
-    package func slot<S: StateMachine & Sendable>(
-        of name: GroupName, holding type: S.Type
-    ) -> GroupSlot? {
-        guard let slot = engine.slot(of: name), engine.holdsData(slot),
-            slot.rawValue < groups.count,
-            let box = groups[slot.rawValue]?.box as? TypedMachineBox<S>, box.readiness == .ready
-        else { return nil }
-        return slot
-    }
-
-    /// Calls `body` with a group's state machine as it is now. Nil if it can't be used now or isn't an
-    /// `S`.
-    package func withMachine<S: StateMachine & Sendable, Result>(
-        of slot: GroupSlot, _ type: S.Type, _ body: (borrowing S) -> Result
-    ) -> Result? {
-        guard let box = groups[slot.rawValue]?.box as? TypedMachineBox<S>, box.readiness == .ready
-        else { return nil }
-        return box.withMachine(body)
-    }
-
     /// Why the cluster can't use a feature of this format yet; nil if it can.
     package func objection(to feature: String, of format: FormatVersion) -> KraftError? {
         do throws(KraftError) { try engine.require(format, for: feature) } catch { return error }
