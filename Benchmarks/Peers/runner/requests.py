@@ -26,11 +26,13 @@ class Requests:
     kind: str
     pipeline: int
     target: float = 0
+    groups: int = 1
 
     @property
     def words(self):
         pipeline = f", -P {self.pipeline}" if self.pipeline > 1 else ""
-        return f"{self.kind}, {CLIENTS} clients{pipeline}"
+        groups = f", {self.groups} groups" if self.groups > 1 else ""
+        return f"{self.kind}, {CLIENTS} clients{pipeline}{groups}"
 
 
 @dataclass(frozen=True)
