@@ -58,6 +58,29 @@ struct PlacementTests {
         }
     }
 
+    @Test("a node that was down while its keyspace was deleted takes no write into the old group")
+    func missedDeletion() async throws {
+        try await TestCluster.with(nodes: 3) { cluster in
+            func start(_ node: NodeID) async throws -> KraftMultiRaft {
+                try await cluster.start(node) { $0.placement = .automatic }
+            }
+            func open(_ kraft: KraftMultiRaft) async throws -> Keyspace<Balances> {
+                try await kraft.keyspace("drafts", .range(borders: []), copies: 1) { Balances() }
+            }
+            let patience = Duration.seconds(60)
+            let (one, two, _) = (try await start(1), try await start(2), try await start(3))
+            _ = try await open(one).propose(.init(account: "ada", amount: 5), timeout: patience)
+            await cluster.stop(1)
+            try await two.deleteKeyspace("drafts", timeout: patience).wait(timeout: patience)
+
+            let again = try await cluster.start(1) {
+                ($0.placement, $0.requestTimeout) = (.automatic, patience)
+            }
+            let drafts = try await open(again)
+            #expect(try await drafts.propose(.init(account: "ada", amount: 1)) == 1)
+        }
+    }
+
     @Test("has the same plans without placement, through a node that has none of the groups")
     func manual() async throws {
         try await TestCluster.with(nodes: 3) { cluster in

@@ -21,8 +21,8 @@ extension NodeRunner {
             KeyValueService.owns($0, beside: services)
         }
         let voters = entry.record.voters(flags: settings.peers)
+        let held = Set(names)
         if !voters.isEmpty, let routing = entry.record.routing {
-            let held = Set(names)
             names += await manager.creatable(among: routing.groups.filter { !held.contains($0) })
         }
         do {
@@ -30,6 +30,8 @@ extension NodeRunner {
                 for (position, name) in names.enumerated() {
                     if position >= NodeRunner.openingLimit { try await tasks.next() }
                     tasks.addTask {
+                        // Placement may delete a group meanwhile. With voters it would begin again.
+                        let voters = held.contains(name) ? [] : voters
                         try await open(name, voters: voters, manager, isNew: entry.isNew)
                     }
                 }

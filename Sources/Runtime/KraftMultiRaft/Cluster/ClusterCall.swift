@@ -188,12 +188,17 @@ extension KraftCluster {
 
     /// False if no node has a group of this name.
     func exists(_ name: GroupName, _ deadline: ContinuousClock.Instant) async -> Bool {
+        await search(for: name, deadline)?.code != .notFound
+    }
+
+    /// Why no node has said that it has the group; nil if one has.
+    func search(for name: GroupName, _ deadline: ContinuousClock.Instant) async -> KraftError? {
         do throws(KraftError) {
             _ =
                 try await attempt(.currentChange(name.string), .holder(name), deadline)
                 as ClusterPlan.ID?
-            return true
-        } catch { return error.code != .notFound }
+            return nil
+        } catch { return error }
     }
 
     /// Waits up to two seconds until no node has a group any more that the directory has removed.

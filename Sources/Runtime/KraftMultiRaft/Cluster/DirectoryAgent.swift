@@ -11,6 +11,8 @@ package final class DirectoryAgent: Sendable {
     package enum Message: Sendable {
         case report([UInt8])
         case order(Action.Order)
+        /// How many replicas somebody wants a group to have; nil cancels that.
+        case copies(GroupName, Int?)
     }
 
     /// Delivers a message to a node of format 3, and returns the answer.
@@ -91,6 +93,7 @@ package final class DirectoryAgent: Sendable {
     func start(_ kraft: KraftMultiRaft) {
         let task = Task {
             await kraft.openDirectory()
+            await awaitProgram(kraft)
             while !Task.isCancelled, kraft.running != nil {
                 if await isDue(kraft) {
                     if await kraft.cluster.hasDirectory() { await DirectoryRound(kraft).run() }
@@ -103,6 +106,17 @@ package final class DirectoryAgent: Sendable {
     }
 
     func stop() { state.withLock { $0.task.take() }?.cancel() }
+
+    /// Gives the program a few seconds to open something. Plans that bring replicas here fail if this
+    /// node reports that it can open none.
+    private func awaitProgram(_ kraft: KraftMultiRaft) async {
+        let end = ContinuousClock.now + .seconds(3)
+        while end > .now, !Task.isCancelled, kraft.keyspaces.hosts.isEmpty,
+            state.withLock({ $0.rounds.wanted == 0 })
+        {
+            try? await Task.sleep(for: .milliseconds(20))
+        }
+    }
 
     private func isDue(_ kraft: KraftMultiRaft) async -> Bool {
         let version = try? await kraft.directory?.read((), .local).table.version

@@ -131,7 +131,9 @@ struct DirectoryCalls {
         guard let missing = groups.first(where: { directory.table.group($0) == nil }) else {
             return directory
         }
-        guard await cluster.exists(missing, deadline) else {
+        let failure = await cluster.search(for: missing, deadline)
+        if let failure, failure.code == .earlierRelease { throw failure }
+        guard failure?.code != .notFound else {
             throw KraftError(.notFound, "there is no group \(missing)", group: missing)
         }
         throw .unlisted("group \(missing)")

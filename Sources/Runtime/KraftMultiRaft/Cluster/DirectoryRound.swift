@@ -125,6 +125,7 @@ struct DirectoryRound {
                     try await cluster.attempt(.order(Coded(order)), .holder(order.group), deadline)
                     as Bool
                 return nil
+            case .copies: preconditionFailure("no round sends this")
             }
         } catch {
             guard error.code == .earlierRelease else {

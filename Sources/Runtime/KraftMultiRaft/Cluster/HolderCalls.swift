@@ -153,8 +153,7 @@ struct HolderCalls {
                 change.add.count != change.remove.count
                     || kraft.agent.table.group(name)?.copies != count
             {
-                await cluster.tellDirectory(
-                    .begin(Coded(.copies(name, count))), ClusterPlan.Begun.self, deadline)
+                await cluster.tellDirectory(copies: count, of: name, deadline)
             }
             return .init(id: .init(id))
         }

@@ -155,7 +155,7 @@ extension KraftCluster {
             try await kraft.cancel(change, timeout: deadline.timeLeft)
             kraft.ownPlans.addCancelled(id)
             // The directory has a plan if the group was to get another number of replicas.
-            await tellDirectory(.cancelCopies(change.group.string), ClusterPlan.ID?.self, deadline)
+            await tellDirectory(copies: nil, of: change.group, deadline)
         case .handOver(let handOver):
             let move = kraft.ownPlans.handOvers.first { $0.id == handOver }?.move
             guard let move, case .running = move.state else {
@@ -169,17 +169,33 @@ extension KraftCluster {
     /// Tells the directory how many replicas somebody wants a group to have. It may have no leader just
     /// now, or not know the group yet. If this fails, placement brings the group to the number that the
     /// directory knows.
-    func tellDirectory<Answer: Codable & Sendable>(
-        _ call: ClusterCall, _: Answer.Type, _ deadline: ContinuousClock.Instant
+    ///
+    /// - `count`: nil cancels the last such wish.
+    func tellDirectory(
+        copies count: Int?, of group: GroupName, _ deadline: ContinuousClock.Instant
     ) async {
         guard await hasDirectory() else { return }
         // Whoever asked must still get an answer, and placement waits only a few seconds for this.
         let end = min(deadline - KraftCluster.pause, .now + .seconds(2))
         while end > .now, !Task.isCancelled {
             do throws(KraftError) {
-                _ = try await attempt(call, .directory, end) as Answer
+                if let count {
+                    let call = ClusterCall.begin(Coded(.copies(group, count)))
+                    _ = try await attempt(call, .directory, end) as ClusterPlan.Begun
+                } else {
+                    let call = ClusterCall.cancelCopies(group.string)
+                    _ = try await attempt(call, .directory, end) as ClusterPlan.ID?
+                }
                 return
-            } catch { try? await rest() }
+            } catch {
+                if error.code == .earlierRelease,
+                    let courier = kraft.agent.state.withLock({ $0.courier }),
+                    await courier(.copies(group, count), end) != nil
+                {
+                    return
+                }
+                try? await rest()
+            }
         }
     }
 }

@@ -65,8 +65,18 @@ extension KraftMultiRaft {
             if case .refused(let refusal) = trial.apply(.begin(.createKeyspace(wanted))) {
                 throw KraftError(refusal)
             }
-            // It may have been deleted a moment ago.
-            if agent.table.keyspace(wanted.name) != nil { await agent.catchUp(until: deadline) }
+            // It may have been deleted a moment ago, or while this node was down. Writes to its old
+            // groups would be deleted with them.
+            let isHere = await status().groups.contains { fresh.contains($0.name) }
+            while isHere, agent.table.version == Epoch(0), deadline > .now,
+                await cluster.hasDirectory()
+            {
+                agent.hurry()
+                try await cluster.rest(.milliseconds(20))
+            }
+            if isHere || agent.table.keyspace(wanted.name) != nil {
+                await agent.catchUp(until: deadline)
+            }
         }
         let opened = await node.shared.run { [keyspaces, configuration] driver in
             Result { () throws(KraftError) in try keyspaces.openClientPort(driver, configuration) }

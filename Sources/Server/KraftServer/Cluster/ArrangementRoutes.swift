@@ -207,7 +207,11 @@ struct ArrangementRoutes: Sendable {
             }
             return false
         }
-        try await plan.wait(timeout: request.timeout)
+        do throws(KraftError) { try await plan.wait(timeout: request.timeout) } catch {
+            guard discards else { throw error }
+            throw KraftError(
+                .outcomeUnknown, "the group's data is deleted, but not the group: \(error.message)")
+        }
         await cluster.awaitRemoval(of: name, until: request.deadline)
         return .json(["name": .string(name.string), "plan": plan.id.json])
     }

@@ -46,11 +46,17 @@ struct EarlierNodes: Sendable {
             guard let (path, body) = order.request else { return nil }
             request = ServerRequest(method: "POST", path: path, body: Array(body.text.utf8))
             group = order.group
+        case .copies(let name, let count):
+            request = ServerRequest(
+                method: count == nil ? "DELETE" : "POST",
+                path: "/v1/groups/\(PercentCoding.encode(name.string.utf8))/replication",
+                body: count.map { Array(#"{"copies":\#($0)}"#.utf8) } ?? [])
+            group = .directory
         }
         let fault = HTTPFault(tryingOthers: KraftError(.notFound, "no node has the group"))
         let answer = try? await relay.pass(
             request, group: group, instead: fault, deadline: deadline)
-        return answer?.status == 200 ? answer?.body : nil
+        return answer.flatMap { $0.status < 300 ? $0.body : nil }
     }
 
     /// Lets one of them answer a request, as if the client had asked it. It asks other nodes as needed.

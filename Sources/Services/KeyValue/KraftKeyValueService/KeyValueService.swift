@@ -74,7 +74,12 @@ public final class KeyValueService: KraftService {
         var page = try ScanRequest(QueryParameters())
         // So many of the longest keys fit into one transaction.
         page.limit = 200
-        while let epoch = keyspace.router.epoch(of: group) {
+        let owned = keyspace.router.part(of: group)
+        while case let router = keyspace.router, let epoch = router.epoch(of: group) {
+            // Nobody has asked for those to be deleted.
+            if let owned, router.part(of: group)?.isSubset(of: owned) == false {
+                throw KraftError(.conflict, "it has got keys of another group", group: group)
+            }
             let found: KeyScan
             do throws(KraftError) {
                 found = try await page.scan([.init(group: group, epoch: epoch)], keyspace, deadline)
