@@ -52,7 +52,11 @@ struct SpanningTransactionTests {
             await withTaskGroup { tasks in
                 for _ in 0..<4 {
                     tasks.addTask {
-                        while !end.isSet { _ = try? await cash.transaction([.init(account: "x")]) }
+                        while !end.isSet {
+                            _ = try? await cash.transaction([.init(account: "x")])
+                            // Once the node has ended, a call fails without giving the thread up.
+                            try? await Task.sleep(for: .microseconds(100))
+                        }
                     }
                 }
                 await cluster.stop(1)
