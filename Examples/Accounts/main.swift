@@ -1,3 +1,4 @@
+import Foundation
 import Kraft
 import KraftServer
 
@@ -70,18 +71,25 @@ let arguments = CommandLine.arguments
 guard arguments.count >= 3, let id = UInt8(arguments[1]), (1..<100).contains(id),
     let port = arguments.count > 3 ? UInt16(arguments[3]).map(Int.init) : 7100
 else {
-    throw KraftError(.configuration, "usage: accounts NODE FOLDER [PORT], with a NODE of 1 to 99")
+    print("usage: accounts NODE FOLDER [PORT], with a NODE of 1 to 99")
+    exit(64)
 }
 let first: [NodeID: String] = [
     1: "127.0.0.1:\(port + 1)", 2: "127.0.0.1:\(port + 2)", 3: "127.0.0.1:\(port + 3)",
 ]
 
-// Nodes 1 to 3 found the cluster, and the others join it.
-let kraft = try KraftMultiRaft(
-    .init(
-        node: NodeID(UInt32(id)), dataDirectory: arguments[2],
-        listen: "127.0.0.1:\(port + Int(id))",
-        peers: id <= 3 ? first : [:], join: id <= 3 ? [] : Array(first.values),
-        placement: .automatic))
-try await kraft.start()
-try await KraftServer(kraft, http: "127.0.0.1:\(port + 100 + Int(id))", services: [Bank()]).run()
+do {
+    // Nodes 1 to 3 found the cluster, and the others join it.
+    let kraft = try KraftMultiRaft(
+        .init(
+            node: NodeID(UInt32(id)), dataDirectory: arguments[2],
+            listen: "127.0.0.1:\(port + Int(id))",
+            peers: id <= 3 ? first : [:], join: id <= 3 ? [] : Array(first.values),
+            placement: .automatic))
+    try await kraft.start()
+    let http = "127.0.0.1:\(port + 100 + Int(id))"
+    try await KraftServer(kraft, http: http, services: [Bank()]).run()
+} catch {
+    print("accounts: \(error)")
+    exit(1)
+}
