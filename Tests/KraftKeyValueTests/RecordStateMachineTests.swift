@@ -44,6 +44,28 @@ private struct Words: RecordStateMachine {
     func answer(_ prefix: String) -> Int { records[prefix: prefix].count }
 }
 
+/// Counts in its own record. Some commands also use others.
+private struct Meddler: RecordStateMachine {
+    var records = Records<Int>()
+
+    static func key(of deed: String) -> String { deed }
+    mutating func apply(_ deed: String, at context: ApplyContext) -> Int {
+        records[deed, default: 0] += 1
+        switch deed {
+        case "write": records["other"] = 2
+        case "delete": records["other"] = nil
+        case "read": return records["other"] ?? 0
+        case "neighbour": records["good", default: 0] += 1
+        case "count": return records.count
+        case "scan": return records[prefix: "o"].count
+        case "clear": records = Records()
+        default: break
+        }
+        return 0
+    }
+    func answer(_ key: String) -> Int? { records[key] }
+}
+
 @Suite("State machines of records")
 struct RecordStateMachineTests {
     private let context = ApplyContext(index: LogIndex(1))
@@ -88,6 +110,24 @@ struct RecordStateMachineTests {
         #expect(reply == .refused(.step(2, reply: [0])))
         #expect(held.machine.records.map(\.value) == [2, 1] && held.digest() == digest)
         #expect(held.stateSize == StateSize(keyCount: 2, byteCount: 18))
+    }
+
+    @Test(
+        "a transaction whose command uses another record fails, and changes nothing",
+        arguments: ["write", "delete", "read", "neighbour", "count", "scan", "clear"])
+    func otherRecords(deed: String) {
+        var machine = Meddler()
+        machine.records["other"] = 1
+        var held = TransactionalMachine(machine)
+        let share = transaction(Meddler.self, ["good", deed])
+        for command: TransactionCommand in [
+            .atomic(share), .prepare(head, share), .decide(head, others: [], share),
+        ] {
+            #expect(held.apply(command, at: context) == .otherRecord)
+            #expect(held.digest() == machine.digest() && !held.hasLocks)
+        }
+        _ = held.apply(.atomic(transaction(Meddler.self, ["good", "good"])), at: context)
+        #expect(held.machine.records.map(\.value) == [2, 1])
     }
 
     @Test("a prepared transaction survives a snapshot and a split")

@@ -481,7 +481,7 @@ struct TransactionTests {
         let all: [TransactionReply] = [
             .done([[1], []]), .refused(.condition(3, actual: LogIndex(4))),
             .refused(.step(1, .conflict(.overflow))), .locked, .full, .aborted,
-            .late(GroupTime(milliseconds: 5)), .finished, .tooLarge, .forgotten,
+            .late(GroupTime(milliseconds: 5)), .finished, .tooLarge, .forgotten, .otherRecord,
         ]
         for reply in all {
             var writer = ByteWriter()

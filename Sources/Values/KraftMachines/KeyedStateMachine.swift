@@ -14,10 +14,20 @@ public protocol KeyedStateMachine: SplittableStateMachine, KeyspaceSchema {
     /// needs this once or twice. The default looks at all keys of the group, which limits the rate of transactions
     /// from a few thousand keys on.
     mutating func split(off keys: [[UInt8]]) -> Self
+
+    /// Applies a command of a transaction to a machine that has only the transaction's records. Nil
+    /// if the command uses a record other than its key's; then the transaction fails. The default
+    /// can't tell, and calls `apply`.
+    mutating func applyInTransaction(_ command: Command, at context: ApplyContext) -> Reply?
 }
 
 extension KeyedStateMachine {
     public static func isRefusal(_ reply: Reply) -> Bool { false }
 
     public mutating func split(off keys: [[UInt8]]) -> Self { split(off: KeyPart(only: keys)) }
+
+    public mutating func applyInTransaction(_ command: Command, at context: ApplyContext) -> Reply?
+    {
+        apply(command, at: context)
+    }
 }

@@ -105,6 +105,8 @@ package enum TransactionReply: Error, Hashable {
     /// In a session: the group doesn't remember any more what became of the command, so sending it again is
     /// useless. The reply of the node that has asked the group.
     case forgotten
+    /// A command has used a record other than its key's. Nothing has changed.
+    case otherRecord
 }
 
 extension TransactionCommand {
@@ -232,7 +234,7 @@ extension TransactionCommand: BinaryCodable {
 extension TransactionReply: BinaryCodable {
     private enum Mark: UInt8 {
         case done = 1
-        case condition, step, locked, full, aborted, late, finished, tooLarge, forgotten
+        case condition, step, locked, full, aborted, late, finished, tooLarge, forgotten, otherRecord
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -258,6 +260,7 @@ extension TransactionReply: BinaryCodable {
         case .finished: writer.write(Mark.finished.rawValue)
         case .tooLarge: writer.write(Mark.tooLarge.rawValue)
         case .forgotten: writer.write(Mark.forgotten.rawValue)
+        case .otherRecord: writer.write(Mark.otherRecord.rawValue)
         }
     }
 
@@ -284,6 +287,7 @@ extension TransactionReply: BinaryCodable {
         case .finished: self = .finished
         case .tooLarge: self = .tooLarge
         case .forgotten: self = .forgotten
+        case .otherRecord: self = .otherRecord
         }
     }
 }

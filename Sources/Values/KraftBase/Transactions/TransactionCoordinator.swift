@@ -95,6 +95,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private static let tooLarge = KraftError(
         .tooLarge,
         "the values that a transaction uses in a group, or returns, are too long together")
+    private static let otherRecord = KraftError(
+        .badRequest,
+        "a command of the transaction uses a record other than its key's. Nothing took effect: "
+            + "give each record a command of its own")
     package static let spent = KraftError(
         .conflict,
         "another transaction was in the way, and the session remembers that. Nothing took effect: send it "
@@ -242,6 +246,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .reply(.refused(let refusal)):
             orders = object(.refused(original(refusal, of: place)))
         case .reply(.tooLarge): orders = object(.tooLarge)
+        case .reply(.otherRecord): orders = object(.otherRecord)
         case .reply(let reply):
             if case .late(let time) = reply { homeTime = max(homeTime, time) }
             isDoomed = true
@@ -283,6 +288,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
             return fail(.refused(original(refusal, of: 0))) + release()
         case .reply(.tooLarge):
             return fail(.failed(TransactionCoordinator.tooLarge)) + release()
+        case .reply(.otherRecord):
+            return fail(.failed(TransactionCoordinator.otherRecord)) + release()
         case .reply(let reply):
             if case .late(let time) = reply { homeTime = max(homeTime, time) }
             return release()
@@ -345,6 +352,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .done(let replies): .committed(replies: replies)
         case .refused(let refusal): .refused(refusal)
         case .tooLarge: .failed(tooLarge)
+        case .otherRecord: .failed(otherRecord)
         case .forgotten: .failed(forgotten)
         case .locked, .full, .aborted, .late, .finished: nil
         }

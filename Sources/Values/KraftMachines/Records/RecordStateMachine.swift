@@ -3,8 +3,10 @@ import KraftRouting
 /// A state machine whose whole state is one `Records`. It gets snapshots, a digest, its size,
 /// splits, merges and transactions from them.
 ///
-/// A command reads and changes only the record of its key. The machine must be a struct, and its
-/// other properties must be constants: they are neither stored nor sent to other nodes.
+/// A command reads and changes only the record of its key: others may be in other groups. A
+/// transaction with a command that breaks this rule fails with `badRequest`. The machine must be a
+/// struct, and its other properties must be constants: they are neither stored nor sent to other
+/// nodes.
 ///
 /// ```swift
 /// struct Accounts: RecordStateMachine {
@@ -56,6 +58,16 @@ extension RecordStateMachine {
         records = Records()
         records = try Records(from: &pieces)
         guard try pieces.next() == nil else { throw ByteReader.Malformed() }
+    }
+
+    public mutating func applyInTransaction(_ command: Command, at context: ApplyContext) -> Reply?
+    {
+        let watch = RecordWatch(allowing: (Self.key(of: command) as CommandKey).keyBytes)
+        records.watch = watch
+        defer { records.watch = nil }
+        let reply = apply(command, at: context)
+        // A command may also replace all records.
+        return records.watch === watch && !watch.hasSeenOthers ? reply : nil
     }
 
     public mutating func split(off part: KeyPart) -> Self { taking { $0.split(off: part) } }

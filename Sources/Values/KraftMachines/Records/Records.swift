@@ -29,7 +29,21 @@ extension [UInt8]: RecordKey {
 /// let fruit = stock[prefix: "fruit/"].reduce(0) { $0 + $1.value }
 /// ```
 public struct Records<Value: BinaryCodable>: Sendable {
-    var table = RecordPages()
+    private var pages = RecordPages()
+    /// Set while a command of a transaction is applied.
+    var watch: RecordWatch?
+
+    /// For all that may depend on several records.
+    var table: RecordPages {
+        _read {
+            watch?.see(nil)
+            yield pages
+        }
+        _modify {
+            watch?.see(nil)
+            yield &pages
+        }
+    }
 
     public init() {}
 
@@ -41,13 +55,10 @@ public struct Records<Value: BinaryCodable>: Sendable {
 
     /// The value of a key. Assign nil to remove the record.
     public subscript(key: some RecordKey) -> Value? {
-        get { table[key.keyBytes].map { value(of: $0) } }
+        get { pages[watched(key)].map { value(of: $0) } }
         set {
-            if let newValue {
-                table.put(TypedRecord(key.keyBytes, newValue))
-            } else {
-                _ = table.remove(key.keyBytes)
-            }
+            let key = watched(key)
+            if let newValue { pages.put(TypedRecord(key, newValue)) } else { _ = pages.remove(key) }
         }
     }
 
@@ -55,6 +66,12 @@ public struct Records<Value: BinaryCodable>: Sendable {
     public subscript(key: some RecordKey, default fallback: @autoclosure () -> Value) -> Value {
         get { self[key] ?? fallback() }
         set { self[key] = .some(newValue) }
+    }
+
+    private func watched(_ key: some RecordKey) -> [UInt8] {
+        let bytes = key.keyBytes
+        watch?.see(bytes)
+        return bytes
     }
 
     private func value(of record: StoredRecord) -> Value {

@@ -261,7 +261,9 @@ extension TransactionalMachine: TransactionalState {
             guard let command = TransactionalMachine.command(of: step) else {
                 preconditionFailure("a step is checked when its transaction is decoded")
             }
-            let reply = records.apply(command, at: context)
+            guard let reply = records.applyInTransaction(command, at: context) else {
+                return .failure(.otherRecord)
+            }
             var writer = ByteWriter()
             reply.encode(into: &writer)
             guard !Machine.isRefusal(reply) else {
