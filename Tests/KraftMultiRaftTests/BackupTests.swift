@@ -239,4 +239,45 @@ struct BackupTests {
             #expect(try await group.propose(1) == 32)
         }
     }
+
+    @Test(arguments: [true, false])
+    func `a recovered group repeats the splits in its log, and keeps what followed them`(
+        recoversChildren: Bool
+    ) async throws {
+        try await TestCluster.with(nodes: 3) { cluster in
+            let patience = Duration.seconds(60)
+            func open(_ kraft: KraftMultiRaft) async throws -> Keyspace<Accounts> {
+                try await kraft.keyspace("cash", .range(borders: [])) { Accounts() }
+            }
+            let nodes = try await cluster.startAll()
+            var keyspaces: [Keyspace<Accounts>] = []
+            for node in nodes { keyspaces.append(try await open(node)) }
+            for border in ["m", "f"] {
+                for name in ["a", "g", "z"] {
+                    _ = try await keyspaces[2].propose(.init(account: name), timeout: patience)
+                }
+                try await nodes[2].split("cash.1", at: border, timeout: patience).finished()
+            }
+            _ = try await keyspaces[2].propose(.init(account: "a"), timeout: patience)
+            // Reads make certain that this node has all entries.
+            _ = try await keyspaces[2].readAll(.total, timeout: patience)
+            for child in ["cash.1.2", "cash.1.3"] { _ = try await nodes[2].snapshot(of: child) }
+            await cluster.stopAll()
+            do {
+                let quorum = try LostQuorum("\(cluster.folder)/3")
+                let names = quorum.groups.map(\.name).filter {
+                    recoversChildren || $0.string == "cash.1"
+                }
+                try quorum.recover(names, lost: [1, 2], acceptsDamage: false) { _ in }
+            }
+
+            let survivor = try await cluster.start(3)
+            let cash = try await open(survivor)
+            #expect(try await cash.read(.balance("a"), timeout: patience) == 3)
+            try await survivor.split("cash.1", at: "c", timeout: patience).finished()
+            #expect(await survivor.status().groups.count == 4)
+            guard recoversChildren else { return }
+            #expect(try await cash.readAll(.total, timeout: patience).reduce(0, +) == 7)
+        }
+    }
 }

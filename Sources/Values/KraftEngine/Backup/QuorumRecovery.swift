@@ -5,9 +5,9 @@ import RaftCore
 /// on the log of a stopped node.
 ///
 /// The group gets a higher incarnation and therefore a new id. This node is its first and only
-/// member. Its log has the same entries at the same indexes, except that no-ops replace
-/// memberships. Messages, leaders and votes of the old group therefore don't affect the new one,
-/// whichever node comes back.
+/// member. Its log has the same entries at the same indexes, except for what
+/// `RecoveredEntries` changes. Messages, leaders and votes of the old group therefore don't affect
+/// the new one, whichever node comes back.
 ///
 /// A crash at any point leaves either the old group or the new one complete. First the new group is
 /// written as a draft under another name. Then one batch removes the old group and gives the new
@@ -169,7 +169,16 @@ public struct QuorumRecovery {
         record.name = checkpoint.record.name
         write(.groupCreated, record, id)
         write(checkpoint, id)
-        try copyEntries(of: old, after: base.index, to: id, &directory)
+        var entries = RecoveredEntries(of: old, on: node, alone: alone)
+        try copy(&entries, of: old, after: base.index, to: id, &directory)
+        // A child that had this one member already keeps its id.
+        for child in entries.children
+        where !isUnborn(child) && child.oldID != Engine.groupID(child.record) {
+            // Applying the split again must not make a second group with the state of that moment.
+            var former = child.record
+            former.isFormerMember = true
+            write(.groupRemoved, former, Engine.groupID(child.record))
+        }
         checkpoint.record.name = name
         checkpoint.isReset = false
         try replace(old, by: checkpoint, id, &directory)
@@ -178,6 +187,16 @@ public struct QuorumRecovery {
         return Recovered(
             name: name, oldID: old.id, id: id, incarnation: checkpoint.record.incarnation,
             last: old.terms.last)
+    }
+
+    /// Whether this node should have the group, and never had it.
+    private func isUnborn(_ child: RecoveredEntries.Child) -> Bool {
+        let (name, lists) = (child.record.name, recovered.lists)
+        return child.wasHere && !recovered.groups.contains { $0.name == name }
+            && !lists.formers.contains { $0.group == child.oldID }
+            && !lists.tombstones.contains {
+                $0.name == name && $0.incarnation >= child.record.incarnation
+            }
     }
 
     /// Removes this node's replica of a group that continues on other nodes. The node can be added
@@ -248,7 +267,10 @@ public struct QuorumRecovery {
         _ directory: inout some LogDirectory
     ) throws(KraftError) {
         try flush(&directory)
-        let end = QuorumRecovery.record(of: old).encoded
+        // With its origin, so that a parent that splits again doesn't bring the old group back.
+        var removed = QuorumRecovery.record(of: old)
+        removed.origin = old.origin
+        let end = removed.encoded
         let beginning = QuorumRecovery.encoded(checkpoint)
         var succession = QuorumRecovery.record(of: old)
         succession.name = RecoveredID(old: old.id, new: id).tombstone
@@ -264,9 +286,9 @@ public struct QuorumRecovery {
 
     // MARK: Entries
 
-    private mutating func copyEntries(
-        of group: RecoveredGroup, after base: LogIndex, to id: GroupID,
-        _ directory: inout some LogDirectory
+    private mutating func copy(
+        _ entries: inout RecoveredEntries, of group: RecoveredGroup, after base: LogIndex,
+        to id: GroupID, _ directory: inout some LogDirectory
     ) throws(KraftError) {
         var waiting = 0
         for run in group.index.runs where run.last > base {
@@ -275,7 +297,8 @@ public struct QuorumRecovery {
             let count = run.last - first + 1
             let bytes = payload.withUnsafeBytes { payload in
                 let start = EntryRun.size(payload, count: first - run.first)
-                return EntryRun.withoutMemberships(.init(rebasing: payload[start...]), count: count)
+                return entries.rewrite(
+                    .init(rebasing: payload[start...]), first: first, count: count)
             }
             guard let term = group.terms.term(at: run.last) else {
                 preconditionFailure("the log doesn't hold the entries")

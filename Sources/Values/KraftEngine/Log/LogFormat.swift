@@ -414,27 +414,6 @@ enum EntryRun {
         return writer.bytes
     }
 
-    /// The payload of a no-op that no leader has begun its term with.
-    private static let placeholder: UInt8 = 0
-
-    /// The entries, with memberships replaced by no-ops.
-    static func withoutMemberships(_ bytes: UnsafeRawBufferPointer, count: Int) -> [UInt8] {
-        var writer = ByteWriter(capacity: bytes.count)
-        var offset = 0
-        for _ in 0..<count {
-            let size = LogFormat.entryHeaderSize + payloadCount(bytes, at: offset)
-            if EntryKind(rawValue: bytes[offset + 4]) == .membership {
-                writer.write(UInt32(1))
-                writer.write(EntryKind.noOp.rawValue)
-                writer.write(EntryRun.placeholder)
-            } else {
-                writer.write(raw: UnsafeRawBufferPointer(rebasing: bytes[offset..<(offset + size)]))
-            }
-            offset += size
-        }
-        return writer.bytes
-    }
-
     /// How many of `most` entries fit into `limit` bytes, and their size. Always at least one.
     static func fitting(
         _ bytes: UnsafeRawBufferPointer, most: Int, limit: Int

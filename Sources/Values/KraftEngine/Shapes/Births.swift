@@ -22,7 +22,10 @@ struct Births {
     /// A split for which all replicas of the parent keep their logs, until a `safe` entry ends that.
     struct Split: Hashable {
         var parent: GroupID
+        /// As all replicas of the parent derive it.
         var child: GroupID
+        /// The child's id on this node. It differs if the parent was recovered from one replica.
+        var here: GroupID
         var index: LogIndex
         var nextLook = Instant.zero
     }

@@ -109,7 +109,10 @@ extension Engine {
             return .split(
                 try split(slot, index, part, of: parent, into: (name, incarnation), at: epoch))
         case .safe(let child):
-            if groups[slot].shape?.child == child { groups[slot].shape?.child = nil }
+            let split = births.splits.first { $0.parent == groups[slot].id && $0.here == child }
+            if groups[slot].shape?.child == split?.child ?? child {
+                groups[slot].shape?.child = nil
+            }
         case .give(let part, let giver, let receiver, let receiverEpoch, let epoch):
             return .exchange(
                 try give(
@@ -149,21 +152,20 @@ extension Engine {
             throw .notOwned
         }
         let membership = groups[slot].raft.configuration(at: index).membership
-        guard shape.child == nil, membership.isAllVoters,
-            let members = Membership(voters: membership.members.map(\.node))
-        else { throw .busy }
+        guard shape.child == nil, let members = membership.forChild else { throw .busy }
         let descriptor = try shape.descriptor.split(off: part, at: epoch)
         let record = GroupRecord(
             name: new.name, incarnation: new.incarnation, replica: .initial, base: members,
             origin: GroupOrigin(parent: parent, index: index))
-        let child = knownChild(record) ?? Engine.groupID(record)
-        shape.child = child
+        let id = Engine.groupID(record)
+        let child = knownChild(record) ?? id
+        shape.child = id
         shape.staged = []
         groups[slot].reshaped(shape)
         withdrawReads(slot)
         rare.splits += 1
         births.watch(
-            .init(parent: groups[slot].id, child: child, index: index), now: turnTime)
+            .init(parent: groups[slot].id, child: id, here: child, index: index), now: turnTime)
         updateNodeDeadline()
         var name: SnapshotName?
         if membership.position(of: groups[slot].raft.replica) != nil,
@@ -323,8 +325,8 @@ extension Engine {
     /// that group waits for this one.
     public func mayRemove(_ slot: GroupSlot) -> Bool { mayRemove(slot, isReplaced: false) }
 
-    /// - `isReplaced`: another group has its name by now. So it has ended all its splits and hand-overs,
-    ///   even if this replica was away and can never learn that.
+    /// - `isReplaced`: another group has its name by now, or its keyspace is deleted. So no group waits
+    ///   for its splits and hand-overs, even if this replica can never learn how they end.
     package func mayRemove(_ slot: GroupSlot, isReplaced: Bool) -> Bool {
         guard !keepsForChild(slot.rawValue) else { return false }
         guard let shape = groups[slot.rawValue].shape, !isReplaced else { return true }
@@ -354,8 +356,8 @@ extension Engine {
     /// log (see `keepsForChild`): replicas without it acknowledge nothing, and the child has committed an
     /// entry. A child that was removed doesn't need its first state any more.
     private func isSafe(_ split: Births.Split) -> Bool {
-        guard let child = groups.slot(of: split.child) else {
-            return groups.formerReplica(of: split.child) != nil
+        guard let child = groups.slot(of: split.here) else {
+            return groups.formerReplica(of: split.here) != nil
         }
         return groups[child].raft.commitIndex > split.index
     }
@@ -377,4 +379,9 @@ extension Membership {
         goal == nil && !isJoint && witnesses.isEmpty && returning.isEmpty
             && voters.count == members.count
     }
+}
+
+extension Membership {
+    /// The first members of a group that is split off. Nil if the group can't be split with these.
+    var forChild: Membership? { isAllVoters ? Membership(voters: members.map(\.node)) : nil }
 }

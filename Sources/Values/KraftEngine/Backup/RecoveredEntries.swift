@@ -1,0 +1,89 @@
+import KraftRouting
+import RaftCore
+
+/// Rewrites the entries of a group that is recovered from one replica, so that applying them with
+/// one member gives the same state as before.
+///
+/// No-ops replace memberships. But the members decide whether a split takes effect, and the id of
+/// its new group. So a split that they refused becomes a no-op too, and the entry that ends a split
+/// gets the id that one member derives. Otherwise later splits would be refused, and with them all
+/// writes at later epochs.
+struct RecoveredEntries {
+    /// A group that a split in these entries has made.
+    struct Child {
+        /// As the only member will derive it.
+        var record: GroupRecord
+        var oldID: GroupID
+        /// Whether this replica was among its first members.
+        var wasHere: Bool
+    }
+
+    /// The payload of a no-op that no leader has begun its term with.
+    private static let placeholder: [UInt8] = [0]
+
+    private(set) var children: [Child] = []
+    private let configurations: [Raft.Configuration]
+    private let replica: Replica
+    private let alone: Membership
+
+    init(of group: RecoveredGroup, on node: NodeID, alone: Membership) {
+        (configurations, self.alone) = (group.configurations, alone)
+        replica = Replica(node, group.replica)
+    }
+
+    /// Call it for all runs of entries, in order.
+    mutating func rewrite(_ run: UnsafeRawBufferPointer, first: LogIndex, count: Int) -> [UInt8] {
+        var writer = ByteWriter(capacity: run.count)
+        var start = 0
+        for number in 0..<count {
+            let payloadStart = start + LogFormat.entryHeaderSize
+            let end = payloadStart + EntryRun.payloadCount(run, at: start)
+            let other: (kind: EntryKind, payload: [UInt8])? =
+                switch EntryKind(rawValue: run[start + 4]) {
+                case .membership: (.noOp, RecoveredEntries.placeholder)
+                case .shape:
+                    rewrite(
+                        ShapeOrder.decode(.init(rebasing: run[payloadStart..<end])), first + number)
+                default: nil
+                }
+            if let other {
+                writer.write(UInt32(other.payload.count))
+                writer.write(other.kind.rawValue)
+                writer.write(raw: other.payload)
+            } else {
+                writer.write(raw: UnsafeRawBufferPointer(rebasing: run[start..<end]))
+            }
+            start = end
+        }
+        return writer.bytes
+    }
+
+    /// Nil if the order stays as it is.
+    private mutating func rewrite(
+        _ order: ShapeOrder?, _ index: LogIndex
+    ) -> (kind: EntryKind, payload: [UInt8])? {
+        switch order {
+        case .split(_, let parent, let name, let incarnation, _):
+            guard let membership = configurations.last(where: { $0.index <= index })?.membership
+            else { return nil }
+            guard let members = membership.forChild else {
+                return (.noOp, RecoveredEntries.placeholder)
+            }
+            var record = GroupRecord(
+                name: name, incarnation: incarnation, replica: .initial, base: members,
+                origin: GroupOrigin(parent: parent, index: index))
+            let oldID = Engine.groupID(record)
+            record.base = alone
+            children.append(
+                Child(
+                    record: record, oldID: oldID, wasHere: membership.position(of: replica) != nil))
+            return nil
+        case .safe(let id):
+            guard let child = children.first(where: { $0.oldID == id }) else { return nil }
+            var writer = ByteWriter()
+            ShapeOrder.safe(child: Engine.groupID(child.record)).encode(into: &writer)
+            return (.shape, writer.bytes)
+        default: return nil
+        }
+    }
+}
