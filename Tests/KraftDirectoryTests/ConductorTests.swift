@@ -59,6 +59,19 @@ private struct Pair {
             try pair.round().filter(\.isDeletion) == [.delete("old", GroupID(7), isReplaced: true)])
     }
 
+    @Test func `replicas of a deleted keyspace wait for no keys that are on their way`() throws {
+        var pair = Pair()
+        pair.directory.take(.foundKeyspace(books(), founders: []))
+        let group = try #require(pair.directory.table.group("books.1"))
+        pair.directory.take(.createGroup(GroupShape("other", id: GroupID(70)), copies: 3))
+        pair.directory.take(.removeKeyspace("books"))
+        pair.seen.groups = [GroupStatus("books.1", group.id.rawValue)]
+        #expect(
+            try pair.round().filter(\.isDeletion) == [
+                .delete("books.1", group.id, isReplaced: true)
+            ])
+    }
+
     @Test func `a deleted keyspace is closed, and the table is never empty meanwhile`() throws {
         var pair = Pair()
         pair.directory.take(.foundKeyspace(books(), founders: [[1, 2], [1, 3]]))

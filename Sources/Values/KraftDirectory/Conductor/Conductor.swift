@@ -192,8 +192,10 @@ package struct Conductor: Sendable {
     /// What the table asks of this node.
     private mutating func chores(_ seen: Observation) -> [Effect] {
         guard table.version > Epoch(0) else { return [] }
-        var effects = seen.groups.filter { table.isRemoved($0.id) }.map {
-            Effect.delete($0.name, $0.id, isReplaced: table.group($0.name) != nil)
+        var effects = seen.groups.filter { table.isRemoved($0.id) }.map { group in
+            let isDeleted = table.hasDeleted(group.name.keyspaceInName, at: group.epoch)
+            return Effect.delete(
+                group.name, group.id, isReplaced: isDeleted || table.group(group.name) != nil)
         }
         for group in table.groups where group.founders.contains(seen.node) {
             guard let keyspace = group.keyspace, seen.serves.contains(keyspace),

@@ -136,8 +136,7 @@ extension Directory {
     /// Whether a group that isn't listed belonged to a keyspace that was deleted. It was split off at the
     /// last moment. Nodes keep it, but no plan waits for it to be listed.
     func isOrphan(_ group: GroupReport) -> Bool {
-        guard let name = group.keyspace, name != DirectoryEntries.keyspace else { return false }
-        return table.keyspace(name).map { group.epoch < $0.firstEpoch } ?? table.hadKeyspace(name)
+        table.hasDeleted(group.keyspace, at: group.epoch)
     }
 
     func delete(keyspace name: GroupName, _ reports: Reports) -> PlanStep {
@@ -171,5 +170,13 @@ extension Directory {
             }
         }
         return .record(.removeKeyspace(name))
+    }
+}
+
+extension DirectoryTable {
+    /// Whether the keyspace of a group at this epoch was deleted. Another one may have its name.
+    func hasDeleted(_ name: GroupName?, at epoch: Epoch) -> Bool {
+        guard let name, name != DirectoryEntries.keyspace else { return false }
+        return keyspace(name).map { epoch < $0.firstEpoch } ?? hadKeyspace(name)
     }
 }
