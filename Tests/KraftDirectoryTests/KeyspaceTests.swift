@@ -186,7 +186,7 @@ extension Scene {
         #expect(throws: Refusal(.conflict, "there is a group t already")) {
             try scene.directory.creation(of: "t", in: "kv", part: nil)
         }
-        #expect(throws: Refusal(.conflict, "t holds 2 keys")) {
+        #expect(throws: Refusal(.conflict, "t holds 2 keys: merge it, or discard its data")) {
             try scene.directory.deletion(of: "t", keyCount: 2)
         }
         #expect(try scene.directory.deletion(of: "t", keyCount: 0) == .merge("t", into: "a"))

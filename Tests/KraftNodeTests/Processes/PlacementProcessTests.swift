@@ -391,7 +391,7 @@ extension ProcessTests {
 
                 let refused = try await cluster.send(.delete, "/v1/groups/tenant", to: 1)
                 #expect(
-                    refused.status == 409 && refused.text.contains("holds 1 keys"),
+                    refused.status == 409 && refused.text.contains("holds 1 key:"),
                     "\(refused.text)")
                 #expect(try await command("delete", "tenant", "--discard") == 0)
                 #expect(try await cluster.group("tenant", on: 1).status == 404)

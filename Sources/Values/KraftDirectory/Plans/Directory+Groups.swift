@@ -52,7 +52,10 @@ extension Directory {
         guard let heir = fallback ?? left ?? right ?? others.first?.group else {
             throw Refusal(.conflict, "\(name) is the last group of \(keyspace.name)")
         }
-        guard keyCount == 0 else { throw Refusal(.conflict, "\(name) holds \(keyCount) keys") }
+        guard keyCount == 0 else {
+            let keys = keyCount == 1 ? "1 key" : "\(keyCount) keys"
+            throw Refusal(.conflict, "\(name) holds \(keys): merge it, or discard its data")
+        }
         return .merge(name, into: heir)
     }
 
