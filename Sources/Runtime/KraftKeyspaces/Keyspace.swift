@@ -49,10 +49,12 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         let (bytes, key, timeout) = (writer.bytes, Schema.key(of: command), span(timeout))
         let call = AwaitedGroupCall()
         call.isPatient = true
-        let reply = try await call.reply(by: onLoop.caller) { [onLoop] in
-            onLoop.propose(bytes, on: key, timeout: timeout, call)
+        let reply = try await call.run(by: onLoop.caller) { [onLoop] in
+            if call.mayStart() { onLoop.propose(bytes, on: key, timeout: timeout, call) }
         }
-        return try Schema.Reply(reply: reply, of: call.source)
+        return try reply.withBytes { bytes throws(KraftError) in
+            try Schema.Reply(reply: bytes, of: call.source)
+        }
     }
 
     /// Proposes many commands at once. Returns one result for each, in order. What goes to the same node is sent

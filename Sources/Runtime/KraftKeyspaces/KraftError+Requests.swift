@@ -47,13 +47,16 @@ extension KraftError {
 extension BinaryCodable {
     /// Reads a state machine's reply.
     init(reply: [UInt8], of group: GroupName?) throws(KraftError) {
-        let value = reply.withUnsafeBytes { bytes -> Self? in
-            var reader = ByteReader(bytes)
-            reader.content = .reply
-            return try? Self(from: &reader)
+        self = try reply.withUnsafeBufferPointer { bytes throws(KraftError) in
+            try Self(reply: UnsafeRawBufferPointer(bytes), of: group)
         }
-        guard let value else { throw .unreadableReply(group) }
-        self = value
+    }
+
+    init(reply: UnsafeRawBufferPointer, of group: @autoclosure () -> GroupName?) throws(KraftError)
+    {
+        var reader = ByteReader(reply)
+        reader.content = .reply
+        do { try self.init(from: &reader) } catch { throw .unreadableReply(group()) }
     }
 }
 

@@ -12,7 +12,7 @@ class MachineBox: @unchecked Sendable {
     }
 
     /// Loop-confined.
-    final var readiness = Readiness.ready
+    @exclusivity(unchecked) final var readiness = Readiness.ready
 
     /// Returns the machine's next deadline.
     func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {

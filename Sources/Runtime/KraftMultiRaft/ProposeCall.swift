@@ -115,32 +115,3 @@ extension BinaryCodable {
         }
     }
 }
-
-/// The bytes of a reply. Short ones need no allocation.
-struct ReplyBytes {
-    private var short: (UInt64, UInt64, UInt64) = (0, 0, 0)
-    private var shortCount = 0
-    private var long: [UInt8] = []
-
-    mutating func keep(_ bytes: UnsafeRawBufferPointer) {
-        guard bytes.count <= MemoryLayout.size(ofValue: short) else {
-            long = Array(bytes)
-            return
-        }
-        shortCount = bytes.count
-        withUnsafeMutableBytes(of: &short) { $0.copyMemory(from: bytes) }
-    }
-
-    func withBytes<Value, Failure: Error>(
-        _ body: (UnsafeRawBufferPointer) throws(Failure) -> Value
-    ) throws(Failure) -> Value {
-        guard long.isEmpty else {
-            return try long.withUnsafeBufferPointer { bytes throws(Failure) in
-                try body(UnsafeRawBufferPointer(bytes))
-            }
-        }
-        return try withUnsafePointer(to: short) { bytes throws(Failure) in
-            try body(UnsafeRawBufferPointer(start: bytes, count: shortCount))
-        }
-    }
-}

@@ -4,7 +4,7 @@
 package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
     // Unchecked: see above.
     @exclusivity(unchecked) private var continuation: UnsafeContinuation<Void, Never>?
-    @exclusivity(unchecked) private var reply: [UInt8] = []
+    @exclusivity(unchecked) private var bytes = ReplyBytes()
     @exclusivity(unchecked) private var error: KraftError?
     /// The group that the reply is from. The call itself may go on after its task was cancelled.
     @exclusivity(unchecked) package private(set) final var source: GroupName?
@@ -16,15 +16,23 @@ package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
     package final func reply(
         by caller: Caller, start: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> [UInt8] {
+        try await run(by: caller) { [self] in if mayStart() { start() } }.withBytes { Array($0) }
+    }
+
+    /// The first thing to call on the loop. False if the call has ended instead.
+    final func mayStart() -> Bool {
+        if wasCancelled { failed(.cancelled()) } else { hasStarted = true }
+        return hasStarted
+    }
+
+    /// Like `reply`, with two allocations less. The job must ask `mayStart`.
+    final func run(
+        by caller: Caller, _ job: @escaping @Sendable () -> Void
+    ) async throws(KraftError) -> ReplyBytes {
         await withTaskCancellationHandler {
             await withUnsafeContinuation { continuation in
                 self.continuation = continuation
-                let isTaken = caller.network.execute { [self] in
-                    guard !wasCancelled else { return failed(.cancelled()) }
-                    hasStarted = true
-                    start()
-                }
-                if !isTaken { failed(.loopHasEnded) }
+                if !caller.network.execute(job) { failed(.loopHasEnded) }
             }
         } onCancel: {
             _ = caller.network.execute { [self] in
@@ -33,7 +41,7 @@ package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
             }
         }
         if let error { throw error }
-        return reply
+        return bytes
     }
 
     /// Whether the task still waits. Afterwards it may read the call at any time.
@@ -41,7 +49,8 @@ package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
 
     package final override func succeeded(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {
         guard let waiting = continuation else { return }
-        (self.reply, source, continuation) = (Array(reply), group, nil)
+        bytes.keep(reply)
+        (source, continuation) = (group, nil)
         waiting.resume()
     }
 

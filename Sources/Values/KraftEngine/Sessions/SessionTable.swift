@@ -290,9 +290,17 @@ extension SessionTable.Session {
         let position = lowerBound(sequence)
         if position < records.count, records[position].sequence == sequence {
             records[position].replyStart = start
-            records[position].reply = reply.map { .kept(Array($0)) } ?? .refused
+            records[position].reply = reply.map { kept($0, at: position) } ?? .refused
         }
         if replyBytes - oldestKept > SessionTable.replyLimitBytes { dropReplies() }
+    }
+
+    /// Many replies only say that the command was carried out. They share their memory.
+    private func kept(_ reply: UnsafeRawBufferPointer, at position: Int) -> SessionTable.Reply {
+        guard position > 0, case .kept(let last) = records[position - 1].reply,
+            last.count == reply.count, last.elementsEqual(reply)
+        else { return .kept(Array(reply)) }
+        return .kept(last)
     }
 
     mutating func dropReplies() {

@@ -105,7 +105,7 @@ final class RedisPort: PortHandler {
     /// copy has many references.
     private var router: KraftRouting.Router? {
         _read {
-            if turnRouter == nil { turnRouter = store.current?.router }
+            if case .none = turnRouter { turnRouter = keyspace?.router }
             yield turnRouter
         }
     }
