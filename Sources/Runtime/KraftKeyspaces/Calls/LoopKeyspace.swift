@@ -136,7 +136,10 @@ public final class LoopKeyspace: Sendable {
                 then(caller.transactions.count)
             }
             guard count > 0 else { return }
-            try? await Task.sleep(for: .milliseconds(5))
+            // A task that shuts a node down may be cancelled, and must still wait.
+            await caller.onLoop(or: ()) { [caller] then in
+                caller.network.after(.milliseconds(5)) { then(()) }
+            }
         }
     }
 }

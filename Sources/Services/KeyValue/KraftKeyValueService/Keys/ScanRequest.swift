@@ -62,7 +62,7 @@ struct ScanRequest: Equatable {
             do throws(KraftError) {
                 found = try await scan(router.holders.map { router.owners[$0] }, keyspace, deadline)
             } catch {
-                guard error.code == .staleRoute, deadline > .now else {
+                guard error.code == .staleRoute, deadline > .now, !Task.isCancelled else {
                     throw HTTPFault(.unavailable, error.message)
                 }
             }
