@@ -130,6 +130,34 @@ struct RecordStateMachineTests {
         #expect(held.machine.records.map(\.value) == [2, 1])
     }
 
+    @Test("a seal waits for other keyspaces, and survives a snapshot and a split")
+    func seal() throws {
+        var mark = ByteWriter()
+        TransactionMark.write(to: &mark)
+        let foreign = try #require(KeyBytes(mark.bytes + [1, 97, 98]))
+        let share = transfer(from: "ada", to: "bob")
+        var first = TransactionalMachine(Accounts())
+        func reply(_ command: TransactionCommand, _ held: inout TransactionalMachine<Accounts>)
+            -> TransactionReply?
+        {
+            guard case .transaction(let reply) = held.apply(.transaction(command), at: context)
+            else { return nil }
+            return reply
+        }
+        _ = reply(.decide(head, others: [foreign], share), &first)
+        #expect(reply(.seal, &first) == .locked)
+        _ = reply(.settle([head.id], isOver: true), &first)
+        #expect(reply(.seal, &first) == .finished)
+
+        var restored = TransactionalMachine(Accounts())
+        let isRead = restored.unpack(first.packed())
+        var held = restored.split(off: KeyPart(allOf: .key))
+        #expect(isRead && reply(.atomic(share), &held) == .locked)
+        #expect(reply(.decide(head, others: [foreign], share), &held) == .aborted)
+        _ = held.apply(.own(.init(account: "ada", amount: 1)), at: context)
+        #expect(held.machine.records.map(\.value) == [-5, 5])
+    }
+
     @Test("a prepared transaction survives a snapshot and a split")
     func prepared() throws {
         var first = TransactionalMachine(Accounts())

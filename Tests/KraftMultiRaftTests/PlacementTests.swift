@@ -71,7 +71,11 @@ struct PlacementTests {
             let (one, two, _) = (try await start(1), try await start(2), try await start(3))
             _ = try await open(one).propose(.init(account: "ada", amount: 5), timeout: patience)
             await cluster.stop(1)
-            try await two.deleteKeyspace("drafts", timeout: patience).wait(timeout: patience)
+            await #expect { try await two.deleteKeyspace("drafts", timeout: patience) } throws: {
+                ($0 as? KraftError)?.message.contains("isn't open on this node") == true
+            }
+            try await two.deleteKeyspace("drafts", force: true, timeout: patience)
+                .wait(timeout: patience)
 
             let again = try await cluster.start(1) {
                 ($0.placement, $0.requestTimeout) = (.automatic, patience)

@@ -107,6 +107,41 @@ struct SpanningTransactionTests {
         }
     }
 
+    @Test func `deleting the home keyspace loses no change to the other`() async throws {
+        try await TestCluster.with(nodes: 1) { cluster in
+            let kraft = try await cluster.start(1) {
+                ($0.placement, $0.requestTimeout) = (.automatic, Self.patience)
+            }
+            let (cash, debts) = try await open(kraft)
+            _ = try await debts.readAll(.total)
+            try await abandon(isCommitted: true, cash, debts)
+            let plan = try await kraft.deleteKeyspace("cash")
+            // The lock is gone before the plan begins. A local read wouldn't wait for it.
+            #expect(try await debts.read(.balance("x"), .local) == 1)
+            try await plan.wait(timeout: Self.patience)
+        }
+    }
+
+    @Test func `a sealed keyspace takes no writes, but its backup does`() async throws {
+        try await TestCluster.with(nodes: 1) { cluster in
+            let kraft = try await cluster.start(1)
+            let (cash, debts) = try await open(kraft)
+            _ = try await cash.propose(.init(account: "x"), timeout: Self.patience)
+            try await cash.onLoop.seal(deadline: .now + Self.patience)
+            var loan = SpanningTransaction()
+            for keyspace in [cash, debts] { loan.add(.init(account: "x"), to: keyspace) }
+            await #expect(throws: KraftError.self) { try await loan.commit(timeout: .seconds(1)) }
+            await #expect(throws: KraftError.self) {
+                try await cash.propose(.init(account: "x"), timeout: .milliseconds(200))
+            }
+            #expect(try await [balance("x", cash), balance("x", debts)] == [1, 0])
+            try await kraft.backup(of: cash, to: "\(cluster.folder)/backup")
+            let copy = try await kraft.keyspace("copy", .hash(groups: 1)) { Accounts() }
+            try await kraft.restore(copy, from: "\(cluster.folder)/backup")
+            #expect(try await copy.propose(.init(account: "x"), timeout: Self.patience) == 2)
+        }
+    }
+
     @Test func `a backup of one keyspace has what was committed in the other`() async throws {
         try await TestCluster.with(nodes: 1) { cluster in
             let kraft = try await cluster.start(1)

@@ -553,6 +553,7 @@ extension TransactionCommand {
         case .refuse: "refuse"
         case .finish: "finish"
         case .settle: "settle"
+        case .seal: "seal"
         }
     }
 }

@@ -123,9 +123,6 @@ extension TransactionCoordinator.Answer {
 }
 
 extension KeyBytes {
-    /// Whether it names a key of another keyspace: see `KeyspaceSpan`.
-    package var isQualified: Bool { bytes.withUnsafeBytes { TransactionMark.begins($0) } }
-
     static var isReserved: KraftError {
         KraftError(.badRequest, "a key begins with the 16 bytes that transactions reserve")
     }

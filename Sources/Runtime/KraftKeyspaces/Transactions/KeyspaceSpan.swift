@@ -88,7 +88,7 @@ extension TransactionCommand {
         case .refuse(let head): .refuse(renamed(head))
         case .finish(let id, let isCommitted, let keys):
             .finish(id, isCommitted: isCommitted, keys.map(rename))
-        case .settle: self
+        case .settle, .seal: self
         }
     }
 }

@@ -105,7 +105,7 @@ final class TransactionRun {
         return switch command {
         case .atomic, .refuse: rest
         case .prepare, .decide, .conclude: min(rest, TransactionRun.voteTimeout)
-        case .finish, .settle: Caller.endTimeout
+        case .finish, .settle, .seal: Caller.endTimeout
         }
     }
 

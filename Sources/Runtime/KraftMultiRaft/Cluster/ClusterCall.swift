@@ -8,6 +8,8 @@ enum ClusterCall: Codable, BinaryCodable {
     case report([UInt8])
     case propose(Coded<DirectoryCommand>)
     case begin(Coded<Goal>)
+    /// Fails if a plan with this goal would be refused.
+    case check(Coded<Goal>)
     case drain(NodeID)
     case maintain(NodeID, Bool)
     /// - `part`: nil for all keys.
@@ -49,7 +51,7 @@ enum ClusterCall: Codable, BinaryCodable {
     /// Whether it can be repeated when its answer is lost.
     var isRead: Bool {
         switch self {
-        case .report, .migrations, .policy, .currentChange, .keyCount, .status, .plans: true
+        case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans: true
         default: false
         }
     }
@@ -261,6 +263,7 @@ extension KraftCluster {
         case .report(let report): return try await directory.answer(report)
         case .propose(let command): try await directory.propose(try command.get())
         case .begin(let goal): return try await directory.begin(try goal.get())
+        case .check(let goal): try await directory.check(try goal.get())
         case .drain(let node): return try await directory.drain(node)
         case .maintain(let node, let isOn): try await directory.setMaintenance(of: node, isOn)
         case .give(let part, let giver, let receiver):

@@ -175,6 +175,14 @@ struct DirectoryCalls {
 
     // MARK: Plans
 
+    func check(_ goal: Goal) async throws(KraftError) {
+        var directory = try await read()
+        guard !directory.plans.contains(where: { $0.isRunning && $0.goal == goal }),
+            case .refused(let refusal) = directory.apply(.begin(goal))
+        else { return }
+        throw KraftError(refusal)
+    }
+
     /// Begins a plan, unless one with the same goal is running. Cancels the one that it replaces.
     func begin(_ goal: Goal) async throws(KraftError) -> ClusterPlan.Begun {
         var isRepeated = false
@@ -220,10 +228,11 @@ struct DirectoryCalls {
     }
 
     func cancel(_ id: PlanID) async throws(KraftError) {
-        let steward = try await office().steward
-        for command in steward.cancellation(of: id, in: try await read()) {
-            try await propose(command)
+        let (steward, directory) = (try await office().steward, try await read())
+        if case .deleteKeyspace? = directory.plan(id)?.goal {
+            throw KraftError(.notImplemented, "the deletion of a keyspace can't be cancelled")
         }
+        for command in steward.cancellation(of: id, in: directory) { try await propose(command) }
         guard try await read().plan(id)?.outcome == .cancelled else {
             throw KraftError(.conflict, "plan \(id) has ended already")
         }

@@ -42,11 +42,26 @@ extension KraftMultiRaft {
 
     /// Deletes a keyspace with all its data, on all nodes. Its calls then throw `notFound`. Opening it
     /// again, after a restart too, creates an empty one. Needs automatic placement.
+    ///
+    /// First its groups stop taking writes, and finish the transactions that they share with other
+    /// keyspaces. For that it must be open on this node, and all its groups must answer. Neither this
+    /// step nor the plan can be taken back.
+    ///
+    /// - `force`: skips that step. Unfinished transactions may then be undone in other keyspaces.
     public func deleteKeyspace(
-        _ name: String, timeout: Duration? = nil
+        _ name: String, force: Bool = false, timeout: Duration? = nil
     ) async throws(KraftError) -> ClusterPlan {
-        let goal = Goal.deleteKeyspace(try GroupName(checking: name))
-        return try await cluster.begin(.begin(Coded(goal)), .directory, timeout)
+        let goal = Coded(Goal.deleteKeyspace(try GroupName(checking: name)))
+        let deadline = cluster.deadline(timeout)
+        if !force {
+            try await cluster.call(.check(goal), .directory, deadline, answer: Bool.self)
+            guard let host = keyspaces.host(named: name) else {
+                throw KraftError(.conflict, "\(name) isn't open on this node: open it, or force it")
+            }
+            let caller = try await started().runtimes[host.place].caller
+            try await LoopKeyspace(host.table, caller).seal(deadline: deadline)
+        }
+        return try await cluster.begin(.begin(goal), .directory, deadline.timeLeft)
     }
 
     private func open<Machine: KeyedStateMachine & Sendable>(

@@ -63,12 +63,15 @@ package enum TransactionCommand: Hashable, Sendable {
     ///
     /// - `isOver`: the coordinator knows the outcomes, so nobody will ask for them.
     case settle([TransactionID], isOver: Bool)
+    /// The keyspace is about to be deleted, so the group takes no further writes. The reply is `locked`
+    /// while other keyspaces still need its decisions.
+    case seal
 
     /// What it does to keys of the group.
     package var share: Transaction? {
         switch self {
         case .atomic(let share), .prepare(_, let share), .decide(_, _, let share): share
-        case .conclude, .refuse, .finish, .settle: nil
+        case .conclude, .refuse, .finish, .settle, .seal: nil
         }
     }
 
@@ -76,7 +79,7 @@ package enum TransactionCommand: Hashable, Sendable {
     package var endsTransaction: Bool {
         switch self {
         case .atomic, .conclude: true
-        case .prepare, .decide, .refuse, .finish, .settle: false
+        case .prepare, .decide, .refuse, .finish, .settle, .seal: false
         }
     }
 }
@@ -98,7 +101,7 @@ package enum TransactionReply: Error, Hashable {
     ///
     /// The time on the group's clock.
     case late(GroupTime)
-    /// `finish`, `settle`: done.
+    /// `finish`, `settle`, `seal`: done.
     case finished
     /// The keys' values, or the replies, exceed `Transaction.valueLimitBytes`. Nothing has changed.
     case tooLarge
@@ -116,7 +119,7 @@ extension TransactionCommand {
         case .atomic(let share), .prepare(_, let share): share.keys
         case .decide(let head, _, let share): share.keys + [head.home]
         case .conclude(let head, _, _), .refuse(let head): [head.home]
-        case .finish, .settle: []
+        case .finish, .settle, .seal: []
         }
     }
 
@@ -131,7 +134,7 @@ extension TransactionCommand {
         case .conclude(let head, let keys, let reply):
             .conclude(bounded(head), locked: keys, reply)
         case .refuse(let head): .refuse(bounded(head))
-        case .atomic, .prepare, .finish, .settle: self
+        case .atomic, .prepare, .finish, .settle, .seal: self
         }
     }
 }
@@ -148,6 +151,7 @@ extension TransactionCommand {
 //     21  finish   id, 1 if committed (1 byte), keys
 //     22  settle   1 if over (1 byte), ids
 //     23  conclude head, locked keys, reply
+//     24  seal     nothing; only in keyspaces that can be deleted
 //
 // A transaction is a list of conditions (key, version: 8 bytes), then a list of steps (key, command: a blob).
 // The highest bit of the steps' count says `needsReplies`.
@@ -155,7 +159,7 @@ extension TransactionCommand {
 extension TransactionCommand: BinaryCodable {
     private enum Mark: UInt8 {
         case atomic = 17
-        case prepare, decide, refuse, finish, settle, conclude
+        case prepare, decide, refuse, finish, settle, conclude, seal
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -190,6 +194,7 @@ extension TransactionCommand: BinaryCodable {
             writer.write(head)
             writer.write(keys)
             reply.encode(into: &writer)
+        case .seal: writer.write(Mark.seal.rawValue)
         }
     }
 
@@ -218,6 +223,7 @@ extension TransactionCommand: BinaryCodable {
             let head = try reader.readHead()
             let keys = try reader.readKeys()
             self = .conclude(head, locked: keys, try TransactionReply(from: &reader))
+        case .seal: self = .seal
         }
     }
 
@@ -234,7 +240,8 @@ extension TransactionCommand: BinaryCodable {
 extension TransactionReply: BinaryCodable {
     private enum Mark: UInt8 {
         case done = 1
-        case condition, step, locked, full, aborted, late, finished, tooLarge, forgotten, otherRecord
+        case condition, step, locked, full, aborted, late, finished, tooLarge, forgotten,
+            otherRecord
     }
 
     package func encode(into writer: inout ByteWriter) {

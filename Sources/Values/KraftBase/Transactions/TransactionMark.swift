@@ -33,6 +33,11 @@ extension ByteReader {
     }
 }
 
+extension KeyBytes {
+    /// Whether it names a key of another keyspace: see `KeyspaceSpan`.
+    package var isQualified: Bool { bytes.withUnsafeBytes { TransactionMark.begins($0) } }
+}
+
 /// A reply that may begin with the mark. Any other that does means that the command's key was locked.
 package protocol MarkedReply: BinaryCodable {}
 

@@ -10,6 +10,8 @@ package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
     package var transactions = TransactionTable()
     /// Only commands of transactions advance it.
     package var time = GroupTime.zero
+    /// See `TransactionCommand.seal`. Writes are told that their keys are locked.
+    private var isSealed = false
 
     package init(_ machine: Machine) { self.machine = machine }
 
@@ -75,14 +77,18 @@ extension TransactionalMachine: SplittableStateMachine {
         switch command {
         case .transaction(let command): return .transaction(take(command, at: context))
         case .own(let command):
-            guard !hasLocks || !isLocked(Machine.key(of: command)) else { return .locked }
+            guard !isSealed, !hasLocks || !isLocked(Machine.key(of: command)) else {
+                return .locked
+            }
             return .own(machine.apply(command, at: context))
         }
     }
 
     package mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
         // The machine may have a fast way to carry out many commands.
-        guard hasLocks || batch.entries.contains(where: { TransactionMark.begins($0.bytes) })
+        guard
+            hasLocks || isSealed
+                || batch.entries.contains(where: { TransactionMark.begins($0.bytes) })
         else { return machine.apply(batch, replies: &replies) }
         for (place, entry) in batch.entries.enumerated() {
             if TransactionMark.begins(entry.bytes) {
@@ -94,8 +100,8 @@ extension TransactionalMachine: SplittableStateMachine {
                     machine.advance(at: entry.context)
                 }
                 replies.append(Reply.transaction(take(command, at: entry.context)))
-            } else if hasLocks, let command = TransactionalMachine.own(entry.bytes),
-                isLocked(Machine.key(of: command))
+            } else if hasLocks || isSealed, let command = TransactionalMachine.own(entry.bytes),
+                isSealed || isLocked(Machine.key(of: command))
             {
                 replies.append(Reply.locked)
             } else {
@@ -111,7 +117,15 @@ extension TransactionalMachine: SplittableStateMachine {
         _ command: TransactionCommand, at context: ApplyContext
     ) -> TransactionReply {
         let limit = max(time, context.time) + .seconds(60)
-        return apply(command.remembered(until: limit), at: context)
+        var command = command.remembered(until: limit)
+        switch command {
+        case .seal: isSealed = true
+        case .atomic, .prepare: if isSealed { return .locked }
+        case .decide(let head, _, _), .conclude(let head, _, .done):
+            if isSealed { command = .refuse(head) }
+        default: break
+        }
+        return apply(command, at: context)
     }
 
     package var nextDeadline: GroupTime? { machine.nextDeadline }
@@ -143,11 +157,12 @@ extension TransactionalMachine: SplittableStateMachine {
 
     package mutating func split(off part: KeyPart) -> TransactionalMachine {
         var other = TransactionalMachine(machine.split(off: part))
-        other.time = time
+        (other.time, other.isSealed) = (time, isSealed)
         if !transactions.isEmpty { other.transactions = transactions.split(off: part) }
         return other
     }
 
+    /// The part's seal stays behind, so that a backup of a sealed keyspace can be restored.
     package mutating func absorb(_ part: TransactionalMachine) {
         time = max(time, part.time)
         machine.absorb(part.machine)
@@ -161,7 +176,8 @@ extension TransactionalMachine: SplittableStateMachine {
     }
 
     // A snapshot begins with the mark, the size of what follows (4 bytes), the time (8 bytes) and the
-    // `TransactionTable`, in pieces of their own. Then comes the machine's. Without transactions there is only that.
+    // `TransactionTable`, in pieces of their own; if it is sealed, also the byte 1. Then comes the machine's. Without
+    // transactions there is only that.
 
     package struct Snapshot: StateSnapshot {
         private static var pieceSizeBytes: Int { 64 << 10 }
@@ -178,12 +194,13 @@ extension TransactionalMachine: SplittableStateMachine {
 
     package func snapshot() -> Snapshot {
         // The time goes along, or the attempts that it has ended could be committed after all.
-        guard time > .zero || !transactions.isEmpty else {
+        guard time > .zero || !transactions.isEmpty || isSealed else {
             return Snapshot(head: [], machine: machine.snapshot())
         }
         var table = ByteWriter()
         table.write(time.milliseconds)
         transactions.encode(into: &table)
+        if isSealed { table.write(UInt8(1)) }
         var head = ByteWriter()
         TransactionMark.write(to: &head)
         head.writeBlob(table.bytes)
@@ -191,7 +208,7 @@ extension TransactionalMachine: SplittableStateMachine {
     }
 
     package mutating func restore(from pieces: inout SnapshotPieces) throws {
-        (transactions, time) = (TransactionTable(), .zero)
+        (transactions, time, isSealed) = (TransactionTable(), .zero, false)
         let piece = try pieces.next()
         guard let first = piece, TransactionMark.begins(first) else {
             // It is the machine's.
@@ -215,6 +232,7 @@ extension TransactionalMachine: SplittableStateMachine {
             var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[start...]))
             time = GroupTime(milliseconds: try reader.read())
             transactions = try TransactionTable(from: &reader)
+            if reader.remaining > 0 { isSealed = try reader.readFlag() }
             guard reader.remaining == 0 else { throw ByteReader.Malformed() }
         }
         guard hasLocks else { return }

@@ -72,6 +72,12 @@ extension TransactionalState {
         case .settle(let ids, let isOver):
             for id in ids { transactions.settle(id, isOver: isOver) }
             return .finished
+        case .seal:
+            let isNeeded = transactions.decisions.contains { decision in
+                guard case .committed(let open, _) = decision.outcome else { return false }
+                return open.contains(where: \.isQualified)
+            }
+            return isNeeded ? .locked : .finished
         }
     }
 

@@ -252,7 +252,7 @@ extension KeyValueStore.Reply {
 extension TransactionCommand {
     /// Nil for bytes that aren't exactly one command that a store can carry out.
     init?(ofStore bytes: UnsafeRawBufferPointer) {
-        guard let command = TransactionCommand(bytes),
+        guard let command = TransactionCommand(bytes), command != .seal,
             command.share?.steps.allSatisfy(\.isOfStore) ?? true
         else { return nil }
         self = command
