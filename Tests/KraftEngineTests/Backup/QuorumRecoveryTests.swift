@@ -68,6 +68,14 @@ struct QuorumRecoveryTests {
         #expect(again.ids(2) == LostLog.ids(2, entries: 300) + [77])
     }
 
+    @Test("a group that was split off isn't recovered without its first state")
+    func unborn() throws {
+        let origin = GroupOrigin(parent: GroupID(9), index: LogIndex(7))
+        var disk = RecoveryDisk(try LostLog.memory(groups: 1, entries: 0, origin: origin))
+        let error = #expect(throws: KraftError.self) { try recover(&disk, [0]) }
+        #expect(error?.message.contains("was split off") == true)
+    }
+
     @Test("a lost node that had lost its data before is still known as a successor")
     func successor() throws {
         let entry = RosterEntry(

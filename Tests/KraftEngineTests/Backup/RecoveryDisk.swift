@@ -69,7 +69,7 @@ enum LostLog {
     /// Groups `g0`, `g1`, … with `entries` commands each: 100 times the group's number and so on, in
     /// three terms, with memberships between them.
     static func memory(
-        groups: Int, entries: UInt64, roster: [RosterEntry] = []
+        groups: Int, entries: UInt64, roster: [RosterEntry] = [], origin: GroupOrigin? = nil
     ) throws -> LogMemory {
         var memory = LogMemory()
         let recovered = try LogRecovery.recover(
@@ -85,11 +85,12 @@ enum LostLog {
         let base = Membership(voters: [1, 2, 3])
         for number in 0..<groups {
             guard let name = GroupName("g\(number)"), let base else { continue }
-            let record = GroupRecord(name: name, incarnation: 1, replica: .initial, base: base)
+            let record = GroupRecord(
+                name: name, incarnation: 1, replica: .initial, base: base, origin: origin)
             let id = Engine.groupID(record)
             add(.groupCreated, record.encoded, id, 0, 0, 0, to: &log)
             write(&log, &memory)
-            for index in 1...entries {
+            for index in (0...entries).dropFirst() {
                 let term = 1 + index * 3 / (entries + 1)
                 let isChange = index % 40 == 20
                 let entry =

@@ -138,11 +138,12 @@ public struct QuorumRecovery {
             throw KraftError(.conflict, "the ids of \(name) and of another collide", group: name)
         }
         let base = old.snapshot?.name.position ?? .start
-        guard old.snapshot != nil || old.terms.base == .start else {
+        // The log of a group that was split off never has the keys with which it began.
+        guard old.snapshot != nil || old.terms.base == .start && old.origin == nil else {
             throw KraftError(
                 .storage,
-                "the state of \(name) isn't in a snapshot yet: start the node, so that the group that it "
-                    + "was split off gives it back",
+                "the state of \(name) isn't in a snapshot yet: recover the group that it was split off, "
+                    + "start the node, so that it gives the state back, and then recover \(name)",
                 group: name)
         }
         guard base.index >= old.terms.base.index, old.terms.term(at: base.index) == base.term else {
