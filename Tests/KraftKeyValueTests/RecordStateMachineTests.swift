@@ -130,7 +130,7 @@ struct RecordStateMachineTests {
         #expect(held.machine.records.map(\.value) == [2, 1])
     }
 
-    @Test("a seal waits for other keyspaces, and survives a snapshot and a split")
+    @Test("a seal waits for other keyspaces, and survives a snapshot and a move")
     func seal() throws {
         var mark = ByteWriter()
         TransactionMark.write(to: &mark)
@@ -149,9 +149,15 @@ struct RecordStateMachineTests {
         _ = reply(.settle([head.id], isOver: true), &first)
         #expect(reply(.seal, &first) == .finished)
 
+        var second = TransactionalMachine(Accounts())
+        let elsewhere = TransactionHead(id: head.id, home: foreign, deadline: head.deadline)
+        _ = reply(.prepare(elsewhere, share), &second)
+        #expect(reply(.seal, &second) == .locked)
+
         var restored = TransactionalMachine(Accounts())
         let isRead = restored.unpack(first.packed())
-        var held = restored.split(off: KeyPart(allOf: .key))
+        var held = TransactionalMachine(Accounts())
+        held.absorb(restored.split(off: KeyPart(allOf: .key)))
         #expect(isRead && reply(.atomic(share), &held) == .locked)
         #expect(reply(.decide(head, others: [foreign], share), &held) == .aborted)
         _ = held.apply(.own(.init(account: "ada", amount: 1)), at: context)

@@ -177,6 +177,7 @@ struct DirectoryCalls {
 
     func check(_ goal: Goal) async throws(KraftError) {
         var directory = try await read()
+        try await require(DirectoryCommand.begin(goal).format, for: "this change")
         guard !directory.plans.contains(where: { $0.isRunning && $0.goal == goal }),
             case .refused(let refusal) = directory.apply(.begin(goal))
         else { return }

@@ -222,6 +222,10 @@ extension KeyspaceRequest {
     fileprivate var isForClients: Bool {
         switch work {
         case .backup, .cluster, .openFor, .touch, .close: false
+        case .transact(let command, _, _, _):
+            command != ByteWriter.bytes(of: TransactionCommand.seal)
+        // It would be applied as a transaction's command, which nobody has checked.
+        case .propose(let command, _, _, _): !command.withUnsafeBytes { TransactionMark.begins($0) }
         default: true
         }
     }

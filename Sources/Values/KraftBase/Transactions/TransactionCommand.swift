@@ -64,7 +64,7 @@ package enum TransactionCommand: Hashable, Sendable {
     /// - `isOver`: the coordinator knows the outcomes, so nobody will ask for them.
     case settle([TransactionID], isOver: Bool)
     /// The keyspace is about to be deleted, so the group takes no further writes. The reply is `locked`
-    /// while other keyspaces still need its decisions.
+    /// while it shares unfinished transactions with other keyspaces.
     case seal
 
     /// What it does to keys of the group.

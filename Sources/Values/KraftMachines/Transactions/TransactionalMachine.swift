@@ -162,9 +162,9 @@ extension TransactionalMachine: SplittableStateMachine {
         return other
     }
 
-    /// The part's seal stays behind, so that a backup of a sealed keyspace can be restored.
+    /// The seal moves with the keys, because a group that had none wasn't sealed.
     package mutating func absorb(_ part: TransactionalMachine) {
-        time = max(time, part.time)
+        (time, isSealed) = (max(time, part.time), isSealed || part.isSealed)
         machine.absorb(part.machine)
         if !part.transactions.isEmpty { transactions.absorb(part.transactions) }
     }
@@ -303,6 +303,8 @@ extension TransactionalMachine: TransactionalState {
         }
         return .success(TransactionResult(changes: changes, replies: replies))
     }
+
+    package mutating func unseal() { isSealed = false }
 
     package mutating func carryOut(_ changes: [TransactionResult.Change]) {
         guard !changes.isEmpty else { return }

@@ -15,6 +15,9 @@ package protocol TransactionalState {
 
     /// Changes keys as `attempt` has found out. Each is there once.
     mutating func carryOut(_ changes: [TransactionResult.Change])
+
+    /// Takes `TransactionCommand.seal` back, for the state in a backup.
+    mutating func unseal()
 }
 
 /// What a transaction does in one group.
@@ -39,6 +42,8 @@ package struct TransactionResult {
 }
 
 extension TransactionalState {
+    package mutating func unseal() {}
+
     /// Whether any key is locked by a transaction.
     package var hasLocks: Bool { !transactions.locks.isEmpty }
 
@@ -77,7 +82,9 @@ extension TransactionalState {
                 guard case .committed(let open, _) = decision.outcome else { return false }
                 return open.contains(where: \.isQualified)
             }
-            return isNeeded ? .locked : .finished
+            // The other keyspace remembers its decision until these have been finished.
+            let isOwing = transactions.locks.contains(where: \.head.home.isQualified)
+            return isNeeded || isOwing ? .locked : .finished
         }
     }
 
@@ -171,6 +178,7 @@ extension TransactionalState {
         let changes = transactions.locks.filter { isCommitted($0.head.id) }
             .map { TransactionResult.Change(key: $0.key, effect: $0.effect) }
         transactions = TransactionTable()
+        unseal()
         carryOut(changes)
     }
 
