@@ -27,14 +27,14 @@ int kraft_uv_address_resolved(
     return UV_EAI_NONAME;
 }
 
-int kraft_uv_address_bound(
-    uv_tcp_t *tcp, char *host, size_t host_capacity, uint16_t *port, int *is_ipv6) {
+int kraft_uv_address_of(
+    uv_tcp_t *tcp, int is_peer, char *host, size_t host_capacity, uint16_t *port) {
     struct sockaddr_storage address;
     int length = sizeof address;
-    int status = uv_tcp_getsockname(tcp, (struct sockaddr *)&address, &length);
+    int status = (is_peer ? uv_tcp_getpeername : uv_tcp_getsockname)(
+        tcp, (struct sockaddr *)&address, &length);
     if (status != 0) return status;
-    *is_ipv6 = address.ss_family == AF_INET6;
-    if (*is_ipv6) {
+    if (address.ss_family == AF_INET6) {
         const struct sockaddr_in6 *in6 = (const struct sockaddr_in6 *)&address;
         *port = ntohs(in6->sin6_port);
         return uv_ip6_name(in6, host, host_capacity);

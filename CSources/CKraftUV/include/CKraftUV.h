@@ -57,9 +57,9 @@ int kraft_uv_address_parse(const char *host, uint16_t port, struct sockaddr_stor
 // Copies the first usable address in a resolver's answer.
 int kraft_uv_address_resolved(
     const struct addrinfo *_Nullable list, uint16_t port, struct sockaddr_storage *out);
-// The address of a bound socket: the host as text, and the port.
-int kraft_uv_address_bound(
-    uv_tcp_t *tcp, char *host, size_t host_capacity, uint16_t *port, int *is_ipv6);
+// The address of a socket, or of its other end: the host as text, and the port.
+int kraft_uv_address_of(
+    uv_tcp_t *tcp, int is_peer, char *host, size_t host_capacity, uint16_t *port);
 static inline const struct sockaddr *kraft_uv_sockaddr(const struct sockaddr_storage *address) {
     return (const struct sockaddr *)address;
 }

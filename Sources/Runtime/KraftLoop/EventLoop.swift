@@ -56,6 +56,8 @@ package final class EventLoop: @unchecked Sendable {
 
     /// Shared by all connections: each read is delivered before the next one is made.
     let readBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 256 << 10, alignment: 64)
+    /// Likewise, for what a read has decrypted and what is encrypted for one write.
+    let (plainBytes, sealedBytes) = (ScratchBytes(), ScratchBytes())
 
     /// Loop-confined. Not a weak reference, which would make each retain more expensive. Cleared
     /// when the loop stops.

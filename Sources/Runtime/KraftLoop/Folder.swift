@@ -20,16 +20,26 @@ package struct Folder: Sendable {
     package func path(of name: String) -> String { "\(path)/\(name)" }
 
     /// Creates the folder and its parents, each of them durably.
-    package func make() throws(LoopError) {
+    ///
+    /// - `isPrivate`: only its owner may look into it.
+    package func make(isPrivate: Bool = false) throws(LoopError) {
         if (try? names()) != nil { return }
         let parent = Folder(parentPath)
         if parent.path != path { try parent.make() }
-        guard mkdir(path, 0o755) == 0 || errno == EEXIST else {
+        guard mkdir(path, isPrivate ? 0o700 : 0o755) == 0 || errno == EEXIST else {
             throw LoopError(-errno, "make folder \(path)")
         }
         // Also fails if the path is something other than a folder.
         _ = try names()
         try parent.sync()
+    }
+
+    /// Takes all rights from others than its owner. Does nothing where that isn't allowed.
+    package func makePrivate() {
+        var status = stat()
+        // A sticky folder, like /tmp, is meant to be shared.
+        guard stat(path, &status) == 0, status.st_mode & S_ISVTX == 0 else { return }
+        _ = chmod(path, status.st_mode & 0o7700)
     }
 
     package var parentPath: String {

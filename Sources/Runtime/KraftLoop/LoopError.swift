@@ -20,6 +20,11 @@ package struct LoopError: Error, Hashable, Sendable, CustomStringConvertible {
     /// can be repeated.
     package private(set) var isOutOfFiles = false
 
+    /// Says more than the code does.
+    var detail: String?
+    /// Whether the other end has said nothing in TLS, which is optional: dial it again without.
+    package internal(set) var isPlain = false
+
     package init(_ code: Int32, _ operation: String, isOfSync: Bool = false) {
         self.code = code
         self.operation = operation
@@ -32,11 +37,12 @@ package struct LoopError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     package var reason: String {
-        withUnsafeTemporaryAllocation(of: CChar.self, capacity: 256) { text in
-            guard let base = text.baseAddress else { return "error \(code)" }
-            _ = uv_strerror_r(code, base, text.count)
-            return String(cString: base)
-        }
+        detail
+            ?? withUnsafeTemporaryAllocation(of: CChar.self, capacity: 256) { text in
+                guard let base = text.baseAddress else { return "error \(code)" }
+                _ = uv_strerror_r(code, base, text.count)
+                return String(cString: base)
+            }
     }
 
     package var description: String { "\(operation): \(reason)" }
@@ -48,6 +54,7 @@ package struct LoopError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Whether the disk, or this user's quota, is full.
     package var isOutOfSpace: Bool { code == Int32(UV_ENOSPC.rawValue) || code == -EDQUOT }
 
+    static let badProtocol = Int32(UV_EPROTO.rawValue)
     static let invalid = Int32(UV_EINVAL.rawValue)
     static let already = Int32(UV_EALREADY.rawValue)
     static let again = Int32(UV_EAGAIN.rawValue)

@@ -27,6 +27,24 @@ package struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
 
     package init(host: String, port: UInt16) { (self.host, self.port) = (host, port) }
 
+    enum End { case own, peer }
+
+    /// One end of a socket.
+    init?(of tcp: UnsafeMutablePointer<uv_tcp_t>, _ end: End) {
+        var text = [CChar](repeating: 0, count: 64)
+        port = 0
+        guard kraft_uv_address_of(tcp, end == .peer ? 1 : 0, &text, text.count, &port) == 0 else {
+            return nil
+        }
+        host = String(decoding: text.prefix { $0 != 0 }.map(UInt8.init), as: UTF8.self)
+    }
+
+    /// Whether only programs on this machine can reach it.
+    package var isLoopback: Bool {
+        isLiteral && ["127.", "::ffff:127."].contains(where: host.hasPrefix)
+            || ["localhost", "::1"].contains(host)
+    }
+
     package var description: String {
         host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
     }

@@ -16,6 +16,8 @@ final class PendingWrite {
 /// A copy of bytes that wait to be sent.
 final class CopiedBytes {
     let bytes: UnsafeMutableRawBufferPointer
+    /// Of the pieces that were encrypted into these bytes.
+    var owners: [AnyObject] = []
 
     init(_ source: UnsafeRawBufferPointer) {
         bytes = .allocate(byteCount: source.count, alignment: 1)
@@ -97,7 +99,7 @@ func connectionShutDown(
 }
 
 func connectionLostPatience(_ timer: UnsafeMutablePointer<uv_timer_t>?) {
-    connection(timer?.pointee.data).closeNow()
+    connection(timer?.pointee.data).timeIsUp()
 }
 
 func connectionClosed(_ handle: UnsafeMutablePointer<uv_handle_t>?) {

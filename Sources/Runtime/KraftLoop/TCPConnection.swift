@@ -18,12 +18,13 @@ extension TCPConnectionDelegate {
     package func ended(_ connection: TCPConnection) {}
 }
 
-/// A TCP stream. Loop-confined; kept alive by the loop until its handle is closed.
+/// A TCP stream, perhaps with TLS. Loop-confined; kept alive by the loop until its handle is closed.
 package final class TCPConnection: LoopResource {
     /// How long `close` waits for queued writes to be sent and for the peer to close as well.
     package static let closePatienceMilliseconds: UInt64 = 2_000
 
     private static let keepAliveSeconds: UInt32 = 120
+    private static let strangerReadBytes = 8 << 10
     /// The limit of pieces in one system call.
     private static let gatherLimit = 64
 
@@ -33,18 +34,26 @@ package final class TCPConnection: LoopResource {
     package var tag: UInt64 = 0
     /// Whether the connection stays open when the peer has ended its half of it.
     package var staysHalfOpen = false
+    /// While it is set, each read is short, so that the owner has little to keep.
+    package var isStranger = false
     private var hasPeerEnded = false
-    private let loop: EventLoop
+    let loop: EventLoop
     private let tcp: UnsafeMutablePointer<uv_tcp_t>
     private var patience: UnsafeMutablePointer<uv_timer_t>?
     private var delegate: (any TCPConnectionDelegate)?
     private var state = State.new
-    private var error = LoopError(LoopError.endOfStream, "connection")
+    var error = LoopError(LoopError.endOfStream, "connection")
+    /// Nil for an inbound connection.
+    private var dialled: (address: NetworkAddress, encryption: Encryption?)?
+    /// Unchecked, like `cipher`: accesses can't overlap, and each read and write makes one. While it is set, what is to
+    /// be sent waits.
+    @exclusivity(unchecked) var handshake: Handshake?
+    @exclusivity(unchecked) var cipher: (any Cipher)?
     private var whenClosed: (() -> Void)?
     /// Writes given to libuv that have not completed. While there is one, later writes must queue
     /// behind it.
     private var pendingWrites = 0
-    private typealias Piece = (bytes: UnsafeRawBufferPointer, owner: AnyObject)
+    typealias Piece = (bytes: UnsafeRawBufferPointer, owner: AnyObject)
     private var outbox: [Piece] = []
     /// Bytes given to `enqueue` that haven't been sent yet.
     package private(set) var queuedBytes = 0
@@ -64,18 +73,26 @@ package final class TCPConnection: LoopResource {
         loop.adopt(self)
     }
 
+    var isDialled: Bool { dialled != nil }
+
+    /// The other end, as `host:port`.
+    package var peerAddress: String {
+        let address = dialled?.address ?? (state == .closed ? nil : NetworkAddress(of: tcp, .peer))
+        return address?.description ?? "unknown"
+    }
+
     // MARK: Opening
 
     /// Dials an address, and looks up its name if necessary. The outcome is always reported later,
     /// to the delegate.
     package static func connect(
         _ loop: EventLoop, to address: NetworkAddress, tag: UInt64,
-        delegate: any TCPConnectionDelegate
+        encryption: Encryption? = nil, delegate: any TCPConnectionDelegate
     ) throws(LoopError) -> TCPConnection {
         loop.preconditionOnLoop()
         guard !loop.isStopped else { throw LoopError(LoopError.invalid, "connect to \(address)") }
         let connection = try TCPConnection(loop)
-        connection.tag = tag
+        (connection.tag, connection.dialled) = (tag, (address, encryption))
         connection.delegate = delegate
         connection.error.operation = "connection to \(address)"
         if let storage = address.literal {
@@ -124,6 +141,11 @@ package final class TCPConnection: LoopResource {
         loop.openTurn()
         guard status == 0 else { return terminate(status) }
         startReading()
+        guard state == .open, let encryption = dialled?.encryption else { return announce() }
+        beginHandshake(encryption)
+    }
+
+    func announce() {
         if state == .open { delegate?.connected(self) }
     }
 
@@ -132,10 +154,14 @@ package final class TCPConnection: LoopResource {
         uv_accept(kraft_uv_stream(listener), kraft_uv_stream(tcp)) == 0
     }
 
-    func open(_ delegate: any TCPConnectionDelegate, whenClosed: @escaping () -> Void) {
+    func open(
+        _ delegate: any TCPConnectionDelegate, _ encryption: Encryption?,
+        whenClosed: @escaping () -> Void
+    ) {
         self.delegate = delegate
         self.whenClosed = whenClosed
         startReading()
+        if state == .open, let encryption { beginHandshake(encryption) }
     }
 
     private func startReading() {
@@ -149,7 +175,10 @@ package final class TCPConnection: LoopResource {
 
     // MARK: Reading
 
-    var readBuffer: UnsafeMutableRawBufferPointer { loop.readBuffer }
+    var readBuffer: UnsafeMutableRawBufferPointer {
+        guard isStranger else { return loop.readBuffer }
+        return .init(rebasing: loop.readBuffer.prefix(TCPConnection.strangerReadBytes))
+    }
 
     @inline(__always)
     func read(_ count: Int, _ base: UnsafeRawPointer?) {
@@ -159,14 +188,27 @@ package final class TCPConnection: LoopResource {
             // the peer's stream, and so that closing doesn't reset data that the peer has yet to
             // read.
             guard state == .open else { return }
-            delegate?.received(self, UnsafeRawBufferPointer(start: base, count: count))
-        } else if count == Int(LoopError.endOfStream), staysHalfOpen, state == .open {
-            hasPeerEnded = true
-            uv_read_stop(kraft_uv_stream(tcp))
-            delegate?.ended(self)
+            let bytes = UnsafeRawBufferPointer(start: base, count: count)
+            if cipher == nil, handshake == nil { deliver(bytes) } else { receiveEncrypted(bytes) }
+        } else if count < 0, handshake != nil {
+            abandonHandshake("the other end closed the connection during the handshake")
+        } else if count == Int(LoopError.endOfStream), state == .open {
+            peerEnded()
         } else if count < 0 {
             terminate(Int32(count))
         }
+    }
+
+    func deliver(_ bytes: UnsafeRawBufferPointer) {
+        if state == .open { delegate?.received(self, bytes) }
+    }
+
+    func peerEnded() {
+        guard state == .open else { return }
+        guard staysHalfOpen else { return closeQuietly() }
+        hasPeerEnded = true
+        uv_read_stop(kraft_uv_stream(tcp))
+        delegate?.ended(self)
     }
 
     /// Pauses or resumes reading, so that a peer can't send more than its receiver can handle.
@@ -195,9 +237,21 @@ package final class TCPConnection: LoopResource {
     /// Sends the queued bytes: as many as the kernel takes in one call now, the rest later.
     package func flush() {
         loop.preconditionOnLoop()
-        guard state == .open, !outbox.isEmpty else { return }
+        guard state == .open, !outbox.isEmpty, handshake == nil else { return }
         var pieces: [Piece] = []
         swap(&pieces, &outbox)
+        if let cipher {
+            for piece in pieces { queuedBytes -= piece.bytes.count }
+            seal(pieces, with: cipher)
+        } else {
+            transmit(pieces)
+        }
+        // Keep the memory for the next turn, unless `wrote` has queued something meanwhile.
+        pieces.removeAll(keepingCapacity: true)
+        if outbox.isEmpty { swap(&pieces, &outbox) }
+    }
+
+    private func transmit(_ pieces: [Piece]) {
         var left = pendingWrites == 0 ? writeNow(pieces) : 0
         guard left >= 0 else { return terminate(Int32(left)) }
         for piece in pieces {
@@ -212,9 +266,6 @@ package final class TCPConnection: LoopResource {
                 left = 0
             }
         }
-        // Keep the memory for the next turn, unless `wrote` has queued something meanwhile.
-        pieces.removeAll(keepingCapacity: true)
-        if outbox.isEmpty { swap(&pieces, &outbox) }
     }
 
     /// `enqueue` and `flush`.
@@ -228,17 +279,35 @@ package final class TCPConnection: LoopResource {
     package func send(_ bytes: UnsafeRawBufferPointer) {
         flush()
         guard state == .open, bytes.count > 0 else { return }
+        if handshake != nil {
+            let copy = CopiedBytes(bytes)
+            enqueue(UnsafeRawBufferPointer(copy.bytes), owner: copy)
+        } else if let cipher {
+            seal(bytes, with: cipher)
+        } else {
+            transmit(bytes)
+        }
+    }
+
+    /// Returns the copy of what the kernel hasn't taken.
+    @discardableResult
+    func transmit(_ bytes: UnsafeRawBufferPointer) -> CopiedBytes? {
+        guard state == .open, bytes.count > 0 else { return nil }
         var taken = 0
         if pendingWrites == 0 {
             var buffer = buffer(bytes)
             let status = uv_try_write(kraft_uv_stream(tcp), &buffer, 1)
-            guard status >= 0 || status == LoopError.again else { return terminate(status) }
+            if status < 0, status != LoopError.again {
+                terminate(status)
+                return nil
+            }
             taken = max(0, Int(status))
         }
-        guard taken < bytes.count else { return }
+        guard taken < bytes.count else { return nil }
         let rest = CopiedBytes(UnsafeRawBufferPointer(rebasing: bytes[taken...]))
         queuedBytes += rest.bytes.count
         queue(UnsafeRawBufferPointer(rest.bytes), rest)
+        return rest
     }
 
     /// Returns how many bytes the kernel accepted, or a negative error.
@@ -279,6 +348,13 @@ package final class TCPConnection: LoopResource {
         guard state == .open || state == .draining else { return }
         loop.openTurn()
         guard status == 0 else { return terminate(status) }
+        guard let owners = (owner as? CopiedBytes)?.owners, !owners.isEmpty else {
+            return report(written: owner)
+        }
+        for owner in owners { report(written: owner) }
+    }
+
+    func report(written owner: AnyObject) {
         if state == .open { delegate?.wrote(self, owner) }
     }
 
@@ -290,22 +366,34 @@ package final class TCPConnection: LoopResource {
         loop.preconditionOnLoop()
         delegate = nil
         flush()
-        guard state == .open else { return closeNow() }
+        if state == .open, handshake == nil, let cipher {
+            cipher.end(output: loop.sealedBytes)
+            sendSealed(for: [])
+        }
+        guard state == .open, handshake == nil else { return closeNow() }
         // Otherwise the end of the peer's stream would go unnoticed.
         setReading(true)
         state = .draining
-        let context = Unmanaged.passUnretained(self).toOpaque()
-        var status: Int32 = 0
-        guard let patience = kraft_uv_timer_new(loop.uv, context, &status),
-            let request = kraft_uv_shutdown_new(context)
+        limitTime(milliseconds: TCPConnection.closePatienceMilliseconds)
+        guard let request = kraft_uv_shutdown_new(Unmanaged.passUnretained(self).toOpaque())
         else { preconditionFailure("out of memory") }
-        self.patience = patience
-        uv_timer_start(
-            patience, connectionLostPatience, TCPConnection.closePatienceMilliseconds, 0)
-        status = uv_shutdown(request, kraft_uv_stream(tcp), connectionShutDown)
-        guard status != 0 else { return }
+        guard uv_shutdown(request, kraft_uv_stream(tcp), connectionShutDown) != 0 else { return }
         kraft_uv_request_free(request)
         closeNow()
+    }
+
+    /// Ends the connection after this time. Nil takes that back.
+    func limitTime(milliseconds: UInt64?) {
+        if let patience = patience.take() { uv_close(kraft_uv_handle(patience), freeHandle) }
+        guard let milliseconds, state != .closed else { return }
+        var status: Int32 = 0
+        patience = kraft_uv_timer_new(loop.uv, Unmanaged.passUnretained(self).toOpaque(), &status)
+        guard let patience else { preconditionFailure("out of memory") }
+        uv_timer_start(patience, connectionLostPatience, milliseconds, 0)
+    }
+
+    func timeIsUp() {
+        if handshake == nil { closeNow() } else { abandonHandshake("the handshake took too long") }
     }
 
     func shutDown(_ status: Int32) {
@@ -314,8 +402,10 @@ package final class TCPConnection: LoopResource {
 
     func closeNow() {
         delegate = nil
-        terminate(LoopError.endOfStream)
+        closeQuietly()
     }
+
+    func closeQuietly() { terminate(LoopError.endOfStream) }
 
     /// Closes the handle. Then tells the delegate, if there still is one.
     func terminate(_ status: Int32) {
@@ -323,10 +413,7 @@ package final class TCPConnection: LoopResource {
         state = .closed
         error.code = status
         outbox = []
-        if let patience {
-            uv_close(kraft_uv_handle(patience), freeHandle)
-            self.patience = nil
-        }
+        limitTime(milliseconds: nil)
         uv_close(kraft_uv_handle(tcp), connectionClosed)
     }
 

@@ -19,6 +19,7 @@ package final class TCPListener: LoopResource {
 
     private let loop: EventLoop
     private let limits: Limits
+    private let encryption: Encryption?
     private var tcp: UnsafeMutablePointer<uv_tcp_t>?
     private var accept: ((TCPConnection) -> (any TCPConnectionDelegate)?)?
     /// Connections accepted here that are still open.
@@ -33,10 +34,12 @@ package final class TCPListener: LoopResource {
     /// isn't called for connections beyond the limit.
     package init(
         _ loop: EventLoop, _ address: NetworkAddress, limits: Limits = .init(),
+        encryption: Encryption? = nil,
         accept: @escaping (TCPConnection) -> (any TCPConnectionDelegate)?
     ) throws(LoopError) {
         loop.preconditionOnLoop()
         (self.loop, self.limits, self.accept) = (loop, limits, accept)
+        self.encryption = encryption
         let operation = "listen on \(address)"
         guard var storage = address.literal else {
             throw LoopError(LoopError.invalid, operation)
@@ -53,21 +56,11 @@ package final class TCPListener: LoopResource {
         if status == 0 {
             status = uv_listen(kraft_uv_stream(tcp), limits.backlog, listenerAccepts)
         }
-        if status == 0 { status = readBound(tcp) }
-        guard status == 0 else {
+        guard status == 0, let bound = NetworkAddress(of: tcp, .own) else {
             closeNow()
-            throw LoopError(status, operation)
+            throw LoopError(status == 0 ? LoopError.invalid : status, operation)
         }
-    }
-
-    private func readBound(_ tcp: UnsafeMutablePointer<uv_tcp_t>) -> Int32 {
-        withUnsafeTemporaryAllocation(of: CChar.self, capacity: 64) { text in
-            guard let base = text.baseAddress else { return LoopError.noMemory }
-            var (port, isIPv6) = (UInt16(0), Int32(0))
-            let status = kraft_uv_address_bound(tcp, base, text.count, &port, &isIPv6)
-            if status == 0 { bound = NetworkAddress(host: String(cString: base), port: port) }
-            return status
-        }
+        self.bound = bound
     }
 
     /// Stops accepting. Accepted connections stay open.
@@ -95,7 +88,7 @@ package final class TCPListener: LoopResource {
         guard connection.take(from: tcp), hasRoom, let delegate = accept?(connection)
         else { return connection.closeNow() }
         connectionCount += 1
-        connection.open(delegate) { [self] in
+        connection.open(delegate, encryption) { [self] in
             connectionCount -= 1
             if hasWaiting { accepts(status: 0) }
         }

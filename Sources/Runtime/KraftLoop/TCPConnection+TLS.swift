@@ -1,0 +1,138 @@
+/// How the connections of a port, or to one, are encrypted.
+package struct Encryption: Sendable {
+    /// How long the other end may take for the handshake.
+    static let handshakeMilliseconds: UInt64 = 10_000
+
+    let source: any CipherSource
+    let role: TLSRole
+    /// A listener takes plain connections too, and a dialler reports an end without TLS as `isPlain`.
+    package let isOptional: Bool
+
+    package init(_ tls: TLSCertificates, _ role: TLSRole, isOptional: Bool = false) {
+        (source, self.role, self.isOptional) = (tls.source, role, isOptional)
+    }
+}
+
+/// A connection whose handshake hasn't ended.
+struct Handshake {
+    let encryption: Encryption
+    /// The first bytes of the other end, until they show whether it speaks TLS.
+    var first: [UInt8] = []
+    var hasHeardTLS = false
+
+    /// A record of the kind handshake or alert, and a version from 3.0 to 3.4. No plain protocol of Kraft begins
+    /// like that: a client's hello of 790 bytes does, but its third byte is 0. Nil if more bytes are needed.
+    var beginsLikeTLS: Bool? {
+        if let kind = first.first, kind != 21, kind != 22 { return false }
+        return first.count < 3 ? nil : first[1] == 3 && (1...4).contains(first[2])
+    }
+}
+
+extension TCPConnection {
+    /// Whether the bytes on the wire are encrypted.
+    package var isEncrypted: Bool { cipher != nil }
+
+    func beginHandshake(_ encryption: Encryption) {
+        handshake = Handshake(encryption: encryption)
+        limitTime(milliseconds: Encryption.handshakeMilliseconds)
+        guard isDialled else { return }
+        cipher = encryption.source.makeCipher(encryption.role)
+        decrypt(UnsafeRawBufferPointer(start: nil, count: 0))
+    }
+
+    /// Takes bytes of a connection that is encrypted, or may be.
+    func receiveEncrypted(_ bytes: UnsafeRawBufferPointer) {
+        guard var found = handshake, !found.hasHeardTLS else { return decrypt(bytes) }
+        found.first += bytes
+        handshake = found
+        guard let isTLS = found.beginsLikeTLS else { return }
+        handshake = Handshake(encryption: found.encryption, hasHeardTLS: isTLS)
+        if isTLS {
+            cipher = cipher ?? found.encryption.source.makeCipher(found.encryption.role)
+            found.first.withUnsafeBytes(decrypt)
+        } else if found.encryption.isOptional, !isDialled {
+            endHandshake()
+            found.first.withUnsafeBytes(deliver)
+        } else {
+            failHandshake("the other end doesn't speak TLS")
+        }
+    }
+
+    private func decrypt(_ bytes: UnsafeRawBufferPointer) {
+        guard let cipher else { return }
+        let plain = loop.plainBytes
+        defer { plain.removeAll() }
+        do throws(CipherError) {
+            // An alert tells the other end why.
+            defer { sendSealed(for: []) }
+            try cipher.open(bytes, plain: plain, output: loop.sealedBytes)
+        } catch {
+            return handshake == nil ? fail(error) : failHandshake(error.reason)
+        }
+        if handshake != nil, cipher.isOpen { endHandshake() }
+        if plain.count > 0 { deliver(plain.bytes) }
+        if cipher.hasEnded { peerEnded() }
+    }
+
+    private func endHandshake() {
+        handshake = nil
+        limitTime(milliseconds: nil)
+        flush()
+        if isDialled { announce() }
+    }
+
+    /// The other end has closed the connection, or its time is up.
+    func abandonHandshake(_ reason: String) {
+        // Probes of ports say nothing.
+        guard isDialled || cipher != nil else { return closeQuietly() }
+        let hint = isDialled && handshake?.hasHeardTLS == false ? "; does it speak TLS?" : ""
+        failHandshake(reason + hint)
+    }
+
+    private func failHandshake(_ reason: String) {
+        guard let found = handshake.take() else { return }
+        error.isPlain = isDialled && found.encryption.isOptional && !found.hasHeardTLS
+        if !error.isPlain {
+            found.encryption.source.handshakeFailed(
+                found.encryption.role, with: peerAddress, reason)
+        }
+        fail(CipherError(reason))
+    }
+
+    private func fail(_ failure: CipherError) {
+        error.detail = "TLS: \(failure.reason)"
+        terminate(LoopError.badProtocol)
+    }
+
+    // MARK: Writing
+
+    /// Encrypts pieces, and sends them with one system call. Their owners are released when all has been sent.
+    func seal(_ pieces: [Piece], with cipher: any Cipher) {
+        do throws(CipherError) {
+            for piece in pieces { try cipher.seal(piece.bytes, output: loop.sealedBytes) }
+        } catch {
+            loop.sealedBytes.removeAll()
+            return fail(error)
+        }
+        sendSealed(for: pieces)
+    }
+
+    func seal(_ bytes: UnsafeRawBufferPointer, with cipher: any Cipher) {
+        defer { loop.sealedBytes.removeAll() }
+        do throws(CipherError) { try cipher.seal(bytes, output: loop.sealedBytes) } catch {
+            return fail(error)
+        }
+        transmit(loop.sealedBytes.bytes)
+    }
+
+    func sendSealed(for pieces: [Piece]) {
+        let rest = transmit(loop.sealedBytes.bytes)
+        // First, because the delegate may send more.
+        loop.sealedBytes.removeAll()
+        guard let rest else {
+            for piece in pieces { report(written: piece.owner) }
+            return
+        }
+        rest.owners = pieces.map(\.owner)
+    }
+}

@@ -1,0 +1,95 @@
+/// Certificates and keys for TLS. The module `KraftTLS` makes one from files.
+///
+/// Without that module a program has no way to make one, and links no cryptography.
+public final class TLSCertificates: Sendable {
+    package let source: any CipherSource
+
+    package init(_ source: any CipherSource) { self.source = source }
+}
+
+/// Which end of a connection this is, and whom it accepts.
+package enum TLSRole: Hashable, Sendable {
+    /// Accepts anybody.
+    case server
+    /// Accepts a certificate for this host, or that of a node of this cluster.
+    case client(host: String, clusterID: String? = nil)
+    /// Both ends are nodes of the same cluster.
+    case node(dials: Bool)
+}
+
+/// When the certificate in use stops being valid, or one of its issuers. In seconds since 1970.
+package struct CertificateTerm: Hashable, Sendable {
+    package var subject: String
+    package var start: Int
+    package var end: Int
+
+    package init(subject: String, start: Int, end: Int) {
+        (self.subject, self.start, self.end) = (subject, start, end)
+    }
+}
+
+/// Makes the ciphers of connections. Can be called from any thread.
+package protocol CipherSource: AnyObject, Sendable {
+    /// Nil for clients, which have no certificate.
+    var term: CertificateTerm? { get }
+    var failedHandshakeCount: UInt64 { get }
+
+    func makeCipher(_ role: TLSRole) -> any Cipher
+    func handshakeFailed(_ role: TLSRole, with address: String, _ reason: String)
+}
+
+/// One end of a TLS connection, without IO. What it wants to send is added to `output`.
+package protocol Cipher: AnyObject {
+    /// Whether the handshake has succeeded.
+    var isOpen: Bool { get }
+    /// Whether the other end has said that it sends nothing more.
+    var hasEnded: Bool { get }
+
+    /// Takes received bytes, or none to begin the handshake. Adds what they say to `plain`.
+    func open(
+        _ bytes: UnsafeRawBufferPointer, plain: ScratchBytes, output: ScratchBytes
+    ) throws(CipherError)
+    func seal(_ bytes: UnsafeRawBufferPointer, output: ScratchBytes) throws(CipherError)
+    /// Says that nothing more is sent.
+    func end(output: ScratchBytes)
+}
+
+package struct CipherError: Error {
+    package var reason: String
+
+    package init(_ reason: String) { self.reason = reason }
+}
+
+/// Bytes that are needed only during one call. All connections of a loop share the memory.
+package final class ScratchBytes {
+    /// Enough for one read of a socket. More is given back after use.
+    private static let keptBytes = 512 << 10
+
+    // Unchecked: no method calls out, and each record makes several accesses.
+    @exclusivity(unchecked) private var memory = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+    @exclusivity(unchecked) package var count = 0
+
+    deinit { memory.deallocate() }
+
+    var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: memory[..<count]) }
+
+    /// Room for so many more bytes. Add to `count` what was written there.
+    package func room(for byteCount: Int) -> UnsafeMutableRawPointer {
+        if memory.count < count + byteCount {
+            let larger = UnsafeMutableRawBufferPointer.allocate(
+                byteCount: max(ScratchBytes.keptBytes, 2 * (count + byteCount)), alignment: 64)
+            larger.copyMemory(from: bytes)
+            memory.deallocate()
+            memory = larger
+        }
+        guard let start = memory.baseAddress else { preconditionFailure("room for nothing") }
+        return start + count
+    }
+
+    func removeAll() {
+        count = 0
+        guard memory.count > ScratchBytes.keptBytes else { return }
+        memory.deallocate()
+        memory = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+    }
+}
