@@ -60,7 +60,7 @@ setup-guard: setup
 	@scripts/setup valgrind
 
 setup-tests: setup-guard
-	@scripts/setup jq python3-h11
+	@scripts/setup jq python3-h11 curl openssl
 	@scripts/setup-peers redis-server
 
 build: setup ## builds everything, tests and benchmarks too
@@ -76,10 +76,12 @@ demo-build: setup
 ARCHIVES := $(CURDIR)/.build/archives
 release: setup ## one file that needs no Swift toolchain to run: .build/kraft-node
 	@mkdir -p $(ARCHIVES)
-	@for name in stdc++ xxhash; do \
+	@for name in stdc++ xxhash ssl crypto; do \
 		ln -sf "$$(clang -print-file-name=lib$$name.a)" $(ARCHIVES)/ || exit 1; done
 	@printf '%s\n' 'Name: xxhash' 'Description: static' 'Version: 0.8' \
 		'Libs: -L$(ARCHIVES) -lxxhash' > $(ARCHIVES)/libxxhash.pc
+	@printf '%s\n' 'Name: openssl' 'Description: static' 'Version: 3' \
+		'Libs: -L$(ARCHIVES) -lssl -lcrypto' > $(ARCHIVES)/openssl.pc
 	PKG_CONFIG_PATH=$(ARCHIVES) swift build -c release $(STRICT) --product kraft-node \
 		--static-swift-stdlib -Xswiftc -Xclang-linker -Xswiftc -static-libgcc \
 		-Xlinker --strip-debug --scratch-path .build/static

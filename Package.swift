@@ -22,6 +22,8 @@ let engine = isDemo ? ours + [.unsafeFlags(["-O"])] : ours
 let argumentParser = Target.Dependency.product(
     name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["Tools"]))
 
+let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
+
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
 
 /// A module that is named after its folder. It may import what it depends on, directly or not.
@@ -50,6 +52,9 @@ let package = Package(
         .library(name: "KraftMultiRaft", targets: ["KraftMultiRaft"]),
         .library(name: "KraftServer", targets: ["KraftServer", "Kraft"]),
         .library(name: "KraftClient", targets: ["KraftClient"]),
+        // Only these two need OpenSSL.
+        .library(name: "KraftTLS", targets: ["KraftTLS"]),
+        .library(name: "KraftTokens", targets: ["KraftTokens"]),
         // Released programs that depend on this product alone import KraftEngine.
         .library(name: "KraftKeyValue", targets: ["KraftKeyValue", "KraftEngine"]),
         .library(name: "KraftTestKit", targets: ["KraftTestKit"]),
@@ -77,6 +82,9 @@ let package = Package(
         .systemLibrary(
             name: "CXXHash", path: "CSources/CXXHash", pkgConfig: "libxxhash",
             providers: [.apt(["libxxhash-dev"]), .brew(["xxhash"])]),
+        .systemLibrary(
+            name: "COpenSSL", path: "CSources/COpenSSL", pkgConfig: "openssl",
+            providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
         .target(
             name: "CKraftUV", dependencies: ["CLibuv"], path: "CSources/CKraftUV",
             exclude: ["README.md"]),
@@ -97,12 +105,12 @@ let package = Package(
 
         // Async, threads, sockets, files.
         module("Sources/Runtime/KraftLoop", ["CKraftUV"]),
+        module("Sources/Runtime/KraftTLS", ["COpenSSL", "KraftLoop", "KraftBase", logging]),
         module("Sources/Runtime/KraftKeyspaces", ["KraftBase"]),
         module(
             "Sources/Runtime/KraftMultiRaft",
             [
-                "KraftDirectory", "KraftKeyspaces", "KraftLoop",
-                .product(name: "Logging", package: "swift-log"),
+                "KraftDirectory", "KraftKeyspaces", "KraftLoop", logging,
                 .product(name: "Metrics", package: "swift-metrics"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ]),
@@ -114,6 +122,7 @@ let package = Package(
             "Sources/Runtime/KraftClient", ["KraftKeyspaces", "KraftHTTPClient", "KraftBodies"]),
 
         module("Sources/Server/KraftServer", ["KraftMultiRaft", "KraftHTTP", "KraftBodies"]),
+        module("Sources/Server/KraftTokens", ["KraftServer", "KraftTLS"]),
 
         module("Sources/Services/KeyValue/KraftKeyValue", ["KraftMachines"], busy),
         module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"], busy),
@@ -124,7 +133,8 @@ let package = Package(
         program(
             "Sources/Programs/kraft-node",
             [
-                "KraftKeyValueService", "KraftHarness", "KraftHTTPClient", "CKraftVersion",
+                "KraftKeyValueService", "KraftTokens", "KraftHarness", "KraftHTTPClient",
+                "CKraftVersion",
                 argumentParser,
                 .product(name: "Yams", package: "Yams", condition: .when(traits: ["Tools"])),
             ]),
@@ -208,7 +218,7 @@ let package = Package(
             dependencies: [
                 "kraft-node", "kraft-chaos", "KraftServer", "KraftClient", "KraftDirectory",
                 "KraftHTTP", "KraftHTTPClient", "KraftHarness", "KraftMultiRaft",
-                "KraftTestKit",
+                "KraftTestKit", "KraftTLS", "KraftTokens",
             ], swiftSettings: waiting),
     ]
 )

@@ -84,7 +84,7 @@ function target_of(path,    name) {
 }
 
 function is_ours(module) {
-    return module ~ /^(RaftCore|Kraft[A-Za-z]*|CKraftUV|CLibuv|CXXHash)$/ \
+    return module ~ /^(RaftCore|Kraft[A-Za-z]*|CKraftUV|CLibuv|CXXHash|COpenSSL)$/ \
         || module ~ /^kraft_(node|bench|guard)$/
 }
 
@@ -126,6 +126,8 @@ module ~ /^import / {
 
     if (module ~ /^(CLibuv|CKraftUV)$/ && target != "KraftLoop")
         fail("libuv", "only KraftLoop imports " module)
+    else if (module == "COpenSSL" && target != "KraftTLS")
+        fail("import-direction", "only KraftTLS imports " module)
     else if (module == "KraftLoop" && path ~ /^Sources\/Services\//)
         fail("libuv", "a service opens its ports with KraftServer.listen, not with " module)
     else if (target != "" && is_ours(module) && !reaches(target, module))

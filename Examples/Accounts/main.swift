@@ -41,7 +41,7 @@ struct Bank: KraftService {
             "notes", .range(borders: []), copies: 3, splitSizeBytes: 256 << 10
         ) { Notes() }
         return [
-            HTTPRoute("POST", "/accounts/{name}/{amount}") { request in
+            HTTPRoute("POST", "/accounts/{name}/{amount}", needs: .write) { request in
                 guard let amount = Int32(try request.text(at: 1)) else {
                     throw KraftError(.badRequest, "amount: must be a number of 32 bits")
                 }
@@ -49,14 +49,14 @@ struct Bank: KraftService {
                     account: try request.text(at: 0), amount: Int(amount))
                 return .json(.integer(Int64(try await accounts.propose(deposit))))
             },
-            HTTPRoute("GET", "/accounts/{name}") { request in
+            HTTPRoute("GET", "/accounts/{name}", needs: .read) { request in
                 .json(.integer(Int64(try await accounts.read(request.text(at: 0)) ?? 0)))
             },
-            HTTPRoute("PUT", "/notes/{name}") { request in
+            HTTPRoute("PUT", "/notes/{name}", needs: .write) { request in
                 let write = Notes.Write(name: try request.text(at: 0), text: request.body)
                 return HTTPAnswer(status: try await notes.propose(write) ? 201 : 200, body: [])
             },
-            HTTPRoute("GET", "/notes/{name}") { request in
+            HTTPRoute("GET", "/notes/{name}", needs: .read) { request in
                 guard let text = try await notes.read(request.text(at: 0)) else {
                     throw KraftError(.notFound, "there is no such note")
                 }

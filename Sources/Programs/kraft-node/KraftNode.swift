@@ -15,7 +15,8 @@ struct KraftNode: AsyncParsableCommand {
         subcommands: [
             RunCommand.self, InitCommand.self, DemoCommand.self, StatusCommand.self,
             GroupCommand.self,
-            KeyCommand.self, MemberCommand.self, PlanCommand.self, BackupCommand.self,
+            KeyCommand.self, MemberCommand.self, PlanCommand.self, TokenCommand.self,
+            CertCommand.self, BackupCommand.self,
             RestoreCommand.self,
             RecoverCommand.self, LogCommand.self, QueueCommand.self,
             VectorCommand.self, BenchCommand.self,

@@ -44,6 +44,8 @@
 @_exported import class KraftKeyspaces.LoopKeyspace
 @_exported import enum KraftKeyspaces.ReadConsistency
 @_exported import struct KraftKeyspaces.SpanningTransaction
+// Security
+@_exported import class KraftLoop.TLSCertificates
 // State machines
 @_exported import struct KraftMachines.ApplyContext
 @_exported import struct KraftMachines.CommittedBatch
@@ -61,6 +63,10 @@
 @_exported import protocol KraftMachines.StateMachine
 @_exported import struct KraftMachines.StateSize
 @_exported import protocol KraftMachines.StateSnapshot
+@_exported import class KraftMultiRaft.AccessGate
+@_exported import class KraftMultiRaft.AccessIdentity
+@_exported import struct KraftMultiRaft.AccessRequest
+@_exported import enum KraftMultiRaft.AccessRole
 // Membership
 @_exported import struct KraftMultiRaft.ChangeID
 @_exported import struct KraftMultiRaft.ChangeStatus

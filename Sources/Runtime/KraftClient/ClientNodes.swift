@@ -1,3 +1,4 @@
+import KraftHTTPClient
 import KraftKeyspaces
 import KraftLoop
 
@@ -10,6 +11,7 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
     let requestTimeout: Duration
     private let seeds: [String]
     private let clusterID: String
+    private let credentials: ClientCredentials
     private let loop: ClientLoop
     private var addresses: [NodeID: String] = [:]
     /// By address.
@@ -20,8 +22,11 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
     /// Why no node could be reached when nodes were last looked for.
     private(set) var lastFailure = KraftError(.unavailable, "no node can be reached")
 
-    init(seeds: [String], clusterID: String, requestTimeout: Duration, loop: ClientLoop) {
-        (self.seeds, self.clusterID) = (seeds, clusterID)
+    init(
+        seeds: [String], clusterID: String, _ credentials: ClientCredentials,
+        requestTimeout: Duration, loop: ClientLoop
+    ) {
+        (self.seeds, self.clusterID, self.credentials) = (seeds, clusterID, credentials)
         (self.requestTimeout, self.loop) = (requestTimeout, loop)
     }
 
@@ -61,7 +66,9 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
 
     private func learn(_ answer: KeyspaceAnswer) {
         switch answer {
-        case .failed(_, let message, _): lastFailure = KraftError(.unavailable, message)
+        case .failed(let code, let message, _):
+            let isRefusal = [.unauthenticated, .forbidden].contains(KraftError.Code(rawValue: code))
+            lastFailure = KraftError(isRefusal ? .init(rawValue: code) : .unavailable, message)
         case .done(let bytes):
             // Those that aren't named now may only be down.
             for node in ByteReader.value([ClientAddress].self, of: bytes, as: .reply) ?? [] {
@@ -81,7 +88,7 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
 
     private func link(to address: String) -> NodeLink {
         if let known = links[address] { return known }
-        let link = NodeLink(address, clusterID: clusterID, loop)
+        let link = NodeLink(address, clusterID: clusterID, credentials, loop)
         links[address] = link
         return link
     }

@@ -10,6 +10,7 @@
 @_exported import class KraftKeyspaces.KeyspaceSession
 @_exported import enum KraftKeyspaces.ReadConsistency
 @_exported import struct KraftKeyspaces.SpanningTransaction
+@_exported import class KraftLoop.TLSCertificates
 @_exported import struct KraftRouting.Claim
 @_exported import struct KraftRouting.Epoch
 @_exported import struct KraftRouting.GroupName

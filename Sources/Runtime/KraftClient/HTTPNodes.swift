@@ -119,6 +119,8 @@ final class HTTPNodes: Sendable {
         let code: KraftError.Code =
             switch (answer.status, fault?.reason) {
             case (400, _): .badRequest
+            case (401, _): .unauthenticated
+            case (403, _): .forbidden
             case (404, _): .notFound
             case (409, "locked"): .locked
             case (409, "session_expired"): .sessionExpired

@@ -46,9 +46,23 @@ public final class KeyValueClient: Sendable {
     public convenience init(
         nodes: [String], requestTimeout: Duration = .seconds(5)
     ) throws(KraftError) {
+        try self.init(nodes: nodes, tls: nil, token: nil, requestTimeout: requestTimeout)
+    }
+
+    /// For a secured cluster. Requests throw `unauthenticated` or `forbidden` if the token doesn't allow them.
+    ///
+    /// - `tls`: from `TLSCertificates.client` in `KraftTLS`. A node's certificate must name its host in `nodes`.
+    public convenience init(
+        nodes: [String], tls: TLSCertificates?, token: String?,
+        requestTimeout: Duration = .seconds(5)
+    ) throws(KraftError) {
+        let credentials = ClientCredentials(tls: tls, token: token)
+        if let fault = credentials.fault { throw KraftError(.configuration, fault) }
         try self.init(nodes: nodes, requestTimeout: requestTimeout) {
             request, timeout throws(HTTPClientError) in
-            try await HTTPClient.shared.send(request, timeout: timeout)
+            var request = request
+            request.credentials = credentials
+            return try await HTTPClient.shared.send(request, timeout: timeout)
         }
     }
 

@@ -1,3 +1,4 @@
+import KraftHTTPClient
 import KraftKeyspaces
 import KraftLoop
 import Synchronization
@@ -29,9 +30,24 @@ public final class KraftClient: Sendable {
     /// - `requestTimeout`: of requests that name none.
     ///
     /// Throws `configuration` for something that isn't an address.
-    public init(
+    public convenience init(
         seeds: [String], clusterID: String = "kraft", requestTimeout: Duration = .seconds(5)
     ) throws(KraftError) {
+        try self.init(
+            seeds: seeds, clusterID: clusterID, tls: nil, token: nil, requestTimeout: requestTimeout
+        )
+    }
+
+    /// For a secured cluster. Requests throw `unauthenticated` or `forbidden` if the token doesn't allow them.
+    ///
+    /// - `tls`: from `TLSCertificates.client` in `KraftTLS`. The certificate of any node of the cluster is accepted,
+    ///   at any address.
+    public init(
+        seeds: [String], clusterID: String = "kraft", tls: TLSCertificates?, token: String?,
+        requestTimeout: Duration = .seconds(5)
+    ) throws(KraftError) {
+        let credentials = ClientCredentials(tls: tls, token: token, clusterID: clusterID)
+        if let fault = credentials.fault { throw KraftError(.configuration, fault) }
         guard !seeds.isEmpty else {
             throw KraftError(.configuration, "seeds: there must be one at least")
         }
@@ -39,7 +55,7 @@ public final class KraftClient: Sendable {
             throw KraftError(.configuration, "seeds: \(seed) is not host:port")
         }
         nodes = ClientNodes(
-            seeds: seeds, clusterID: clusterID, requestTimeout: requestTimeout,
+            seeds: seeds, clusterID: clusterID, credentials, requestTimeout: requestTimeout,
             loop: try ClientLoop.shared.get())
         caller = Caller(nodes)
     }
@@ -78,6 +94,7 @@ public final class KraftClient: Sendable {
                     failure = error.knownToHaveNoEffect
                 }
             }
+            if [.unauthenticated, .forbidden].contains(failure.code) { throw failure }
             try await pause.wait(after: failure, deadline: deadline)
         }
     }

@@ -1,3 +1,4 @@
+import KraftHTTPClient
 import KraftKeyspaces
 import KraftLoop
 
@@ -36,6 +37,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
 
     private let address: String
     private let hello: [UInt8]
+    private let credentials: ClientCredentials
     private let clientLoop: ClientLoop
     private var state = State.closed
     private var socket: TCPConnection?
@@ -58,10 +60,13 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     /// Since when the node owes an answer and has sent nothing.
     private var silentSince: UInt64 = 0
 
-    init(_ address: String, clusterID: String, _ loop: ClientLoop) {
-        (self.address, clientLoop) = (address, loop)
+    init(
+        _ address: String, clusterID: String, _ credentials: ClientCredentials = .init(),
+        _ loop: ClientLoop
+    ) {
+        (self.address, self.credentials, clientLoop) = (address, credentials, loop)
         var writer = ByteWriter()
-        ClientHello(clusterID: clusterID).encode(into: &writer)
+        ClientHello(clusterID: clusterID, token: credentials.token).encode(into: &writer)
         hello = writer.bytes
     }
 
@@ -137,7 +142,9 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         guard loop.now >= nextConnect else { return }
         guard let target = NetworkAddress(address) else { return lose("this is no address") }
         do throws(LoopError) {
-            socket = try TCPConnection.connect(loop, to: target, tag: 0, delegate: self)
+            socket = try TCPConnection.connect(
+                loop, to: target, tag: 0, encryption: credentials.encryption(to: target),
+                delegate: self)
         } catch {
             return lose(error.reason)
         }
@@ -151,7 +158,10 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
 
     private func greeted(_ answer: KeyspaceAnswer) {
         switch answer {
-        case .failed(_, let message, _): lose(message)
+        case .failed(let code, let message, _):
+            // No other node would answer differently.
+            let isOfToken = code == KraftError.Code.unauthenticated.rawValue
+            lose(message, code: isOfToken ? .unauthenticated : .notFound)
         case .done(let bytes):
             let welcome = ByteReader.value(ClientWelcome.self, of: bytes, as: .reply)
             requestSizeLimitBytes = Int(clamping: welcome?.requestSizeLimitBytes ?? .max)
@@ -172,13 +182,14 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     /// Ends the connection and all requests.
     ///
     /// - `isDown`: whether the node can't be reached any more, although it could.
-    private func lose(_ reason: String, isDown: Bool = false) {
+    /// - `code`: for requests that the node hasn't seen.
+    private func lose(_ reason: String, isDown: Bool = false, code: KraftError.Code = .notFound) {
         let message = "\(address): \(reason)"
         if state != .open || isDown {
-            failure = KraftError(.notFound, message)
+            failure = KraftError(code, message)
             nextConnect = loop.now + NodeLink.connectPause
         }
-        let error = KraftError(state == .open ? .outcomeUnknown : .notFound, message)
+        let error = KraftError(state == .open ? .outcomeUnknown : code, message)
         state = .closed
         socket?.close()
         socket = nil

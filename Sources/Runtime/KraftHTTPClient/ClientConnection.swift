@@ -9,7 +9,7 @@ final class ClientConnection: TCPConnectionDelegate, @unchecked Sendable {
     private static let queueLimitBytes = 1 << 20
 
     private let client: HTTPClient
-    private let address: String
+    private let pool: String
     private var exchange: ClientExchange?
     private var socket: TCPConnection?
     private var reader = HTTPResponseReader()
@@ -18,13 +18,14 @@ final class ClientConnection: TCPConnectionDelegate, @unchecked Sendable {
     private var isRequestWhole = false
 
     init(_ client: HTTPClient, _ exchange: ClientExchange) {
-        (self.client, self.exchange, address) = (client, exchange, exchange.address)
+        (self.client, self.exchange, pool) = (client, exchange, exchange.pool)
         exchange.connection = self
     }
 
-    func connect(to address: NetworkAddress) {
+    func connect(to address: NetworkAddress, _ encryption: Encryption?) {
         do throws(LoopError) {
-            socket = try TCPConnection.connect(client.loop, to: address, tag: 0, delegate: self)
+            socket = try TCPConnection.connect(
+                client.loop, to: address, tag: 0, encryption: encryption, delegate: self)
         } catch {
             exchange?.fail(HTTPClientError("\(error)", isNeverSent: true))
         }
@@ -90,7 +91,7 @@ final class ClientConnection: TCPConnectionDelegate, @unchecked Sendable {
     func received(_ connection: TCPConnection, _ bytes: UnsafeRawBufferPointer) {
         guard exchange != nil else {
             // Unexpected bytes: nobody asked for them, so this connection must not be used again.
-            client.forget(self, for: address)
+            client.forget(self, for: pool)
             return close()
         }
         reader.receive(bytes)
@@ -124,12 +125,12 @@ final class ClientConnection: TCPConnectionDelegate, @unchecked Sendable {
         exchange.finish()
         socket?.setReading(true)
         let isReusable = socket != nil && reader.head.isKeptAlive && isRequestWhole
-        if !isReusable || !client.keep(self, for: address) { close() }
+        if !isReusable || !client.keep(self, for: pool) { close() }
     }
 
     func closed(_ connection: TCPConnection, _ error: LoopError) {
         socket = nil
-        client.forget(self, for: address)
+        client.forget(self, for: pool)
         whenDrained?(false)
         whenDrained = nil
         guard let exchange else { return }

@@ -79,7 +79,7 @@ package final class HTTPClient: @unchecked Sendable {
                 expire()
             }
         }
-        if let connection = idle[exchange.address]?.popLast() {
+        if let connection = idle[exchange.pool]?.popLast() {
             return connection.start(exchange)
         }
         guard let address = NetworkAddress(exchange.address) else {
@@ -87,7 +87,8 @@ package final class HTTPClient: @unchecked Sendable {
                 HTTPClientError("\(exchange.address) is not host:port", isNeverSent: true))
         }
         exchange.connectDeadline = loop.now + HTTPClient.connectLimit
-        ClientConnection(self, exchange).connect(to: address)
+        ClientConnection(self, exchange).connect(
+            to: address, exchange.credentials.encryption(to: address))
     }
 
     private func expire() {
@@ -108,14 +109,14 @@ package final class HTTPClient: @unchecked Sendable {
         timer = nil
     }
 
-    func keep(_ connection: ClientConnection, for address: String) -> Bool {
-        guard idle[address, default: []].count < HTTPClient.idleLimit else { return false }
-        idle[address, default: []].append(connection)
+    func keep(_ connection: ClientConnection, for pool: String) -> Bool {
+        guard idle[pool, default: []].count < HTTPClient.idleLimit else { return false }
+        idle[pool, default: []].append(connection)
         return true
     }
 
-    func forget(_ connection: ClientConnection, for address: String) {
-        idle[address]?.removeAll { $0 === connection }
+    func forget(_ connection: ClientConnection, for pool: String) {
+        idle[pool]?.removeAll { $0 === connection }
     }
 }
 
@@ -124,6 +125,7 @@ final class ClientExchange: @unchecked Sendable {
     typealias Result = Swift.Result<(HTTPClientAnswer, PartQueue), HTTPClientError>
 
     let address: String
+    let credentials: ClientCredentials
     let head: [UInt8]
     let body: HTTPClientRequest.Body
     let deadline: UInt64
@@ -140,15 +142,18 @@ final class ClientExchange: @unchecked Sendable {
     init(
         _ request: HTTPClientRequest, _ client: HTTPClient, timeout: Duration
     ) throws(HTTPClientError) {
-        let scheme = "http://"
-        guard request.url.hasPrefix(scheme) else {
+        credentials = request.credentials
+        let schemes = credentials.tls == nil ? ["http://"] : ["http://", "https://"]
+        guard let scheme = schemes.first(where: request.url.hasPrefix) else {
             throw HTTPClientError(
-                "\(request.url): only http:// is supported", isNeverSent: true)
+                "\(request.url): only http:// is supported without TLS", isNeverSent: true)
         }
         let rest = request.url.dropFirst(scheme.count)
         let slash = rest.firstIndex { $0 == "/" || $0 == "?" } ?? rest.endIndex
         let host = String(rest[..<slash])
-        address = host.contains(":") ? host : "\(host):80"
+        let hasPort = host.contains(":") && !host.hasSuffix("]")
+        address = hasPort ? host : "\(host):\(scheme == "http://" ? 80 : 443)"
+        let token = credentials.token.map { [(name: "Authorization", value: "Bearer \($0)")] }
         let target = rest[slash...]
         let count: Int? =
             switch request.body {
@@ -159,7 +164,7 @@ final class ClientExchange: @unchecked Sendable {
         guard
             let head = HTTPRequestHead.bytes(
                 request.method.rawValue, target.hasPrefix("/") ? String(target) : "/\(target)",
-                host: host, fields: request.fields, bodyCount: count)
+                host: host, fields: request.fields + (token ?? []), bodyCount: count)
         else { throw HTTPClientError("not a valid request: \(request.url)", isNeverSent: true) }
         if case .bytes(let bytes) = request.body {
             self.head = head + bytes
@@ -171,6 +176,12 @@ final class ClientExchange: @unchecked Sendable {
         self.client = client
         let span = min(max(timeout, .zero), .seconds(1_000_000))
         deadline = EventLoop.clock + UInt64(span / .nanoseconds(1))
+    }
+
+    /// Names the connections that it may use: those to its address, whose certificates were checked in the same way.
+    var pool: String {
+        guard let tls = credentials.tls else { return address }
+        return "\(address) \(ObjectIdentifier(tls.source)) \(credentials.clusterID ?? "")"
     }
 
     /// The head of the response has arrived.

@@ -1,3 +1,30 @@
+import KraftLoop
+
+/// How a client recognizes nodes, and says who it is.
+package struct ClientCredentials: Sendable {
+    /// If it is set, connections use TLS, whatever a URL's scheme is.
+    package var tls: TLSCertificates?
+    package var token: String?
+    /// If it is set, the certificate of any node of this cluster is accepted, whichever hosts it names.
+    package var clusterID: String?
+
+    package init(tls: TLSCertificates? = nil, token: String? = nil, clusterID: String? = nil) {
+        (self.tls, self.token, self.clusterID) = (tls, token, clusterID)
+    }
+
+    /// Why the token can't be sent; nil if it can. Never repeats the token.
+    package var fault: String? {
+        guard let token = token?.utf8 else { return nil }
+        let isLegal =
+            (1...4_096).contains(token.count) && token.allSatisfy { (33...126).contains($0) }
+        return isLegal ? nil : "token: must be 1 to 4096 ASCII characters, without spaces"
+    }
+
+    package func encryption(to address: NetworkAddress) -> Encryption? {
+        tls.map { Encryption($0, .client(host: address.host, clusterID: clusterID)) }
+    }
+}
+
 package enum HTTPMethod: String, Sendable {
     case get = "GET"
     case put = "PUT"
@@ -20,11 +47,13 @@ package struct HTTPClientRequest: Sendable {
     package var url: String
     package var fields: [(name: String, value: String)]
     package var body: Body
+    package var credentials: ClientCredentials
 
     package init(
         _ method: HTTPMethod = .get, _ url: String, fields: [(name: String, value: String)] = [],
-        body: Body = .none
+        body: Body = .none, credentials: ClientCredentials = ClientCredentials()
     ) {
+        self.credentials = credentials
         (self.method, self.url, self.fields, self.body) = (method, url, fields, body)
     }
 }

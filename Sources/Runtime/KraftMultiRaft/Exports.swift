@@ -4,3 +4,4 @@
 @_exported import RaftCore
 
 @_exported import typealias KraftDirectory.CommittedBatch
+@_exported import class KraftLoop.TLSCertificates

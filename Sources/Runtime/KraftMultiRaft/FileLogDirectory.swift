@@ -114,7 +114,7 @@ struct FileLogDirectory: LogDirectory {
     func prepare(_ segment: SegmentPreparation) throws(KraftError) {
         let preparation = preparation(of: segment)
         do {
-            try folder.make()
+            try folder.make(isPrivate: true)
             while try !preparation.advance(by: segment.sizeBytes) {}
         } catch {
             throw KraftError(storage: error)

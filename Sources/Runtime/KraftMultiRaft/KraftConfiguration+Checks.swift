@@ -41,6 +41,7 @@ extension KraftConfiguration {
             datacenter.map(KraftConfiguration.isDatacenter) ?? true,
             KraftConfiguration.datacenterRule)
         try validatePeers()
+        try validateTLS()
         try engine.validate()
         try validateAdapters()
     }

@@ -1,3 +1,4 @@
+import KraftLoop
 import Logging
 
 /// The configuration of a node. Everything but the arguments of `init` has a default.
@@ -47,13 +48,21 @@ public struct KraftConfiguration: Sendable {
     /// Where programs outside the cluster reach this node's keyspaces with `KraftClient`: an address like
     /// `listen`. The node listens there once it has opened a keyspace. Nil, the default, means that they can't.
     ///
-    /// Whoever reaches it can read and change everything in the keyspaces.
+    /// Without a `gate`, whoever reaches it can read and change everything in the keyspaces.
     public var clientListen: String?
     /// The address that clients are given for this node. If nil, the one on which it listens for them.
     public var clientAdvertise: String?
     /// Information for other nodes, such as the address of this server's HTTP port. It is sent to
     /// every peer that connects, and shown in its `PeerStatus`. At most 256 bytes.
     public var info = ""
+    /// Encrypts all ports, also those of a server, and lets only nodes with a certificate connect as peers. The product
+    /// `KraftTLS` makes one.
+    public var tls: TLSCertificates?
+    /// Ports that take plain connections too: `peer`, `client`, `http`, or the name of a service's port. With `peer`,
+    /// this node also dials without TLS if the other one has none.
+    public var tlsOptional: Set<String> = []
+    /// Decides on the requests of clients, on all ports. Nil allows everything.
+    public var gate: AccessGate?
     public var logger = Logger(label: "kraft")
     public var timing = EngineConfiguration.Timing()
     public var log = EngineConfiguration.LogLimits()

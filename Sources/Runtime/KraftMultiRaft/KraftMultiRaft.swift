@@ -29,7 +29,7 @@ public final class KraftMultiRaft: Service, Sendable {
         case stopped
     }
 
-    let configuration: KraftConfiguration
+    package let configuration: KraftConfiguration
     let hub = EventHub()
     package let keyspaces = Keyspaces()
     package let agent = DirectoryAgent()
@@ -93,6 +93,7 @@ public final class KraftMultiRaft: Service, Sendable {
         }
         leaveStart(result)
         _ = try result.get()
+        for exposure in configuration.exposures { logger.warning("\(exposure)") }
         if configuration.placement != .manual { agent.start(self) }
     }
 

@@ -92,7 +92,9 @@ final class NodeRuntime: Sendable {
         }
         let transport =
             configuration.makeTransport?()
-            ?? TCPTransport(inboundLimit: configuration.inboundConnectionLimit)
+            ?? TCPTransport(inboundLimit: configuration.inboundConnectionLimit) {
+                configuration.encryption(of: "peer", as: .node(dials: $0))
+            }
         let traps = try TrappedGroups(folder)
         let queue = SubmissionQueue(
             loop, requestLimit: configuration.submissionLimit,
@@ -123,6 +125,11 @@ final class NodeRuntime: Sendable {
         let folder = Folder(configuration.dataDirectory)
         do throws(LoopError) {
             try folder.make()
+            // A folder with other files may be shared on purpose. The log and the snapshots never are.
+            if try folder.names().allSatisfy({ $0 == "lost+found" }) { folder.makePrivate() }
+            for name in [FileLogDirectory.folderName, SnapshotFolder.folderName] {
+                Folder(folder.path(of: name)).makePrivate()
+            }
             if let lock = try FolderLock.take(folder) { return lock }
         } catch {
             throw KraftError(storage: error)

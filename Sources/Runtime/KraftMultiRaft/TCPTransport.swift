@@ -10,8 +10,11 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
     private var hopeless: Set<UInt64> = []
     private var unflushed: [TCPConnection] = []
     private let inboundLimit: Int
+    private let encryption: (_ dials: Bool) -> Encryption?
 
-    init(inboundLimit: Int) { self.inboundLimit = inboundLimit }
+    init(inboundLimit: Int, encryption: @escaping (_ dials: Bool) -> Encryption? = { _ in nil }) {
+        (self.inboundLimit, self.encryption) = (inboundLimit, encryption)
+    }
 
     func start(
         listen address: String, loop: any TransportLoop, delegate: any TransportDelegate
@@ -28,7 +31,9 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
         limits.connections = inboundLimit
         limits.callers = .peer
         do {
-            let listener = try TCPListener(loop, parsed, limits: limits) { [unowned self] in
+            let listener = try TCPListener(
+                loop, parsed, limits: limits, encryption: encryption(false)
+            ) { [unowned self] in
                 accept($0)
             }
             self.listener = listener
@@ -46,10 +51,15 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
     }
 
     func connect(_ connection: ConnectionID, to address: String) {
+        connect(connection, to: address, encryption(true))
+    }
+
+    private func connect(_ connection: ConnectionID, to address: String, _ encryption: Encryption?)
+    {
         guard let loop else { return }
         if let parsed = NetworkAddress(address),
             let made = try? TCPConnection.connect(
-                loop, to: parsed, tag: connection.rawValue, delegate: self)
+                loop, to: parsed, tag: connection.rawValue, encryption: encryption, delegate: self)
         {
             connections[connection.rawValue] = made
         } else {
@@ -107,7 +117,12 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
 
     func closed(_ connection: TCPConnection, _ error: LoopError) {
         guard connections.removeValue(forKey: connection.tag) != nil else { return }
-        delegate?.transportClosed(ConnectionID(rawValue: connection.tag))
+        let id = ConnectionID(rawValue: connection.tag)
+        if error.isPlain {
+            connect(id, to: connection.peerAddress, nil)
+        } else {
+            delegate?.transportClosed(id)
+        }
     }
 }
 

@@ -11,6 +11,7 @@ final class ClusterHandler: Sendable {
     private let relay: Relay
     private let services: [any KraftService]
     private let book: AddressBook
+    private let exposures: @Sendable () -> [String]
     /// Not the directory's: how often clients ask must not change what placement measures.
     private let rates = Mutex(CommandRates())
     private let startingLogs = Mutex(StartingLogs())
@@ -18,36 +19,49 @@ final class ClusterHandler: Sendable {
     init(_ server: KraftServer, _ services: [any KraftService]) {
         (manager, book, relay) = (server.kraft, server.book, server.relay)
         (dispatcher, self.services) = (server.dispatcher, services)
+        exposures = { server.exposures.withLock { $0 } }
     }
 
     var routes: [HTTPRoute] {
         [
-            HTTPRoute("GET", "/healthz", options: .whileStopping) { _ in try self.liveness() },
-            HTTPRoute("GET", "/readyz") { _ in try await self.readiness() },
-            HTTPRoute("GET", "/metrics", options: .whileStopping) { _ in await self.metrics() },
-            HTTPRoute("GET", "/v1/health") { _ in await self.health() },
-            HTTPRoute("GET", "/v1/cluster/info") { _ in .json(await self.view().info) },
-            HTTPRoute("GET", "/v1/cluster/members") { _ in .json(await self.view().members) },
-            HTTPRoute("GET", "/v1/cluster/sharding", parameters: ["keyspace"]) {
+            HTTPRoute(
+                "GET", "/healthz", needs: .nothing, bodyLimitBytes: 1 << 10, options: .whileStopping
+            ) { _ in try self.liveness() },
+            HTTPRoute("GET", "/readyz", needs: .nothing, bodyLimitBytes: 1 << 10) { _ in
+                try await self.readiness()
+            },
+            HTTPRoute("GET", "/metrics", needs: .read.noKeys, options: .whileStopping) { _ in
+                await self.metrics()
+            },
+            HTTPRoute("GET", "/v1/health", needs: .read.noKeys) { _ in await self.health() },
+            HTTPRoute("GET", "/v1/cluster/info", needs: .read.noKeys) { _ in
+                .json(await self.view().info)
+            },
+            HTTPRoute("GET", "/v1/cluster/members", needs: .read.noKeys) { _ in
+                .json(await self.view().members)
+            },
+            HTTPRoute("GET", "/v1/cluster/sharding", needs: .read, parameters: ["keyspace"]) {
                 try await self.sharding($0)
             },
-            HTTPRoute("POST", "/v1/cluster/init") {
+            HTTPRoute("POST", "/v1/cluster/init", needs: .change) {
                 try $0.checkNoFields()
                 return try await self.initialize(deadline: $0.deadline)
             },
-            HTTPRoute("GET", "/v1/groups") { _ in await self.groups() },
-            HTTPRoute("GET", "/v1/groups/{group}") { try await self.group($0.group()) },
-            HTTPRoute("POST", "/v1/groups/{group}/transfer") {
+            HTTPRoute("GET", "/v1/groups", needs: .read) { _ in await self.groups() },
+            HTTPRoute("GET", "/v1/groups/{group}", needs: .read) {
+                try await self.group($0.group())
+            },
+            HTTPRoute("POST", "/v1/groups/{group}/transfer", needs: .change) {
                 try await self.transfer($0.group(), TransferRequest($0.body), timeout: $0.timeout)
             },
-            HTTPRoute("POST", "/v1/groups/{group}/step-down") {
+            HTTPRoute("POST", "/v1/groups/{group}/step-down", needs: .change) {
                 try $0.checkNoFields()
                 return try await self.stepDown($0.group())
             },
-            HTTPRoute("POST", "/v1/groups/{group}/elect") {
+            HTTPRoute("POST", "/v1/groups/{group}/elect", needs: .change) {
                 try await self.elect($0.group(), ElectRequest($0.body).node)
             },
-            HTTPRoute("POST", "/v1/groups/{group}/snapshot") {
+            HTTPRoute("POST", "/v1/groups/{group}/snapshot", needs: .change) {
                 try $0.checkNoFields()
                 return try await self.snapshot($0.group(), timeout: $0.timeout)
             },
@@ -232,7 +246,9 @@ final class ClusterHandler: Sendable {
     }
 
     func health() async -> HTTPAnswer {
-        .json(await manager.cluster.health().json)
+        var health = await manager.cluster.health()
+        health.warnings += exposures()
+        return .json(health.json)
     }
 
     /// Succeeds if this node answers and its disk can be trusted.
@@ -268,10 +284,11 @@ final class ClusterHandler: Sendable {
     }
 
     func metrics() async -> HTTPAnswer {
-        let text = MetricsText(
+        var metrics = MetricsText(
             await manager.status(), groups: await manager.metrics(),
             incomplete: manager.agent.shortages.count
-        ).text
-        return .text(text, contentType: MetricsText.contentType)
+        )
+        metrics.writeSecurity(manager.configuration)
+        return .text(metrics.text, contentType: MetricsText.contentType)
     }
 }

@@ -25,14 +25,21 @@ public final class KraftServer: Service, Sendable {
     let book: AddressBook
     let relay: Relay
     let dispatcher: Dispatcher
+    let browsers: BrowserPolicy
+    /// What is wrong with the ports that it has opened.
+    let exposures = Mutex([String]())
     private let http: String
     private let services: [any KraftService]
     private let hasRun = Atomic(false)
 
     /// - `http`: where to listen, as `host:port`. Port 0 picks a free one.
     /// - `services`: they are started in this order. If two routes fit a request, the earlier one gets it.
-    public init(_ kraft: KraftMultiRaft, http: String, services: [any KraftService] = []) {
-        (self.kraft, self.http, self.services) = (kraft, http, services)
+    /// - `browsers`: which web pages may use the port.
+    public init(
+        _ kraft: KraftMultiRaft, http: String, services: [any KraftService] = [],
+        browsers: BrowserPolicy = BrowserPolicy()
+    ) {
+        (self.kraft, self.http, self.services, self.browsers) = (kraft, http, services, browsers)
         book = AddressBook(manager: kraft)
         relay = Relay(manager: kraft)
         dispatcher = Dispatcher(kraft: kraft, relay: relay, book: book)
@@ -62,7 +69,8 @@ public final class KraftServer: Service, Sendable {
         }
         await cluster.begin()
         let (ends, ender) = AsyncThrowingStream<Never, any Error>.makeStream()
-        let (port, address) = try await open(http) { [self] driver, address throws(LoopError) in
+        let (port, address) = try await open(http, "http") {
+            [self] driver, address throws(LoopError) in
             let port = try HTTPPort(driver, self, listen: address) { ender.finish() }
             return (port, port.boundPort)
         }
@@ -125,20 +133,25 @@ public final class KraftServer: Service, Sendable {
     /// Opens another port on the node's loop, for a service's own protocol. It stays open until the node shuts down.
     ///
     /// - `address`: `host:port`. Port 0 picks a free one.
+    /// - `name`: stands for it in `KraftConfiguration.tlsOptional`, and in warnings.
     /// - `make`: is called once, on the loop.
     ///
     /// Returns the port's address. Throws `configuration` if it can't listen.
     public func listen(
-        on address: String, _ make: @escaping @Sendable (ServicePort) -> any PortHandler
+        on address: String, named name: String,
+        _ make: @escaping @Sendable (ServicePort) -> any PortHandler
     ) async throws(KraftError) -> String {
-        try await open(address) { driver, address throws(LoopError) in
-            ((), try ServicePort.open(driver, address, make))
+        try await open(address, name) { [kraft] driver, address throws(LoopError) in
+            let (gate, encryption) = (
+                kraft.configuration.gate, kraft.configuration.encryption(of: name)
+            )
+            return ((), try ServicePort.open(driver, address, gate, encryption, make))
         }.address
     }
 
     /// Opens a port on the node's loop. Returns it with its address.
     private func open<Port: Sendable>(
-        _ listen: String,
+        _ listen: String, _ name: String,
         _ make: @escaping @Sendable (NodeDriver, NetworkAddress) throws(LoopError) -> (Port, UInt16)
     ) async throws(KraftError) -> (port: Port, address: String) {
         guard let wanted = NetworkAddress(listen) else {
@@ -152,6 +165,12 @@ public final class KraftServer: Service, Sendable {
         }
         switch opened {
         case .success((let port, let bound))?:
+            if let exposure = kraft.configuration.exposure(
+                of: name, at: NetworkAddress(host: address.host, port: bound))
+            {
+                kraft.logger.warning("\(exposure)")
+                exposures.withLock { $0.append(exposure) }
+            }
             return (port, NetworkAddress(host: wanted.host, port: bound).description)
         case .failure(let error)?: throw KraftError(.configuration, error.description)
         case nil: throw KraftError(.unavailable, "the node is not running")

@@ -5,7 +5,7 @@ import KraftMultiRaft
 /// ```swift
 /// struct Greeting: KraftService {
 ///     func start(on server: KraftServer) -> [HTTPRoute] {
-///         [HTTPRoute("GET", "/hello") { _ in .json(["node": .node(server.kraft.node)]) }]
+///         [HTTPRoute("GET", "/hello", needs: .nothing) { _ in .json(["node": .node(server.kraft.node)]) }]
 ///     }
 /// }
 /// ```

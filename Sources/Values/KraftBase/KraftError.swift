@@ -25,6 +25,10 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
 
         /// Malformed input; the message names the field.
         public static let badRequest = Code(rawValue: "bad_request")
+        /// The request has no token, or one that is unknown, revoked or expired.
+        public static let unauthenticated = Code(rawValue: "unauthenticated")
+        /// The request's token doesn't allow it.
+        public static let forbidden = Code(rawValue: "forbidden")
         /// No such group, key or member.
         public static let notFound = Code(rawValue: "not_found")
         /// A condition failed, a name is taken, or the state doesn't allow the request.

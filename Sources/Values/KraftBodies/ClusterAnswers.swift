@@ -145,6 +145,7 @@ package struct HealthInfo: JSONBody {
     package var groups = Groups()
     @OrNull package var incompleteSinceUnixMs: UInt64?
     package var reasons: [String] = []
+    package var warnings: [String]?
     package init() {}
 }
 

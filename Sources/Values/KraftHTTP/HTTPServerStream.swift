@@ -72,7 +72,8 @@ public struct HTTPServerStream: ~Copyable {
         case .decision, .answering, .ended: false
         }
     }
-    private var isInHead = false
+    /// Whether a part of a head has been parsed.
+    package private(set) var isInHead = false
 
     // MARK: In
 

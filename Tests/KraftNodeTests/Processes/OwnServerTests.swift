@@ -34,16 +34,16 @@ private struct Poll: KraftService {
         }
         _ = try await kraft.keyspace("archive", .range(borders: []), voters: [1]) { Votes() }
         return [
-            HTTPRoute("POST", "/votes") { request in
+            HTTPRoute("POST", "/votes", needs: .write) { request in
                 .json(try JSON(encoding: await votes.propose(request.decode(Votes.Vote.self))))
             },
-            HTTPRoute("GET", "/votes/{name}") { request in
+            HTTPRoute("GET", "/votes/{name}", needs: .read) { request in
                 guard let count = try await votes.read(request.text(at: 0)) else {
                     throw HTTPFault.notFound("no votes")
                 }
                 return .json(.integer(Int64(count)))
             },
-            HTTPRoute("GET", "/echo/{word}") { request in
+            HTTPRoute("GET", "/echo/{word}", needs: .nothing) { request in
                 guard let word = request.withPlainPart({ Array($0) }) else { return false }
                 request.answer(body: word) { $0.add("Content-Type", "text/plain") }
                 return true

@@ -31,8 +31,7 @@ struct BackupCommand: AsyncParsableCommand {
     func run() async throws {
         do {
             let begun = BackupCommand.unixMilliseconds
-            let cluster = try await ClusterClient(
-                options.node, keyspace: keyspace, timeoutMilliseconds: options.timeout)
+            let cluster = try await ClusterClient(options, keyspace: keyspace)
             if keyspace == nil, cluster.otherKeyspace != nil, let all = cluster.sharding.keyspaces,
                 all.count > 1
             {
@@ -232,7 +231,7 @@ struct BackupDownload {
         let parts: PartQueue
         do {
             (response, parts) = try await HTTPClient.shared.stream(
-                HTTPClientRequest(.get, client.url + path),
+                HTTPClientRequest(.get, client.url + path, credentials: client.credentials),
                 timeout: .milliseconds(client.timeoutMilliseconds + 2_000))
         } catch {
             throw Trouble(

@@ -12,32 +12,40 @@ struct ClusterClient {
     let entry: NodeClient
     let info: ClusterInfo
     let sharding: ShardingInfo
-    /// The HTTP addresses of the nodes that have announced theirs.
-    let urls: [UInt32: String]
+    /// The nodes that have announced their HTTP addresses.
+    let members: [UInt32: NodeClient]
 
     /// How long a node may take to describe its cluster, in milliseconds.
     private static let patience = 3_000
 
-    /// - `nodes`: HTTP ports, tried one after the other.
-    ///
-    /// Throws an exit code if none can be reached.
-    init(_ nodes: NodeList, keyspace: String? = nil, timeoutMilliseconds: Int) async throws {
+    /// Tries the given nodes one after the other. Throws an exit code if none can be reached.
+    init(_ options: ClusterOptions, keyspace: String? = nil) async throws {
         var found: (NodeClient, ClusterInfo)?
-        for url in nodes.urls {
-            let probe = NodeClient(
-                url: url, timeoutMilliseconds: min(timeoutMilliseconds, ClusterClient.patience))
+        for url in options.node.urls {
+            var probe = NodeClient(
+                url: url, timeoutMilliseconds: min(options.timeout, ClusterClient.patience),
+                credentials: try options.access.credentials(for: url))
             guard let info = try? await probe.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
             else { continue }
-            found = (NodeClient(url: url, timeoutMilliseconds: timeoutMilliseconds), info)
+            probe.timeoutMilliseconds = options.timeout
+            found = (probe, info)
             break
         }
         guard let (client, info) = found else { throw NodeExit.unreachable }
         entry = client
         self.info = info
         sharding = try await client.sharding(of: keyspace)
-        var urls: [UInt32: String] = [:]
-        for member in info.members { urls[member.id] = member.http.map { "http://\($0)" } }
-        self.urls = urls
+        // Without a CA or a token, https:// is a proxy in front of plain nodes.
+        var credentials = try options.access.credentials(
+            for: client.credentials.token == nil ? "" : client.url)
+        credentials.clusterID = info.clusterId
+        members = info.members.reduce(into: [:]) { members, member in
+            members[member.id] = member.http.map {
+                NodeClient(
+                    url: "http://\($0)", timeoutMilliseconds: options.timeout,
+                    credentials: credentials)
+            }
+        }
     }
 
     /// The keyspace that the command is about, unless it is that of the key-value store.
@@ -47,11 +55,7 @@ struct ClusterClient {
     var knowsCuts: Bool { info.format ?? 0 >= Int(FormatVersion.restores.rawValue) }
 
     /// A client for another node; nil if its HTTP port isn't known.
-    func client(of node: UInt32) -> NodeClient? {
-        urls[node].map {
-            NodeClient(url: $0, timeoutMilliseconds: entry.timeoutMilliseconds)
-        }
-    }
+    func client(of node: UInt32) -> NodeClient? { members[node] }
 
     func group(_ name: String) async throws -> GroupInfo {
         try await entry.send(.get, GroupCommand.path(name)).json(GroupInfo.self)
@@ -60,11 +64,9 @@ struct ClusterClient {
     /// The names of all groups that some node holds. One node's routing may lack the latest.
     func groupNames() async -> [String] {
         var names: Set<String> = []
-        for url in Set(urls.values).union([entry.url]) {
-            let node = NodeClient(
-                url: url,
-                timeoutMilliseconds: min(entry.timeoutMilliseconds, ClusterClient.patience),
-                isQuiet: true)
+        for var node in members.values.filter({ $0.url != entry.url }) + [entry] {
+            node.timeoutMilliseconds = min(entry.timeoutMilliseconds, ClusterClient.patience)
+            node.isQuiet = true
             let groups = try? await node.send(.get, "/v1/groups").json([GroupInfo].self)
             names.formUnion((groups ?? []).map(\.name))
         }
@@ -119,7 +121,7 @@ struct NodeList: ExpressibleByArgument, Equatable {
         let parts = argument.split(separator: ",", omittingEmptySubsequences: false)
         urls = []
         for part in parts {
-            let isURL = part.hasPrefix("http://") || DeprecatedHTTPS.covers(part)
+            let isURL = part.hasPrefix("http://") || part.hasPrefix("https://")
             let url = isURL ? String(part) : "http://\(part)"
             guard !part.isEmpty, URLComponents(string: url)?.host != nil else { return nil }
             urls.append(url.hasSuffix("/") ? String(url.dropLast()) : url)
@@ -136,6 +138,7 @@ struct ClusterOptions: ParsableArguments {
     @Option(help: "Only this group. May be repeated; all groups if not given.")
     var group: [String] = []
     @Option(help: "How long each group may take, in milliseconds.") var timeout = 600_000
+    @OptionGroup var access: CredentialOptions
 
     func validate() throws {
         guard (1...600_000).contains(timeout) else {

@@ -4,35 +4,40 @@ import KraftMultiRaft
 
 /// Reaches the nodes of a cluster at their HTTP ports.
 struct HTTPBackupNodes: BackupNodes {
-    private let urls: [UInt32: String]
+    private let clients: [UInt32: NodeClient]
     private let parameter: String
 
     init(_ cluster: ClusterClient) {
         let left = Set(cluster.info.members.filter { $0.status == "left" }.map(\.id))
-        var urls = cluster.urls.filter { !left.contains($0.key) }
-        urls[cluster.info.localId] = cluster.entry.url
-        self.urls = urls
+        var clients = cluster.members.filter { !left.contains($0.key) }
+        clients[cluster.info.localId] = cluster.entry
+        self.clients = clients
         parameter = cluster.otherKeyspace.map { "&keyspace=\(PercentCoding.encode($0.utf8))" } ?? ""
     }
 
-    func all() async -> [NodeID] { urls.keys.sorted().map { NodeID($0) } }
+    func all() async -> [NodeID] { clients.keys.sorted().map { NodeID($0) } }
 
     func send(
         _ request: [UInt8], to node: NodeID, timeout: Duration
     ) async throws(KraftError) -> KeyspaceAnswer {
-        guard let url = urls[node.rawValue] else {
+        guard let client = clients[node.rawValue] else {
             throw KraftError(.unavailable, "the HTTP port of node \(node) isn't known")
         }
+        let url = client.url
         let path = "/v1/cluster/backup?timeout_ms=\(max(1, timeout.wholeMilliseconds))" + parameter
         let status: Int
         let body: [UInt8]
         do {
             let response = try await HTTPClient.shared.send(
-                HTTPClientRequest(.post, url + path, body: .bytes(request)),
+                HTTPClientRequest(
+                    .post, url + path, body: .bytes(request), credentials: client.credentials),
                 timeout: timeout + .milliseconds(500))
             (status, body) = (response.status, response.body)
         } catch {
             throw KraftError(.unavailable, "\(url) can't be reached: \(error)")
+        }
+        if [401, 403].contains(status), let refusal = try? ErrorInfo(answer: body).error {
+            throw KraftError(.init(rawValue: refusal.code), refusal.message)
         }
         guard status == 200,
             let answer = ByteReader.value(KeyspaceAnswer.self, of: body, as: .reply)

@@ -45,8 +45,7 @@ struct RestoreCommand: AsyncParsableCommand {
     func run() async throws {
         do {
             let keys = try read()
-            let cluster = try await ClusterClient(
-                options.node, timeoutMilliseconds: options.timeout)
+            let cluster = try await ClusterClient(options)
             guard cluster.otherKeyspace == nil else {
                 throw KraftError(.conflict, "the cluster has no key-value store")
             }

@@ -19,7 +19,7 @@ struct GroupMembersCommand: AsyncParsableCommand {
     @OptionGroup var options: ClientOptions
 
     func run() async throws {
-        let client = options.client
+        let client = try options.client
         guard !add.isEmpty || !remove.isEmpty else { return try await show(client) }
         let deadline = ContinuousClock.now + .milliseconds(options.timeout)
         let plan = try await MemberChange(add: add, remove: remove).begin(in: name, client)

@@ -42,7 +42,7 @@ struct MemberCommand: AsyncParsableCommand {
 
         /// Changes one group after the other, and waits for each to finish.
         func change(_ change: (GroupInfo) -> MemberChange?) async throws {
-            let client = options.client
+            let client = try options.client
             let deadline = ContinuousClock.now + .milliseconds(options.timeout)
             var names = group
             if names.isEmpty {
@@ -123,14 +123,14 @@ struct MemberCommand: AsyncParsableCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            if nodes.count > 1 { await drainAll() }
+            if nodes.count > 1 { try await drainAll() }
             for node in nodes { try await leave(node) }
         }
 
         /// None should get the replicas of another one, so all begin together. Without a directory, this
         /// is refused, and they leave one after the other.
-        private func drainAll() async {
-            var client = options.client
+        private func drainAll() async throws {
+            var client = try options.client
             client.isQuiet = true
             for node in nodes {
                 _ = try? await client.post("/v1/cluster/drain", RosterRequest(NodeID(node)))

@@ -6,8 +6,9 @@ import KraftServer
 
 /// Talks HTTP to one node, for the subcommands.
 struct NodeClient {
-    let url: String
-    let timeoutMilliseconds: Int
+    var url: String
+    var timeoutMilliseconds: Int
+    var credentials = ClientCredentials()
     /// Don't report errors, because the caller retries.
     var isQuiet = false
 
@@ -41,26 +42,27 @@ struct NodeClient {
         }
         let request = HTTPClientRequest(
             method, "\(url)\(path)?\(parameters.joined(separator: "&"))",
-            body: body.map { .bytes($0) } ?? .none)
+            body: body.map { .bytes($0) } ?? .none, credentials: credentials)
         let answer: Answer
         do {
             // The node answers by its deadline. Allow a little more for the network.
             let timeout = Duration.milliseconds(timeoutMilliseconds + 2_000)
-            if DeprecatedHTTPS.covers(url) {
-                answer = try DeprecatedHTTPS.send(request, timeout: timeout)
-            } else {
-                let response = try await HTTPClient.shared.send(request, timeout: timeout)
-                answer = Answer(
-                    status: response.status, headers: response.headers, body: response.body)
-            }
+            let response = try await HTTPClient.shared.send(request, timeout: timeout)
+            answer = Answer(status: response.status, headers: response.headers, body: response.body)
         } catch {
-            if !isQuiet { complain("\(url) can't be reached: \(error)") }
+            // A port with TLS closes a plain connection without a word.
+            let mayNeedTLS = credentials.tls == nil && "\(error)".hasSuffix("end of file")
+            let hint = mayNeedTLS ? "; if it has TLS, give --tls-ca" : ""
+            if !isQuiet { complain("\(url) can't be reached: \(error)\(hint)") }
             throw NodeExit.unreachable
         }
         guard (200..<300).contains(answer.status) else {
             let error = try? answer.json(ErrorInfo.self).error
             if isQuiet { throw NodeClient.exit(status: answer.status) }
             complain(error.map { "\($0.code): \($0.message)" } ?? "status \(answer.status)")
+            if answer.status == 401, credentials.token == nil {
+                complain("set KRAFT_TOKEN, or give --token")
+            }
             throw NodeClient.exit(status: answer.status)
         }
         return answer
@@ -78,15 +80,20 @@ struct NodeClient {
 struct ClientOptions: ParsableArguments {
     @Option(help: "A node's HTTP address.") var url = "http://127.0.0.1:8001"
     @Option(help: "How long the request may take, in milliseconds.") var timeout = 5_000
+    @OptionGroup var access: CredentialOptions
 
     var client: NodeClient {
-        NodeClient(
-            url: url.hasSuffix("/") ? String(url.dropLast()) : url, timeoutMilliseconds: timeout)
+        get throws {
+            NodeClient(
+                url: url.hasSuffix("/") ? String(url.dropLast()) : url,
+                timeoutMilliseconds: timeout,
+                credentials: try access.credentials(for: url))
+        }
     }
 
     func validate() throws {
-        guard url.hasPrefix("http://") || DeprecatedHTTPS.covers(url) else {
-            throw ValidationError("url: must begin with http:// (there is no TLS here)")
+        guard url.hasPrefix("http://") || url.hasPrefix("https://") else {
+            throw ValidationError("url: must begin with http:// or https://")
         }
         guard (1...600_000).contains(timeout) else {
             throw ValidationError("timeout: must be from 1 to 600000")

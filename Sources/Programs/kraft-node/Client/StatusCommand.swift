@@ -8,11 +8,12 @@ struct StatusCommand: AsyncParsableCommand {
     @OptionGroup var options: ClientOptions
 
     func run() async throws {
-        let client = options.client
+        let client = try options.client
         let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
         let health = try await client.send(.get, "/v1/health").json(HealthInfo.self)
         print("cluster \(info.clusterId), seen from node \(info.localId): \(health.status)")
         for reason in health.reasons { print("  \(reason)") }
+        for warning in health.warnings ?? [] { print("warning: \(warning)") }
         var table = TextTable("node", "address", "status", "leads", "replicas", "version", "format")
         for member in info.members {
             table.add(

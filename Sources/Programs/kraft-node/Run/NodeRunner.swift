@@ -2,6 +2,7 @@ import Foundation
 import KraftKeyValueService
 import KraftMultiRaft
 import KraftServer
+import KraftTokens
 import Logging
 
 /// Runs one node process from start to end.
@@ -40,7 +41,9 @@ struct NodeRunner {
         defer { withExtendedLifetime(signals) {} }
         let entry = try enter()
         do throws(KraftError) {
-            let manager = try KraftMultiRaft(configuration(entry))
+            var configuration = configuration(entry)
+            let tokens = try settings.security.apply(to: &configuration)
+            let manager = try KraftMultiRaft(configuration)
             try await manager.start()
             do throws(KraftError) {
                 if entry.isNew || entry.isChanged { try file.write(entry.record) }
@@ -48,7 +51,7 @@ struct NodeRunner {
                 let isOpen = await !manager.awaitsInitialization
                 if isOpen { try await openGroups(manager, entry) }
                 signals.serve()
-                let failure = try await serve(manager, entry, isOpen: isOpen, events, post)
+                let failure = try await serve(manager, tokens, entry, isOpen: isOpen, events, post)
                 if let failure { throw failure }
             } catch {
                 await manager.shutdown()
@@ -127,7 +130,8 @@ struct NodeRunner {
 
     /// Serves until something ends it, then shuts down. Returns the error if there was one.
     private func serve(
-        _ manager: KraftMultiRaft, _ entry: NodeEntry, isOpen: Bool, _ events: AsyncStream<Event>,
+        _ manager: KraftMultiRaft, _ tokens: AccessTokens?, _ entry: NodeEntry, isOpen: Bool,
+        _ events: AsyncStream<Event>,
         _ post: AsyncStream<Event>.Continuation
     ) async throws(KraftError) -> KraftError? {
         let record = entry.record
@@ -135,7 +139,9 @@ struct NodeRunner {
             manager, router: try record.routing.map(NodeRunner.router),
             redis: settings.redis?.description)
         let server = KraftServer(
-            manager, http: settings.http.description, services: [store] + services)
+            manager, http: settings.http.description,
+            services: (tokens.map { [$0] } ?? []) + [store] + services,
+            browsers: settings.security.browsers)
         let serving = Task {
             do {
                 try await server.run {

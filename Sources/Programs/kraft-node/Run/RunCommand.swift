@@ -85,6 +85,22 @@ struct RunCommand: AsyncParsableCommand {
     var logSegmentBytes: String?
     @Option(help: "Above this size, the log frees its oldest files. (default: 536870912)")
     var logBudgetBytes: String?
+    @Option(
+        help:
+            "This node's certificate, in PEM. With key and CA, all ports use TLS. See 'cert create'."
+    )
+    var tlsCert: String?
+    @Option(help: "The certificate's key.") var tlsKey: String?
+    @Option(help: "The CAs that issue the nodes' certificates.") var tlsCa: String?
+    @Option(help: "Ports that take plain connections too: peer,http,redis.") var tlsOptional:
+        String?
+    @Option(help: "A file with the admin token. With it, requests need a token.")
+    var adminTokenFile: String?
+    @Flag(help: "Let requests without a token pass, and count them.") var authOptional = false
+    @Option(help: "Web pages that may use the HTTP port: https://app.example.com,… (default: none)")
+    var allowOrigins: String?
+    @Option(help: "The names that HTTP requests may have as their Host. (default: all)")
+    var allowHosts: String?
     @Option(help: "A YAML file with settings.") var config: String?
     @Option(help: "trace, debug, info, notice, warning, error or critical. (default: info)")
     var logLevel: String?
@@ -115,7 +131,10 @@ struct RunCommand: AsyncParsableCommand {
                 (.snapshotBytes, snapshotBytes), (.snapshotMilliseconds, snapshotIntervalMs),
                 (.snapshotRate, snapshotRateBytes), (.logSegmentBytes, logSegmentBytes),
                 (.logBudgetBytes, logBudgetBytes),
-                (.logLevel, logLevel),
+                (.logLevel, logLevel), (.tlsCertificate, tlsCert), (.tlsKey, tlsKey),
+                (.tlsAuthorities, tlsCa), (.tlsOptional, tlsOptional),
+                (.adminTokenFile, adminTokenFile), (.authOptional, authOptional ? "true" : nil),
+                (.allowOrigins, allowOrigins), (.allowHosts, allowHosts),
             ]),
             SettingsLayer(environment: environment),
         ]

@@ -31,6 +31,7 @@ struct NodeSettings: Equatable {
     /// How long new members of a group may take to catch up.
     var catchUpMilliseconds: UInt64
     var storage: StorageSettings
+    var security: SecuritySettings
     var logLevel: Logger.Level
 
     /// Who decides which nodes hold and lead the groups.
@@ -105,7 +106,7 @@ struct NodeSettings: Equatable {
         leaseMilliseconds = lease == 0 ? nil : lease
         catchUpMilliseconds = try reader.milliseconds(
             .catchUpMilliseconds, default: "60000", 100...86_400_000)
-        storage = try StorageSettings(reader)
+        (storage, security) = (try StorageSettings(reader), try SecuritySettings(reader))
         peers = try NodeSettings.peers(entrance?.entries[.peers], node: node)
         join = try NodeSettings.join(entrance?.entries[.join])
         if !join.isEmpty, advertise == nil, listen.port == 0 || listen.isWildcard {
@@ -197,6 +198,18 @@ struct SettingsReader {
                 "\(field.rawValue): missing; give --\(field.rawValue), \(expected)")
         }
         return value
+    }
+
+    /// Items with commas between them.
+    func list(
+        _ field: SettingsField, _ expected: String, _ isLegal: (String) -> Bool
+    ) throws(SettingsError) -> [String]? {
+        try optional(field, "a list of \(expected)") { text in
+            let items = text.split(separator: ",").map { $0.trimmingWhitespace() }.filter {
+                !$0.isEmpty
+            }
+            return items.allSatisfy(isLegal) ? items : nil
+        }.flatMap { $0.isEmpty ? nil : $0 }
     }
 
     func milliseconds(

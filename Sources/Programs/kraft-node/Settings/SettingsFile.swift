@@ -2,7 +2,7 @@ import Yams
 
 extension SettingsLayer {
     /// Reads a YAML file: one mapping of flag names to scalars. `peers` may also be a mapping of
-    /// ids to addresses, and `peers` and `join` may be lists.
+    /// ids to addresses, and settings with several items may be lists.
     ///
     /// Unknown and repeated keys are errors.
     init(yaml: String, file: String) throws(SettingsError) {
@@ -33,7 +33,7 @@ extension SettingsLayer {
 
     private static func text(of node: Node, field: SettingsField) -> String? {
         if let scalar = node.scalar { return scalar.string }
-        if let sequence = node.sequence, field == .peers || field == .join {
+        if let sequence = node.sequence, field.isList {
             let items = sequence.compactMap(\.scalar?.string)
             return items.count == sequence.count ? items.joined(separator: ",") : nil
         }

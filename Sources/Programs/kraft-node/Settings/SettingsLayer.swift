@@ -23,6 +23,17 @@ enum SettingsField: String, CaseIterable, Sendable {
     case logSegmentBytes = "log-segment-bytes"
     case logBudgetBytes = "log-budget-bytes"
     case logLevel = "log-level"
+    case tlsCertificate = "tls-cert"
+    case tlsKey = "tls-key"
+    case tlsAuthorities = "tls-ca"
+    case tlsOptional = "tls-optional"
+    case adminTokenFile = "admin-token-file"
+    case authOptional = "auth-optional"
+    case allowOrigins = "allow-origins"
+    case allowHosts = "allow-hosts"
+
+    /// Whether it has items, which a file may give as a list.
+    var isList: Bool { [.peers, .join, .tlsOptional, .allowOrigins, .allowHosts].contains(self) }
 
     /// Its name in the environment: `data-dir` is `KRAFT_DATA_DIR`.
     var environmentName: String {

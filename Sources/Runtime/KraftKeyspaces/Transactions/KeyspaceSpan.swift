@@ -67,6 +67,17 @@ extension TransactionLeftover {
 }
 
 extension TransactionCommand {
+    /// All keys in it. The keyspace is nil for the group's own.
+    package var namedKeys: [(keyspace: String?, key: [UInt8])] {
+        var all: [(keyspace: String?, key: [UInt8])] = []
+        _ = renamingKeys { name in
+            let parts = KeyspaceSpan.parts(of: name.bytes)
+            all.append((parts?.keyspace, parts?.key ?? name.bytes))
+            return name
+        }
+        return all
+    }
+
     fileprivate func renamingKeys(_ rename: (KeyBytes) -> KeyBytes) -> TransactionCommand {
         func renamed(_ head: TransactionHead) -> TransactionHead {
             TransactionHead(id: head.id, home: rename(head.home), deadline: head.deadline)

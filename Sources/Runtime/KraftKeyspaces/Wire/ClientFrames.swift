@@ -65,8 +65,11 @@ package struct ClientHello: Codable, BinaryCodable {
 
     package var version = ClientHello.currentVersion
     package var clusterID: String
+    package var token: String?
 
-    package init(clusterID: String) { self.clusterID = clusterID }
+    package init(clusterID: String, token: String? = nil) {
+        (self.clusterID, self.token) = (clusterID, token)
+    }
 }
 
 /// What a node answers to that.

@@ -20,6 +20,19 @@ enum BackupRequest: Codable, BinaryCodable, Sendable {
     case cancel(group: String)
 }
 
+extension BackupService {
+    /// What a request does, for an audit line. Nil for the many that only carry a backup or restore on.
+    package static func summary(of request: [UInt8]) -> String? {
+        switch ByteReader.value(BackupRequest.self, of: request, as: .command) {
+        case .freeze?: "takes a backup"
+        case .close(let group, _, _)?: "begins to restore \(group.prefix(128))"
+        case .open(let group, _)?: "has restored \(group.prefix(128))"
+        case .cancel(let group)?: "cancels the restore of \(group.prefix(128))"
+        case .look?, .pause?, .read?, .end?, .load?, nil: nil
+        }
+    }
+}
+
 /// Carries requests to the `BackupService` of each node of a cluster.
 package protocol BackupNodes: Sendable {
     /// The nodes that may lead groups.

@@ -21,6 +21,8 @@ public struct ClusterHealth: Hashable, Sendable {
     public private(set) var incompleteSinceUnixMilliseconds: UInt64?
     /// What is wrong, in words.
     public private(set) var reasons: [String] = []
+    /// Ports that other machines can reach without authentication or TLS. They don't change the verdict.
+    public package(set) var warnings: [String] = []
 
     /// A replica lags if it is more than this many entries behind.
     static let lagLimitEntries = 1_000
@@ -30,7 +32,7 @@ public struct ClusterHealth: Hashable, Sendable {
     /// - `unixMilliseconds`: the date at `now`.
     package init(
         _ status: NodeStatus, shortages: [Shortage] = [], at now: Instant = .zero,
-        unixMilliseconds: UInt64 = 0
+        unixMilliseconds: UInt64 = 0, certificate: CertificateTerm? = nil
     ) {
         let absent = Set(status.peers.filter { !$0.isAlive && !$0.hasLeft }.map(\.node))
         if status.isFenced { worsen(to: .critical, "this node's disk failed; it is fenced") }
@@ -57,6 +59,9 @@ public struct ClusterHealth: Hashable, Sendable {
             let more = reasons.count - ClusterHealth.reasonLimit
             reasons.removeLast(more)
             reasons.append("and \(more) more")
+        }
+        if let warning = certificate?.warning(atUnixSeconds: Int(unixMilliseconds / 1_000)) {
+            worsen(to: warning.isUrgent ? .degraded : .healthy, warning.text)
         }
     }
 
@@ -148,8 +153,11 @@ public struct ClusterHealth: Hashable, Sendable {
 extension KraftCluster {
     /// Whether the groups can do their work, as far as this node knows. Asks no other node.
     public func health() async -> ClusterHealth {
-        ClusterHealth(
+        var health = ClusterHealth(
             await kraft.status(), shortages: kraft.agent.shortages, at: .loopClock,
-            unixMilliseconds: EventLoop.wallClockMilliseconds)
+            unixMilliseconds: EventLoop.wallClockMilliseconds,
+            certificate: kraft.configuration.tls?.source.term)
+        health.warnings = kraft.configuration.exposures
+        return health
     }
 }

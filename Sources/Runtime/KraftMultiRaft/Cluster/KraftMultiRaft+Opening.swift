@@ -64,10 +64,24 @@ extension KraftMultiRaft {
         return try await cluster.begin(.begin(goal), .directory, deadline.timeLeft)
     }
 
+    /// Opens the keyspace that Kraft keeps its tokens in. It has one group.
+    package func ownKeyspace<Machine: KeyedStateMachine & Sendable>(
+        _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> Keyspace<Machine> {
+        try await open(
+            Keyspaces.ownName, .range(borders: []), nil, KeyspaceSettings(isDividing: false),
+            GroupOptions(), isOwn: true, make)
+    }
+
     private func open<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ division: KeyDivision, _ voters: [NodeID]?, _ settings: KeyspaceSettings,
-        _ options: GroupOptions, _ make: @escaping @Sendable () -> Machine
+        _ options: GroupOptions, isOwn: Bool = false, _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> Keyspace<Machine> {
+        // Programs of format 3 may have taken the name.
+        let isFree = configuration.placement == .manual && configuration.gate == nil
+        guard name != Keyspaces.ownName || isOwn || isFree else {
+            throw KraftError(.badRequest, "the name \(name) is reserved")
+        }
         let fresh = try KeyspaceTable(name, division, owner: hub)
         let wanted = NewKeyspace(
             try GroupName(checking: name), first: fresh.first, settings: settings)

@@ -4,7 +4,8 @@ import KraftLoop
 ///
 /// `docs/wire-format.md` describes what they send.
 final class ClientPort: LoopServer, @unchecked Sendable {
-    typealias Serve = (KeyspaceRequest, _ then: @escaping (NodeAnswer) -> Void) -> Void
+    typealias Serve = (KeyspaceRequest, AccessIdentity?, _ then: @escaping (NodeAnswer) -> Void) ->
+        Void
 
     /// How long a client may be silent while it waits for nothing. Then its connection is closed.
     static let idleLimitNanoseconds: UInt64 = 75_000_000_000
@@ -13,6 +14,8 @@ final class ClientPort: LoopServer, @unchecked Sendable {
 
     let driver: NodeDriver
     let clusterID: String
+    let gate: AccessGate?
+    let delays: Delays
     /// The longest request of a client: one command.
     let requestSizeLimitBytes: Int
     /// Carries out a request.
@@ -30,10 +33,13 @@ final class ClientPort: LoopServer, @unchecked Sendable {
         serve: @escaping Serve
     ) throws(LoopError) {
         (self.driver, self.serve, clusterID) = (driver, serve, configuration.clusterID)
+        (gate, delays) = (configuration.gate, Delays(driver.loop))
         requestSizeLimitBytes = configuration.limits.commandSizeBytes + (4 << 10)
         var limits = TCPListener.Limits()
         limits.connections = configuration.inboundConnectionLimit
-        let listener = try TCPListener(driver.loop, address, limits: limits) {
+        let listener = try TCPListener(
+            driver.loop, address, limits: limits, encryption: configuration.encryption(of: "client")
+        ) {
             [unowned self] socket in accept(socket)
         }
         self.listener = listener
@@ -109,13 +115,17 @@ final class ServedClient: TCPConnectionDelegate {
     /// While more wait than this, the outcomes of requests are called unknown instead of sending long answers.
     private static let backlogLimitBytes = 32 << 20
     /// A client that hasn't said which cluster it wants may send no more than this.
-    private static let helloLimitBytes = 1 << 10
+    private static let helloLimitBytes = 8 << 10
 
     private let port: ClientPort
     private let socket: TCPConnection
     private var frames = ClientFrames(sizeLimitBytes: ServedClient.helloLimitBytes)
     private var output = ByteWriter()
     private var isGreeted = false
+    private var identity: AccessIdentity?
+    /// Its token wasn't known, and is about to be looked up again.
+    private var isPausing = false
+    private let openedAt: UInt64
     private var underWayCount = 0
     private var underWayBytes = 0
     private var isAdvancing = false
@@ -125,13 +135,15 @@ final class ServedClient: TCPConnectionDelegate {
 
     init(_ port: ClientPort, _ socket: TCPConnection) {
         (self.port, self.socket, lastUse) = (port, socket, port.driver.loop.now)
+        (openedAt, socket.isStranger) = (lastUse, true)
     }
 
     /// Tells a client that waits for answers, or still sends a request, that the node is alive. Closes an idle
     /// connection.
     func beat() {
         let isIdle = port.driver.loop.now - lastUse > ClientPort.idleLimitNanoseconds
-        if underWayCount == 0, isIdle { return close() }
+        let isLate = port.driver.loop.now - openedAt > AccessGate.strangerLimitNanoseconds
+        if underWayCount == 0 && isIdle || !isGreeted && isLate { return close() }
         if underWayCount > 0 || frames.isWaitingForMore { write(0, []) }
     }
 
@@ -198,7 +210,7 @@ final class ServedClient: TCPConnectionDelegate {
     private var backlogBytes: Int { socket.queuedBytes + output.count }
 
     private var mayTakeMore: Bool {
-        underWayCount < ServedClient.requestLimit
+        !isPausing && underWayCount < ServedClient.requestLimit
             && underWayBytes < ServedClient.requestLimitBytes
             && backlogBytes < ServedClient.outputLimitBytes
     }
@@ -212,11 +224,31 @@ final class ServedClient: TCPConnectionDelegate {
                 found?.version == ClientHello.currentVersion
                 ? "this node belongs to the cluster \(port.clusterID)"
                 : "this node understands version \(ClientHello.currentVersion) of clients"
-            send(number, NodeAnswer(KeyspaceAnswer(KraftError(.conflict, reason))))
-            sendOutput()
-            return close()
+            return refuse(number, KraftError(.conflict, reason))
         }
-        isGreeted = true
+        signIn(number, hello.token, isLastTry: false)
+    }
+
+    private func refuse(_ number: UInt64, _ error: KraftError) {
+        send(number, NodeAnswer(error))
+        sendOutput()
+        close()
+    }
+
+    private func signIn(_ number: UInt64, _ token: String?, isLastTry: Bool) {
+        if let gate = port.gate, let token {
+            identity = gate.identity(of: token, isLastTry: isLastTry)
+            isPausing = identity == nil
+            guard identity != nil else {
+                guard !isLastTry else { return refuse(number, .invalidToken) }
+                return port.delays.add(AccessGate.pauseMilliseconds) { [self] in
+                    signIn(number, token, isLastTry: true)
+                }
+            }
+        } else if port.gate?.isOptional == false {
+            return refuse(number, .missingToken)
+        }
+        (isGreeted, socket.isStranger) = (true, false)
         frames.sizeLimitBytes = port.requestSizeLimitBytes + 8
         let welcome = ClientWelcome(requestSizeLimitBytes: UInt64(port.requestSizeLimitBytes))
         send(number, NodeAnswer(.done(ByteWriter.bytes(of: welcome) ?? [])))
@@ -232,7 +264,7 @@ final class ServedClient: TCPConnectionDelegate {
             request.timeoutMilliseconds, ServedClient.patienceMilliseconds)
         underWayCount += 1
         underWayBytes += content.count
-        port.serve(request) { [self, byteCount = content.count] answer in
+        port.serve(request, identity) { [self, byteCount = content.count] answer in
             underWayCount -= 1
             underWayBytes -= byteCount
             lastUse = port.driver.loop.now

@@ -51,6 +51,8 @@ class HostedKeyspace: @unchecked Sendable {
 
     /// The key of a command from another node or a client; nil if it can't be decoded.
     func key(ofCommand bytes: [UInt8]) -> [UInt8]? { nil }
+    /// Also nil if the query is about all keys.
+    func key(ofQuery bytes: [UInt8]) -> [UInt8]? { nil }
 
     /// The box must be one that it `holds`.
     func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime) -> EncodedAnswer {
@@ -71,6 +73,12 @@ final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: HostedKeyspace
 
     override func key(ofCommand bytes: [UInt8]) -> [UInt8]? {
         ByteReader.value(Machine.Command.self, of: bytes, as: .command).map { Machine.key(of: $0) }
+    }
+
+    override func key(ofQuery bytes: [UInt8]) -> [UInt8]? {
+        ByteReader.value(Machine.Query.self, of: bytes, as: .command).flatMap {
+            Machine.key(of: $0)
+        }
     }
 
     override func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime)

@@ -7,6 +7,9 @@ package final class Keyspaces: Sendable {
     package typealias ServeCluster =
         @Sendable (GroupName?, [UInt8], Duration) async throws(KraftError) -> [UInt8]
 
+    /// The keyspace whose groups are Kraft's own.
+    package static let ownName = "kraft"
+
     private struct State {
         var hosts: [String: HostedKeyspace] = [:]
         /// The nodes that lead groups, as far as the directory has told.
@@ -48,8 +51,10 @@ package final class Keyspaces: Sendable {
 
     var hosts: [HostedKeyspace] { state.withLock { Array($0.hosts.values) } }
 
-    /// By name.
-    package var tables: [KeyspaceTable] { hosts.map(\.table).sorted { $0.name < $1.name } }
+    /// By name, without Kraft's own.
+    package var tables: [KeyspaceTable] {
+        hosts.map(\.table).filter { $0.name != Keyspaces.ownName }.sorted { $0.name < $1.name }
+    }
 
     func host(named name: String) -> HostedKeyspace? { state.withLock { $0.hosts[name] } }
 
@@ -161,7 +166,7 @@ package final class Keyspaces: Sendable {
         }
     }
 
-    private static var notOpen: KraftError {
+    static var notOpen: KraftError {
         KraftError(.notFound, "the keyspace isn't open on this node")
     }
 
@@ -191,10 +196,11 @@ package final class Keyspaces: Sendable {
         else { return }
         do throws(LoopError) {
             let port = try ClientPort(driver, configuration, listen: address) {
-                [weak self, unowned driver] request, then in
-                guard let self, request.isForClients,
-                    host(forGroup: request.group)?.isAdopted != true
-                else { return then(NodeAnswer(KraftError(.badRequest, "only nodes ask for that"))) }
+                [weak self, unowned driver] request, identity, then in
+                guard let self else { return then(NodeAnswer(.cannotServe)) }
+                do throws(KraftError) {
+                    try admit(request, from: identity, configuration.gate)
+                } catch { return then(NodeAnswer(error)) }
                 answer(request, on: driver, then: then)
             }
             state.withLock { $0.clients = port }
@@ -216,17 +222,4 @@ private final class LoopReply: @unchecked Sendable {
     }
 
     func send(_ answer: NodeAnswer) { loop.execute { [self] in then(answer) } }
-}
-
-extension KeyspaceRequest {
-    fileprivate var isForClients: Bool {
-        switch work {
-        case .backup, .cluster, .openFor, .touch, .close: false
-        case .transact(let command, _, _, _):
-            command != ByteWriter.bytes(of: TransactionCommand.seal)
-        // It would be applied as a transaction's command, which nobody has checked.
-        case .propose(let command, _, _, _): !command.withUnsafeBytes { TransactionMark.begins($0) }
-        default: true
-        }
-    }
 }

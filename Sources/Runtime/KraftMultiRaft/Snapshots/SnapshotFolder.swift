@@ -17,7 +17,7 @@ struct SnapshotFolder: Sendable {
 
     /// Creates the folder, and removes unfinished files.
     func tidy() throws(LoopError) {
-        try folder.make()
+        try folder.make(isPrivate: true)
         for name in try folder.names() where name.hasSuffix(SnapshotFolder.unfinishedSuffix) {
             try folder.remove(name)
         }

@@ -24,13 +24,17 @@ struct BackupHandler {
         [
             // About a hundred bytes for each group.
             HTTPRoute(
-                "POST", "/v1/cluster/backup", parameters: ["keyspace"], bodyLimitBytes: 4 << 20
+                "POST", "/v1/cluster/backup",
+                needs: .admin.audited { BackupService.summary(of: $0.body) },
+                parameters: ["keyspace"], bodyLimitBytes: 4 << 20
             ) {
                 try await step($0)
             },
             HTTPRoute(
-                "GET", "/v1/groups/{group}/backup", longAnswer: { await backup($0, to: $1, $2) }),
-            HTTPRoute("POST", "/v1/groups/{group}/restore", options: .streamedBody) { request in
+                "GET", "/v1/groups/{group}/backup", needs: .admin.audited { _ in "" },
+                longAnswer: { await backup($0, to: $1, $2) }),
+            HTTPRoute("POST", "/v1/groups/{group}/restore", needs: .admin, options: .streamedBody) {
+                request in
                 guard let parts = request.parts else { throw HTTPRoute.unforwardable }
                 return try await restore(request.group(), parts, timeout: request.timeout)
             },

@@ -17,10 +17,10 @@ struct ArrangementRoutes: Sendable {
 
     /// A route whose requests go to a node of format 3 if only that can answer them.
     private func route(
-        _ method: String, _ path: String, parameters: [String] = [],
+        _ method: String, _ path: String, needs: Permission, parameters: [String] = [],
         _ answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer
     ) -> HTTPRoute {
-        HTTPRoute(method, path, parameters: parameters) { request in
+        HTTPRoute(method, path, needs: needs, parameters: parameters) { request in
             do {
                 return try await answer(request)
             } catch let error as KraftError where error.code == .earlierRelease {
@@ -31,7 +31,7 @@ struct ArrangementRoutes: Sendable {
 
     private var groupRoutes: [HTTPRoute] {
         [
-            route("POST", "/v1/groups") { request in
+            route("POST", "/v1/groups", needs: .change) { request in
                 let body = try NewGroupBody(request.body)
                 let plan = try await cluster.createGroup(
                     body.name.string, owning: body.part, replicas: body.replicas,
@@ -40,15 +40,17 @@ struct ArrangementRoutes: Sendable {
                 return .json(
                     ["name": .string(body.name.string), "plan": plan.id.json], status: 201)
             },
-            route("DELETE", "/v1/groups/{group}", parameters: ["discard"]) { try await delete($0) },
-            route("POST", "/v1/groups/{group}/members") { request in
+            route("DELETE", "/v1/groups/{group}", needs: .change, parameters: ["discard"]) {
+                try await delete($0)
+            },
+            route("POST", "/v1/groups/{group}/members", needs: .change) { request in
                 // A node of format 3 that passes this on tells the directory itself, or leads it.
                 return .begun(
                     try await cluster.change(
                         request.group(), MembersBody(request.body).change,
                         setsCopies: !request.isForwarded, timeout: request.timeout))
             },
-            route("POST", "/v1/groups/{group}/replication") {
+            route("POST", "/v1/groups/{group}/replication", needs: .change) {
                 let copies = try ReplicationRequest($0.body).copies
                 guard copies >= 0 else {
                     throw HTTPFault.badRequest("copies: must be a whole number from 0 on")
@@ -57,11 +59,11 @@ struct ArrangementRoutes: Sendable {
                     try await cluster.setCopies(
                         of: $0.group().string, to: copies, timeout: $0.timeout))
             },
-            route("DELETE", "/v1/groups/{group}/replication") {
+            route("DELETE", "/v1/groups/{group}/replication", needs: .change) {
                 .cancelled(
                     try await cluster.cancelCopies(of: $0.group().string, timeout: $0.timeout))
             },
-            route("POST", "/v1/groups/{group}/home") { request in
+            route("POST", "/v1/groups/{group}/home", needs: .change) { request in
                 let (name, home) = (
                     try request.group().string, try HomeRequest(request.body).datacenter
                 )
@@ -73,7 +75,7 @@ struct ArrangementRoutes: Sendable {
 
     private var keyRoutes: [HTTPRoute] {
         [
-            route("POST", "/v1/groups/{group}/split") { request in
+            route("POST", "/v1/groups/{group}/split", needs: .change) { request in
                 let body = try SplitBody(request.body)
                 let plan = try await cluster.split(
                     request.group().string, at: body.key, into: body.name?.string,
@@ -81,14 +83,14 @@ struct ArrangementRoutes: Sendable {
                 return .body(
                     PlanReference(plan.id.description, group: plan.newGroup ?? ""), status: 202)
             },
-            route("POST", "/v1/groups/{group}/merge") {
+            route("POST", "/v1/groups/{group}/merge", needs: .change) {
                 .begun(
                     try await cluster.merge(
                         GroupName(MergeRequest($0.body).with, in: "with").string,
                         into: $0.group().string,
                         timeout: $0.timeout))
             },
-            route("POST", "/v1/groups/{group}/move") { request in
+            route("POST", "/v1/groups/{group}/move", needs: .change) { request in
                 let body = try MoveBody(request.body)
                 return .begun(
                     try await cluster.move(
@@ -100,19 +102,19 @@ struct ArrangementRoutes: Sendable {
 
     private var planRoutes: [HTTPRoute] {
         [
-            HTTPRoute("GET", "/v1/plans") { request in
+            HTTPRoute("GET", "/v1/plans", needs: .read) { request in
                 async let theirs = earlier.plans(for: request)
                 let plans = await cluster.plans(timeout: request.timeout / 2) + theirs
                 return .json(.array(plans.merged.map(\.json)))
             },
-            route("GET", "/v1/plans/{id}") {
+            route("GET", "/v1/plans/{id}", needs: .read) {
                 .json(try await plan($0).status(timeout: $0.timeout).json)
             },
-            route("DELETE", "/v1/plans/{id}") { try await cancel($0) },
-            route("GET", "/v1/cluster/migrations") {
+            route("DELETE", "/v1/plans/{id}", needs: .change) { try await cancel($0) },
+            route("GET", "/v1/cluster/migrations", needs: .read) {
                 .json(.array(try await cluster.migrations(timeout: $0.timeout).map(\.json)))
             },
-            route("POST", "/v1/cluster/migrations") { request in
+            route("POST", "/v1/cluster/migrations", needs: .change) { request in
                 let body = try MigrationRequest(request.body)
                 return .begun(
                     try await cluster.migrate(
@@ -120,21 +122,21 @@ struct ArrangementRoutes: Sendable {
                         timeout: request.timeout))
             },
             // Migrations that placement has ordered have the names of their groups as ids.
-            route("DELETE", "/v1/cluster/migrations/{id}") { request in
+            route("DELETE", "/v1/cluster/migrations/{id}", needs: .change) { request in
                 let id = try request.text(at: 0)
                 guard UInt64(id) == nil else { return try await cancel(request) }
                 guard GroupName(id) != nil else { throw HTTPFault.notFound("no such migration") }
                 return .cancelled(
                     try await cluster.cancelMigration(of: id, timeout: request.timeout))
             },
-            route("POST", "/v1/cluster/rebalance") {
+            route("POST", "/v1/cluster/rebalance", needs: .change) {
                 try $0.checkNoFields()
                 return .begun(try await cluster.rebalance(timeout: $0.timeout))
             },
-            route("GET", "/v1/cluster/policy") {
+            route("GET", "/v1/cluster/policy", needs: .read.noKeys) {
                 .json(try await cluster.policy(timeout: $0.timeout).json)
             },
-            route("POST", "/v1/cluster/policy") { request in
+            route("POST", "/v1/cluster/policy", needs: .change) { request in
                 var policy = try await cluster.policy(timeout: request.timeout)
                 try policy.take(request.body)
                 try await cluster.setPolicy(policy, timeout: request.timeout)
@@ -145,7 +147,7 @@ struct ArrangementRoutes: Sendable {
 
     private var nodeRoutes: [HTTPRoute] {
         [
-            HTTPRoute("POST", "/v1/cluster/join") { request in
+            HTTPRoute("POST", "/v1/cluster/join", needs: .change) { request in
                 let body = try NodeBody(request.body, needsAddress: true)
                 guard let address = body.address else {
                     throw HTTPFault.badRequest("addr: missing")
@@ -157,7 +159,7 @@ struct ArrangementRoutes: Sendable {
                     "http": body.http.map(JSON.string) ?? .null, "status": "joined",
                 ])
             },
-            route("POST", "/v1/cluster/leave") { request in
+            route("POST", "/v1/cluster/leave", needs: .change) { request in
                 let node = try NodeBody(request.body, needsAddress: false).node
                 var warnings: [String] = []
                 if request.isForwarded, node == kraft.node {
@@ -167,14 +169,14 @@ struct ArrangementRoutes: Sendable {
                 }
                 return .body(DepartureInfo(id: node.rawValue, warnings: warnings))
             },
-            route("POST", "/v1/cluster/drain") { request in
+            route("POST", "/v1/cluster/drain", needs: .change) { request in
                 let node = try NodeBody(request.body, needsAddress: false).node
                 let plan = try await cluster.drain(node, timeout: request.timeout)
                 return .json(
                     ["plan": plan.id.json, "warnings": .array(plan.warnings.map(JSON.string))],
                     status: 202)
             },
-            route("POST", "/v1/cluster/maintenance") { request in
+            route("POST", "/v1/cluster/maintenance", needs: .change) { request in
                 let body = try MaintenanceRequest(request.body)
                 try await cluster.setMaintenance(
                     of: body.nodeId, body.enabled, timeout: request.timeout)

@@ -32,7 +32,7 @@ extension KraftCluster.Migration {
 extension ClusterHealth {
     var json: JSON {
         var info = HealthInfo()
-        (info.status, info.reasons) = (verdict.rawValue, reasons)
+        (info.status, info.reasons, info.warnings) = (verdict.rawValue, reasons, warnings)
         (info.groups.total, info.groups.healthy, info.groups.leading) = (total, healthy, leading)
         (info.groups.lagging, info.groups.leaderless) = (lagging, leaderless)
         (info.groups.incomplete, info.incompleteSinceUnixMs) = (

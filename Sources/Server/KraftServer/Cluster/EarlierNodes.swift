@@ -15,13 +15,17 @@ struct EarlierNodes: Sendable {
     var routes: [HTTPRoute] {
         [
             // About a hundred bytes for each group.
-            HTTPRoute("POST", "/v1/cluster/reports", bodyLimitBytes: 4 << 20, options: .nodesOnly) {
+            HTTPRoute(
+                "POST", "/v1/cluster/reports", needs: .admin, bodyLimitBytes: 4 << 20,
+                options: .nodesOnly
+            ) {
                 request in
                 do throws(KraftError) {
                     return HTTPAnswer(body: try kraft.agent.answer(request.body))
                 } catch { throw HTTPFault(tryingOthers: error) }
             },
-            HTTPRoute("POST", "/v1/groups/{group}/give", options: .nodesOnly) { request in
+            HTTPRoute("POST", "/v1/groups/{group}/give", needs: .admin, options: .nodesOnly) {
+                request in
                 let giver = try request.group()
                 let order = try GiveBody(request.body).order(
                     giver, kraft.router(of: giver)?.placement)

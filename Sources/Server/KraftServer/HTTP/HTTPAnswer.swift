@@ -43,6 +43,9 @@ public struct HTTPAnswer: Sendable, Equatable {
             answer.headers.append(
                 Header(name: "Retry-After", value: "\(HTTPFault.retryAfterSeconds)"))
         }
+        if fault.status == 401 {
+            answer.headers.append(Header(name: "WWW-Authenticate", value: "Bearer"))
+        }
         if fault.elsewhere != nil {
             answer.headers.append(Header(name: ServerRequest.elsewhereHeader, value: "true"))
         }

@@ -96,6 +96,8 @@ public struct HTTPFault: Error, Equatable {
     static func status(of code: KraftError.Code) -> (Int, String) {
         switch code {
         case .badRequest: (400, code.rawValue)
+        case .unauthenticated: (401, code.rawValue)
+        case .forbidden: (403, code.rawValue)
         case .notFound: (404, code.rawValue)
         case .conflict, .sessionExpired: (409, KraftError.Code.conflict.rawValue)
         case .tooLarge: (413, code.rawValue)

@@ -28,6 +28,13 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// Unchecked, because accesses can't overlap: it calls nobody.
     @exclusivity(unchecked) private var stream = HTTPServerStream()
     private var request: RequestHead?
+    @exclusivity(unchecked) private var visitor = Doorkeeper.Visitor()
+    /// Headers that let a foreign page read the answer.
+    @exclusivity(unchecked) private var originFields: [UInt8] = []
+    /// The port needs tokens, and the client hasn't shown a valid one yet.
+    @exclusivity(unchecked) private var isStranger = false
+    /// How much of the current head a stranger has sent.
+    private var headBytes = 0
     /// Received bytes are being handled, so an answer needn't set that in motion.
     private var isAdvancing = false
     private var reservedBytes = 0
@@ -53,6 +60,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         (self.port, self.client, self.place) = (port, client, place)
         lastActive = port.loop.now
         receivingSince = lastActive
+        if case .socket(let socket) = client, port.doorkeeper.needsTokens {
+            (isStranger, socket.isStranger) = (true, true)
+        }
     }
 
     /// Whether a request is in progress whose end will be reported to the port.
@@ -83,6 +93,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         if !stream.isReceiving { receivingSince = lastActive }
         stream.receive(bytes)
         advance()
+        guard isStranger, stream.isInHead else { return }
+        headBytes += bytes.count
+        if headBytes > AccessGate.strangerLimitBytes { close() }
     }
 
     func ended(_ connection: TCPConnection) {
@@ -110,7 +123,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         (isHeld, isAdvancing) = (false, true)
         defer { isAdvancing = false }
         while !isClosed {
-            guard queuedBytes < HTTPConnection.outputLimitBytes else {
+            guard queuedBytes < limit(HTTPConnection.outputLimitBytes) else {
                 isHeld = true
                 break
             }
@@ -119,7 +132,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
                 guard reserve() else { continue }
                 if stream.isEnding || !stream.output.isEmpty { port.touch(self) }
                 return regulate()
-            case .head: begin()
+            case .head: begin(isLastTry: false)
             case .request: if reserve() { complete() }
             case .tooLarge:
                 let limit = request?.route.bodyLimitBytes ?? 0
@@ -141,15 +154,49 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     private func regulate() {
         guard case .socket(let socket) = client, !isClosed else { return }
         let mayRead =
-            hasRoomForParts && stream.waitingByteCount < HTTPConnection.inputLimitBytes
+            hasRoomForParts && stream.waitingByteCount < limit(HTTPConnection.inputLimitBytes)
         guard mayRead != isReading else { return }
         isReading = mayRead
         socket.setReading(mayRead)
     }
 
-    private func begin() {
+    private func limit(_ bytes: Int) -> Int { isStranger ? AccessGate.strangerLimitBytes : bytes }
+
+    /// The current request, if it may go on. Nil if it is answered, or will be looked at again.
+    private func admit(isLastTry: Bool) throws(HTTPFault) -> RequestHead? {
+        guard case .socket(let socket) = client else {
+            return try RequestHead(stream.head, port.routes)
+        }
+        headBytes = 0
+        if let origin = try port.browsers.check(stream.head, openPort: port.openPort) {
+            originFields = Array(
+                "Access-Control-Allow-Origin: \(origin)\r\nAccess-Control-Expose-Headers: *\r\nVary: Origin\r\n"
+                    .utf8)
+            if let answer = BrowserPolicy.preflight(stream.head) {
+                write(answer)
+                return nil
+            }
+        }
+        switch try port.doorkeeper.admit(stream.head, port.routes, &visitor, isLastTry: isLastTry) {
+        case .pass(let request):
+            if isStranger, visitor.identity != nil {
+                (isStranger, socket.isStranger) = (false, false)
+            }
+            if request.route.needs.audit != nil { visitor.address = socket.peerAddress }
+            return request
+        case .pause:
+            port.delays.add(AccessGate.pauseMilliseconds) { [self] in
+                guard !isClosed else { return }
+                begin(isLastTry: true)
+                goOn()
+            }
+            return nil
+        }
+    }
+
+    private func begin(isLastTry: Bool) {
         do throws(HTTPFault) {
-            let request = try RequestHead(stream.head, port.routes)
+            guard let request = try admit(isLastTry: isLastTry) else { return }
             let route = request.route
             if port.isStopping, !route.options.contains(.whileStopping) {
                 throw HTTPFault(.unavailable, "the node is shutting down")
@@ -159,7 +206,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             case .node: if route.isStreamed { throw HTTPRoute.unforwardable }
             }
             self.request = request
-            if route.options.contains(.streamedBody) { return streamBody() }
+            if route.options.contains(.streamedBody) { return try streamBody() }
             try request.checkBodyLength(stream.head)
             stream.collectBody(limit: route.bodyLimitBytes)
         } catch {
@@ -186,12 +233,13 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             _ = parts.push(stream.takeBody())
             return parts.finish()
         }
-        if let send = request.route.longAnswer {
-            Task { [port, whole] in await send(whole, self, port) }
-            return
-        }
         do {
-            if try request.route.onLoop?(LoopRequest(connection: self)) != true { runTask() }
+            try port.doorkeeper.check(visitor, request.route, whole)
+            if let send = request.route.longAnswer {
+                Task { [port, whole] in await send(whole, self, port) }
+            } else if try request.route.onLoop?(LoopRequest(connection: self)) != true {
+                runTask()
+            }
         } catch {
             write(.fault(HTTPFault(thrown: error)))
         }
@@ -211,7 +259,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         var whole = ServerRequest(stream.head, current, body: stream.body)
         let elapsed = Duration.nanoseconds(port.loop.now - min(port.loop.now, receivingSince))
         whole.deadline += max(.zero, timeout - elapsed)
-        whole.parts = parts
+        (whole.parts, whole.identity) = (parts, visitor.identity)
         return whole
     }
 
@@ -224,17 +272,28 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         }
     }
 
+    private func audit(status: Int) {
+        guard visitor.address != nil, let request else { return }
+        port.doorkeeper.audit(visitor, request.route, whole, status: status)
+    }
+
+    private var commonFields: [UInt8] {
+        originFields.isEmpty ? port.commonFields : port.commonFields + originFields
+    }
+
     func answer(_ answer: HTTPAnswer) {
+        audit(status: answer.status)
         guard !isClosed else { return release() }
         write(answer)
         goOn()
     }
 
     func answer(body: [UInt8], headers: (LoopRequest.Headers) -> Void) {
+        audit(status: 200)
         guard !isClosed else { return release() }
         stream.beginAnswer(200)
         headers(LoopRequest.Headers(connection: self))
-        stream.endHead(bodyCount: body.count, port.commonFields)
+        stream.endHead(bodyCount: body.count, commonFields)
         stream.addBody(body)
         endAnswer()
         goOn()
@@ -264,6 +323,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     func ended(_ answer: HTTPAnswer) {
         parts = nil
+        audit(status: answer.status)
         guard !isClosed else { return release() }
         hasRoomForParts = true
         write(answer)
@@ -271,7 +331,10 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         port.turnEnds()
     }
 
-    private func streamBody() {
+    private func streamBody() throws(HTTPFault) {
+        do { try port.doorkeeper.check(visitor, current.route, whole) } catch {
+            throw HTTPFault(thrown: error)
+        }
         stream.streamBody()
         parts = PartQueue { [port] in
             port.loop.execute {
@@ -289,9 +352,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         stream.beginAnswer(answer.status)
         for header in answer.headers { stream.addField(header.name, header.value) }
         if answer.status == 304 {
-            stream.endHead(port.commonFields)
+            stream.endHead(commonFields)
         } else {
-            stream.endHead(bodyCount: answer.body.count, port.commonFields)
+            stream.endHead(bodyCount: answer.body.count, commonFields)
         }
         stream.addBody(answer.body)
         endAnswer()
@@ -310,7 +373,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         // The next request may come much later, or never.
         if reservedBytes > 4 << 10 { _ = stream.takeBody() }
         reservedBytes = 0
-        request = nil
+        (request, visitor, originFields) = (nil, Doorkeeper.Visitor(), [])
         if isClosed { port.remove(self) }
     }
 
@@ -326,7 +389,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
                 stream.output.removeAll(keepingCapacity: stream.output.capacity <= 16 << 10)
             }
             // `wrote` isn't called for bytes that the kernel accepts immediately.
-            if isHeld, queuedBytes < HTTPConnection.outputLimitBytes { advance() }
+            if isHeld, queuedBytes < limit(HTTPConnection.outputLimitBytes) { advance() }
             let isOver = hasInputEnded && !stream.isAnswering && parts == nil && !isHeld
             // Wait until everything has been sent, because `close` waits only briefly.
             if stream.isEnding || isOver, queuedBytes == 0 { close() }
@@ -354,16 +417,17 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// Begins an answer whose body is sent in parts. Returns false if the client has disconnected.
     func beginLongAnswer(_ headers: [HTTPAnswer.Header], bodyCount: Int) -> Bool {
         guard !isClosed else { return false }
+        audit(status: 200)
         stream.beginAnswer(200)
         for header in headers { stream.addField(header.name, header.value) }
-        stream.endHead(bodyCount: bodyCount, port.commonFields)
+        stream.endHead(bodyCount: bodyCount, commonFields)
         return true
     }
 
     /// Adds a part. `then` gets true when there is room for the next one, or false if the client
     /// has disconnected.
     func add(_ part: [UInt8], then: @escaping (Bool) -> Void) {
-        guard !isClosed else { return then(false) }
+        guard !isClosed, visitor.identity?.isValid != false else { return then(false) }
         stream.addBody(part)
         flush()
         if isClosed { return then(false) }
@@ -384,16 +448,18 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     /// Whether the client has been idle for too long, or takes too long.
     func isOverdue(now: UInt64) -> Bool {
+        if parts != nil, visitor.identity?.isValid == false { return true }
         let idle = now - min(now, lastActive)
-        if queuedBytes > 0 { return idle > HTTPPort.idleLimitNanoseconds }
+        let limit = isStranger ? AccessGate.strangerLimitNanoseconds : HTTPPort.idleLimitNanoseconds
+        if queuedBytes > 0 { return idle > limit }
         if isBusy {
             // A task that reads the body while it arrives may wait for the client.
             return parts != nil && hasRoomForParts && stream.isReceiving
-                && idle > HTTPPort.idleLimitNanoseconds
+                && idle > limit
         }
-        if stream.isReceiving, now - min(now, receivingSince) > HTTPPort.idleLimitNanoseconds {
+        if stream.isReceiving, now - min(now, receivingSince) > limit {
             return true
         }
-        return idle > HTTPPort.idleLimitNanoseconds
+        return idle > limit
     }
 }

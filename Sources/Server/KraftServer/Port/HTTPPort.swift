@@ -19,6 +19,11 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     let driver: NodeDriver
     let loop: EventLoop
     let dispatcher: Dispatcher
+    let doorkeeper: Doorkeeper
+    let browsers: BrowserPolicy
+    let delays: Delays
+    /// The port's number if it takes requests without a token.
+    @exclusivity(unchecked) private(set) var openPort: UInt16?
     @exclusivity(unchecked) private var table: RouteTable
     private let book: AddressBook
     private let whenEnded: () -> Void
@@ -43,13 +48,18 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         (self.driver, loop, self.whenEnded) = (driver, driver.loop, whenEnded)
         (dispatcher, table, book) = (server.dispatcher, server.dispatcher.table, server.book)
         fields = AnswerFields(node: server.kraft.node)
-        peers = PeerRequests(driver)
+        (doorkeeper, browsers) = (Doorkeeper(server.kraft), server.browsers)
+        (peers, delays) = (PeerRequests(driver), Delays(loop))
         var limits = TCPListener.Limits()
         limits.connections = KraftServer.connectionLimit
         limits.letsWait = true
-        listener = try TCPListener(loop, address, limits: limits) { [unowned self] socket in
+        listener = try TCPListener(
+            loop, address, limits: limits,
+            encryption: server.kraft.configuration.encryption(of: "http")
+        ) { [unowned self] socket in
             accept(socket)
         }
+        openPort = doorkeeper.needsTokens ? nil : boundPort
         _ = driver.add(self)
     }
 

@@ -39,10 +39,12 @@ public struct PortSocket {
     public func send(_ bytes: UnsafeRawBufferPointer) { connection.send(bytes) }
     /// Pauses or resumes `received`.
     public func setReading(_ isReading: Bool) { connection.setReading(isReading) }
+    /// Keeps reads short while the client hasn't authenticated, so that it can't make the handler keep much.
+    public func setStranger(_ isStranger: Bool) { connection.isStranger = isStranger }
     public func close() { connection.close() }
 }
 
-/// A port that a service has opened with ``KraftServer/listen(on:_:)``. Use it only on the node's loop.
+/// A port that a service has opened with ``KraftServer/listen(on:named:_:)``. Use it only on the node's loop.
 public final class ServicePort {
     private static let sweepIntervalMilliseconds: UInt64 = 5_000
     private static let endPatienceNanoseconds: UInt64 = 1_000_000_000
@@ -53,7 +55,11 @@ public final class ServicePort {
     private var listener: TCPListener?
     private var sweeper: LoopTimer?
 
-    private init(_ driver: NodeDriver) {
+    /// If there is one, the handler must ask it about each request.
+    public let gate: AccessGate?
+
+    private init(_ driver: NodeDriver, _ gate: AccessGate?) {
+        self.gate = gate
         (self.driver, loop, delays) = (driver, driver.loop, Delays(driver.loop))
     }
 
@@ -73,13 +79,16 @@ public final class ServicePort {
 
     /// Returns the number of the port.
     static func open(
-        _ driver: NodeDriver, _ address: NetworkAddress, _ make: (ServicePort) -> any PortHandler
+        _ driver: NodeDriver, _ address: NetworkAddress, _ gate: AccessGate?,
+        _ encryption: Encryption?, _ make: (ServicePort) -> any PortHandler
     ) throws(LoopError) -> UInt16 {
-        let port = ServicePort(driver)
+        let port = ServicePort(driver, gate)
         let server = Server(port, make(port))
         var limits = TCPListener.Limits()
         (limits.connections, limits.letsWait) = (KraftServer.connectionLimit, true)
-        port.listener = try TCPListener(driver.loop, address, limits: limits) { [unowned server] in
+        port.listener = try TCPListener(
+            driver.loop, address, limits: limits, encryption: encryption
+        ) { [unowned server] in
             server.accept($0)
         }
         _ = driver.add(server)

@@ -24,6 +24,7 @@ public final class HTTPRoute: Sendable {
     /// Nil for rare methods, and for all.
     let commonMethod: HTTPHead.Method?
     let pattern: PathPattern
+    let needs: Permission
     let parameters: [String]
     let bodyLimitBytes: Int
     let options: Options
@@ -36,6 +37,7 @@ public final class HTTPRoute: Sendable {
     ///   route has.
     /// - `path`: such as `/accounts/{name}/deposits`. A name in braces stands for one segment, and `{rest...}` for
     ///   all the rest. Traps unless it begins with a slash.
+    /// - `needs`: what a request's token must allow. There is no default, so no route is open by mistake.
     /// - `parameters`: those that the query may have, beside `timeout_ms`. Others are refused.
     /// - `bodyLimitBytes`: a longer body is refused.
     /// - `onLoop`: is asked first, on the node's loop, and must not block. It returns true if it takes the request,
@@ -43,28 +45,32 @@ public final class HTTPRoute: Sendable {
     /// - `answer`: runs in a task. An ``HTTPFault`` or a `KraftError` that it throws gets its status, and any other
     ///   error 500.
     public convenience init(
-        _ method: String, _ path: String, parameters: [String] = [],
+        _ method: String, _ path: String, needs: Permission, parameters: [String] = [],
         bodyLimitBytes: Int = 64 << 10, options: Options = [],
         onLoop: (@Sendable (LoopRequest) throws -> Bool)? = nil,
         answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer
     ) {
-        self.init(method, path, parameters, bodyLimitBytes, options, onLoop, answer, nil)
+        self.init(method, path, needs, parameters, bodyLimitBytes, options, onLoop, answer, nil)
     }
 
-    convenience init(_ method: String, _ path: String, longAnswer: @escaping LongAnswer) {
+    convenience init(
+        _ method: String, _ path: String, needs: Permission, longAnswer: @escaping LongAnswer
+    ) {
         self.init(
-            method, path, [], 64 << 10, [], nil, { _ in throw HTTPRoute.unforwardable }, longAnswer)
+            method, path, needs, [], 64 << 10, [], nil, { _ in throw HTTPRoute.unforwardable },
+            longAnswer)
     }
 
     private init(
-        _ method: String, _ path: String, _ parameters: [String], _ bodyLimitBytes: Int,
+        _ method: String, _ path: String, _ needs: Permission, _ parameters: [String],
+        _ bodyLimitBytes: Int,
         _ options: Options, _ onLoop: (@Sendable (LoopRequest) throws -> Bool)?,
         _ answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer,
         _ longAnswer: LongAnswer?
     ) {
         (self.method, pattern, self.parameters) = (method, PathPattern(path), parameters)
         commonMethod = ["GET": .get, "PUT": .put, "POST": .post, "DELETE": .delete][method]
-        (self.bodyLimitBytes, self.options) = (bodyLimitBytes, options)
+        (self.needs, self.bodyLimitBytes, self.options) = (needs, bodyLimitBytes, options)
         (self.onLoop, self.answer, self.longAnswer) = (onLoop, answer, longAnswer)
     }
 

@@ -58,6 +58,9 @@ struct RouteTable: Sendable {
         if methods.isEmpty, let any = fitting.first { return .success(any) }
         let reserved = RouteTable.unbuilt.first { methods.isEmpty && $0.pattern.matches(path) }
         if let reserved { return .failure(.notImplemented(reserved.what)) }
+        if methods.isEmpty, path.starts(with: "/v1/tokens".utf8) {
+            return .failure(.notFound("this node has no tokens: see --admin-token-file"))
+        }
         guard !methods.isEmpty else { return .failure(.notFound("no such path")) }
         let allowed = methods.joined(separator: ", ")
         return .failure(

@@ -16,6 +16,8 @@ public struct ServerRequest: Sendable {
     public var deadline = ContinuousClock.now
     /// Another node has passed the request on. It isn't passed on again.
     public private(set) var isForwarded = false
+    /// Whom the request's token stands for. Nil without one, and if another node has checked it.
+    public internal(set) var identity: AccessIdentity?
     /// The next node is to take the request for a client's.
     var isHandedOver = false
     /// Nil for a request that this node has made itself.

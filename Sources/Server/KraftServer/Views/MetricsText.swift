@@ -1,3 +1,4 @@
+import KraftLoop
 import KraftMultiRaft
 
 /// The node's counters in the Prometheus text format, version 0.0.4.
@@ -29,6 +30,23 @@ struct MetricsText {
     }
 
     // MARK: Parts
+
+    mutating func writeSecurity(_ configuration: KraftConfiguration) {
+        if let source = configuration.tls?.source, let term = source.term {
+            gauge(
+                "kraft_certificate_expiry_timestamp_seconds",
+                "When the node's TLS certificate or one of its issuers expires, in Unix time.",
+                term.end)
+            counter(
+                "kraft_tls_handshake_failures_total", "TLS handshakes that failed.",
+                source.failedHandshakeCount)
+        }
+        guard let gate = configuration.gate else { return }
+        counter(
+            "kraft_unauthenticated_requests_total", "Requests that passed without a token.",
+            gate.anonymousCount)
+        counter("kraft_auth_failures_total", "Tokens that were refused.", gate.failureCount)
+    }
 
     private mutating func writeNode(_ status: NodeStatus) {
         gauge("kraft_groups", "Groups on this node.", status.groups.count)

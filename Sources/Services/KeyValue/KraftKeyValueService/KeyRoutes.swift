@@ -12,6 +12,15 @@ struct KeyRoutes: Sendable {
     private var manager: KraftMultiRaft { server.kraft }
     var sessions: SessionKeeper { loop.sessions }
 
+    private static let scan = Permission.read.keys(of: KeyValueService.keyspace) {
+        let scan = try ScanRequest($0.parameters)
+        return [.range(start: scan.start, end: scan.end)]
+    }
+
+    private static let transaction = Permission.write.keys(of: KeyValueService.keyspace) {
+        try TransactionBody($0.body, $0.parameters).transaction.keys.map { .one($0.bytes) }
+    }
+
     var routes: [HTTPRoute] {
         KeyAction.allCases.map { action in
             action.route {
@@ -21,23 +30,25 @@ struct KeyRoutes: Sendable {
             }
         } + [
             KeyAction.strayRoute,
-            HTTPRoute("GET", "/v1/kv", parameters: ScanRequest.parameters) {
+            HTTPRoute("GET", "/v1/kv", needs: KeyRoutes.scan, parameters: ScanRequest.parameters) {
                 try await ScanRequest($0.parameters).carryOut(in: store.get(), until: $0.deadline)
             },
             // Text in JSON is longer than what it stands for.
             HTTPRoute(
-                "POST", "/v1/txn", parameters: ["encoding"],
+                "POST", "/v1/txn", needs: KeyRoutes.transaction, parameters: ["encoding"],
                 bodyLimitBytes: 2 * Transaction.sizeLimitBytes
             ) {
                 let session = try SessionUse.read($0)
                 return try await transact(
                     TransactionBody($0.body, $0.parameters), session, $0.timeout)
             },
-            HTTPRoute("POST", "/v1/sessions", parameters: ["ttl_ms", "brief"]) {
+            HTTPRoute(
+                "POST", "/v1/sessions", needs: .write.noKeys, parameters: ["ttl_ms", "brief"]
+            ) {
                 try await openSession($0.parameters, $0.body, $0.deadline)
             },
             // What nodes of format 3 ask about sessions in groups that they don't have.
-            HTTPRoute("POST", "/v1/groups/{group}/sessions", options: .nodesOnly) {
+            HTTPRoute("POST", "/v1/groups/{group}/sessions", needs: .admin, options: .nodesOnly) {
                 try await changeSessions($0.group(), SessionWork($0.body), $0.timeout)
             },
         ]

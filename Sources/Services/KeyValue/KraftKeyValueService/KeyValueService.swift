@@ -52,7 +52,7 @@ public final class KeyValueService: KraftService {
             server: server, store: store, loop: KeyLoop(store, SessionKeeper(server, store)))
         var address: String?
         if let redis {
-            address = try await server.listen(on: redis) {
+            address = try await server.listen(on: redis, named: "redis") {
                 RedisPort($0, node: server.kraft.node, made.store)
             }
         }

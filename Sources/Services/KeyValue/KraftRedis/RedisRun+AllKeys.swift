@@ -68,11 +68,11 @@ extension RedisRun {
     }
 
     /// Passes the step's reply to the walk, and empties the run.
-    mutating func finish(_ walk: inout RedisWalk) {
+    mutating func finish(_ walk: inout RedisWalk, shows: (UnsafeRawBufferPointer) -> Bool) {
         if let error = calls[0].error {
             walk.failStep(error)
         } else {
-            calls[0].replies.bytes.withUnsafeBytes { walk.take($0) }
+            calls[0].replies.bytes.withUnsafeBytes { walk.take($0, shows: shows) }
         }
         removeAll()
     }

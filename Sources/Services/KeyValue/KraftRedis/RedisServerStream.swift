@@ -32,7 +32,13 @@ public struct RedisServerStream: ~Copyable {
     /// Whether a run is in progress.
     public private(set) var isRunning = false
 
-    public init(seed: UInt64 = 0) { random = seed }
+    private let door: (any RedisDoor)?
+
+    /// - `door`: nil allows all commands.
+    public init(seed: UInt64 = 0, door: (any RedisDoor)? = nil) {
+        (random, self.door) = (seed, door)
+        session.checksTokens = door != nil
+    }
 
     /// Bytes for the client. The owner removes them once they are sent.
     public var output: [UInt8] {
@@ -112,12 +118,14 @@ public struct RedisServerStream: ~Copyable {
         _ route: (UnsafeRawBufferPointer) -> Int?, _ groups: () -> RedisGroups?,
         _ facts: () -> RedisFacts
     ) -> Bool {
-        guard let command = reader.withArgument(0, RedisCommand.init(name:)) else {
-            if reader.withArgument(0, RedisCommand.isHTTP) {
-                run.add { $0.error("ERR this is not an HTTP port") }
-                session.end()
-                return true
-            }
+        let known = reader.withArgument(0, RedisCommand.init(name:))
+        if known == nil, reader.withArgument(0, RedisCommand.isHTTP) {
+            run.add { $0.error("ERR this is not an HTTP port") }
+            session.end()
+            return true
+        }
+        if let door, let isDone = refuse(known, door) { return isDone }
+        guard let command = known else {
             queue.spoil()
             run.add { $0.unknownCommand(reader) }
             return true
@@ -135,6 +143,21 @@ public struct RedisServerStream: ~Copyable {
             guard queue.isOpen else { return addAtOnce(command, route, groups, facts) }
             enqueue(command)
         }
+        return true
+    }
+
+    /// Nil if the reader's command may be carried out. Otherwise, whether it has been answered.
+    private mutating func refuse(_ command: RedisCommand?, _ door: any RedisDoor) -> Bool? {
+        var refusal: String?
+        if command == .auth, queue.isOpen {
+            refusal = "ERR not_implemented AUTH inside MULTI"
+        } else if let command, !queue.isOpen, let token = reader.token(of: command) {
+            guard let isValid = door.signIn(token) else { return false }
+            if !isValid { refusal = RedisSession.wrongPassword }
+        }
+        guard let refusal = refusal ?? door.refusal(of: command, reader) else { return nil }
+        if command == .exec { queue = RedisQueue() } else { queue.spoil() }
+        run.add { $0.error(refusal) }
         return true
     }
 
@@ -160,7 +183,10 @@ public struct RedisServerStream: ~Copyable {
     /// Answers a command that needs no group.
     private mutating func answer(_ command: RedisCommand, _ facts: () -> RedisFacts) -> Bool {
         if command.waitsForOthers, !run.isEmpty { return false }
-        if command == .reset { queue = RedisQueue() }
+        if command == .reset {
+            queue = RedisQueue()
+            door?.signOut()
+        }
         if command == .unwatch { queue.unwatch() }
         run.add { session.answer(command, reader, &$0, facts: facts) }
         out.version = run.version
@@ -412,7 +438,7 @@ public struct RedisServerStream: ~Copyable {
         guard var walk else { return }
         // Avoid a second reference to the result, which would be copied.
         self.walk = nil
-        run.finish(&walk)
+        run.finish(&walk) { [door] in door?.shows($0) ?? true }
         if walk.isOver { walk.write(to: &out) } else { self.walk = walk }
     }
 

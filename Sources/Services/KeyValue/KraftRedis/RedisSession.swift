@@ -24,6 +24,10 @@ public struct RedisSession: Sendable {
     /// The version of Redis that this server is compatible with.
     static let version = "7.0.15"
 
+    static let wrongPassword = "WRONGPASS invalid username-password pair or user is disabled."
+
+    /// A `RedisDoor` has seen the passwords of `AUTH` and `HELLO`.
+    var checksTokens = false
     private var name = ""
     /// Reads may be answered from this node's state, even if other nodes are ahead.
     public private(set) var allowsLocalReads = false
@@ -68,7 +72,7 @@ public struct RedisSession: Sendable {
             isEnding = true
             out.simple("OK")
         case .reset:
-            self = RedisSession()
+            (name, allowsLocalReads) = ("", false)
             out.version = 2
             out.simple("RESET")
         case .readonly, .readwrite:
@@ -158,11 +162,11 @@ public struct RedisSession: Sendable {
         out.array(0)
     }
 
-    /// There are no passwords yet. Redis gives the same answer if none is set.
+    /// Without tokens, it answers as Redis does if no password is set.
     private func authenticate(
         _ reader: borrowing RedisReader, _ place: Int, hasUser: Bool, _ out: inout RedisWriter
     ) {
-        guard hasUser else {
+        guard hasUser || checksTokens else {
             return out.error(
                 "ERR AUTH <password> called without any password configured for the default "
                     + "user. Are you sure your configuration is correct?")
@@ -171,7 +175,7 @@ public struct RedisSession: Sendable {
     }
 
     private func isRightUser(_ reader: borrowing RedisReader, _ place: Int) -> Bool {
-        reader[place] == Array("default".utf8)
+        checksTokens || reader[place] == Array("default".utf8)
     }
 
     /// Thousands of idle clients may have one each.
@@ -253,7 +257,7 @@ extension RedisWriter {
     }
 
     fileprivate mutating func wrongPassword() {
-        error("WRONGPASS invalid username-password pair or user is disabled.")
+        error(RedisSession.wrongPassword)
     }
 
     fileprivate mutating func wrongName() {

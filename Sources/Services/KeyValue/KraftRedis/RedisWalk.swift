@@ -193,16 +193,21 @@ struct RedisWalk: Sendable {
         replies.write(raw: found.bytes)
     }
 
-    mutating func take(_ reply: UnsafeRawBufferPointer) {
+    /// - `shows`: whether the client may know of a key.
+    mutating func take(
+        _ reply: UnsafeRawBufferPointer, shows: (UnsafeRawBufferPointer) -> Bool = { _ in true }
+    ) {
         var reader = ByteReader(reply)
         do throws(ByteReader.Malformed) {
-            try take(&reader)
+            try take(&reader, shows)
         } catch {
             fail(RedisProblem.malformedReply.text)
         }
     }
 
-    private mutating func take(_ reader: inout ByteReader) throws(ByteReader.Malformed) {
+    private mutating func take(
+        _ reader: inout ByteReader, _ shows: (UnsafeRawBufferPointer) -> Bool
+    ) throws(ByteReader.Malformed) {
         func number() throws(ByteReader.Malformed) -> Int {
             guard case .number(let reply) = try EditReply(from: &reader),
                 let number = UInt32(exactly: reply)
@@ -220,9 +225,10 @@ struct RedisWalk: Sendable {
         }
         for _ in 0..<count {
             guard case .value(let key) = try EditReply(from: &reader) else { throw .init() }
+            guard shows(key) else { continue }
             found.bulk(key)
+            foundCount += 1
         }
-        foundCount += count
         steps += 1
         (position, layout) = (next, newLayout)
         if next == 0 {

@@ -18,8 +18,9 @@ extension Directory {
         guard table.keyspace(name) == nil else {
             throw Refusal(.conflict, "there is a keyspace \(name) already")
         }
-        guard name != DirectoryEntries.keyspace, new.groups.allSatisfy({ !$0.name.isInternal })
-        else { throw Refusal(.badRequest, "the name \(name) is reserved") }
+        guard name != DirectoryEntries.keyspace else {
+            throw Refusal(.badRequest, "the name \(name) is reserved")
+        }
         guard name.string.utf8.count <= Directory.keyspaceNameLimit else {
             throw Refusal(.badRequest, "name: up to \(Directory.keyspaceNameLimit) characters")
         }

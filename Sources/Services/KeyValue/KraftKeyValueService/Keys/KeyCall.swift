@@ -19,13 +19,15 @@ enum KeyAction: CaseIterable {
             case .increment: ("POST", "/increment", ["by"])
             }
         let hasValue = self == .put || self == .append
+        let role: Permission = self == .get ? .read : .write
         return HTTPRoute(
-            method, "/v1/kv/{key}" + suffix, parameters: parameters,
+            method, "/v1/kv/{key}" + suffix, needs: role.pathKey(of: KeyValueService.keyspace),
+            parameters: parameters,
             bodyLimitBytes: hasValue ? KeyValueStore.valueSizeLimitBytes : 64 << 10,
             options: .conditions, onLoop: onLoop, answer: answer)
     }
 
-    static let strayRoute = HTTPRoute("*", "/v1/kv/{key}/{rest...}") { _ in
+    static let strayRoute = HTTPRoute("*", "/v1/kv/{key}/{rest...}", needs: .read.noKeys) { _ in
         throw HTTPFault.badRequest("key: a '/' in a key is written %2F")
     }
 }

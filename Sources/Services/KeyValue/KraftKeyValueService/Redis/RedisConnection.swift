@@ -20,7 +20,8 @@ final class RedisConnection: PortClient {
     let number: Int64
     /// Unchecked, because accesses can't overlap: what `stream` calls doesn't come back to it.
     @exclusivity(unchecked)
-    private var stream = RedisServerStream(seed: .random(in: 0...UInt64.max))
+    private var stream: RedisServerStream
+    private let tokens: RedisTokens?
     /// For the stream's calls, by their numbers.
     @exclusivity(unchecked) private var jobs: [RedisJob] = []
     /// While calls are being started. One may end at once, and then its starter goes on.
@@ -50,12 +51,16 @@ final class RedisConnection: PortClient {
     init(_ port: RedisPort, _ socket: PortSocket, place: Int, number: Int64) {
         (self.port, self.socket, self.place, self.number) = (port, socket, place, number)
         lastRead = port.loop.now
+        tokens = port.loop.gate.map { RedisTokens($0, port.loop, socket) }
+        stream = RedisServerStream(seed: .random(in: 0...UInt64.max), door: tokens)
+        tokens?.whenPauseEnds = { [weak self] in self.map { $0.port.touch($0) } }
     }
 
+    private var isPausing: Bool { tokens?.isPausing == true }
     private var queuedBytes: Int { socket.queuedBytes + stream.output.count }
     /// Whether some answer hasn't been sent completely yet.
     var isOwing: Bool {
-        !isClosed && (stream.isRunning || queuedBytes > 0 || isWaitingForRouting)
+        !isClosed && (stream.isRunning || queuedBytes > 0 || isWaitingForRouting || isPausing)
     }
 
     /// Notes whether the client makes progress. Disconnects it if it has left its answers unread, or a
@@ -65,7 +70,7 @@ final class RedisConnection: PortClient {
         let isStuck =
             readingWatch.look(unsentBytes: socket.unsentBytes, now: now) > limit
             || unfinishedBytes > 0 && now - min(now, lastRead) > limit
-        if isStuck { close() }
+        if isStuck || tokens?.isOverdue(now: now) == true { close() }
     }
 
     /// Whether the client has said nothing for long since it connected.
@@ -89,6 +94,10 @@ final class RedisConnection: PortClient {
 
     func received(_ bytes: UnsafeRawBufferPointer) {
         lastRead = port.loop.now
+        guard tokens?.allows(byteCount: bytes.count) != false else {
+            if !stream.isEnding { stream.end(RedisTokens.missingToken) }
+            return port.touch(self)
+        }
         stream.receive(bytes)
         advance()
     }
@@ -157,7 +166,7 @@ final class RedisConnection: PortClient {
     ///
     /// - `needsMore`: nothing can be done before more bytes arrive.
     private func regulate(needsMore: Bool) {
-        let mayRead = needsMore || stream.waitingByteCount < port.inputLimitBytes
+        let mayRead = !isPausing && (needsMore || stream.waitingByteCount < port.inputLimitBytes)
         guard mayRead != isReading else { return }
         isReading = mayRead
         socket.setReading(mayRead)

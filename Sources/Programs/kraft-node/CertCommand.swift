@@ -1,0 +1,137 @@
+import ArgumentParser
+import Foundation
+import KraftLoop
+import KraftMultiRaft
+import KraftTLS
+
+struct CertCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "cert", abstract: "Makes the certificates that secure a cluster.",
+        subcommands: [Create.self])
+
+    struct Create: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Makes a CA, a certificate and a key for each node, and an admin token.",
+            discussion: """
+                Writes ca.pem, ca-key.pem, admin-token, node-1.pem, node-1-key.pem and so on. A CA and \
+                an admin token that are in the folder already stay, so run it again for further nodes. \
+                No node needs ca-key.pem: keep it elsewhere.
+                """)
+
+        private static let authorityDays = 3_650
+
+        @Option(help: "The folder for the files.") var to: String
+        @Option(help: "The nodes' numbers: 1,2,3.") var nodes: String
+        @Option(help: "The names and addresses at which clients reach the nodes.")
+        var hosts = "localhost,127.0.0.1,::1"
+        @Option(
+            help:
+                "Only nodes whose certificates have the same are accepted. For a CA of several clusters."
+        )
+        var clusterId: String?
+        @Option(help: "How long the nodes' certificates are valid.") var days = 730
+        @Flag(help: "Replace certificates that are in the folder.") var renew = false
+
+        private func list(_ text: String) -> [String] {
+            text.split(separator: ",", omittingEmptySubsequences: false).map {
+                $0.trimmingCharacters(in: CharacterSet(charactersIn: " []"))
+            }
+        }
+
+        private var numbers: [UInt32] { list(nodes).compactMap { UInt32($0) }.filter { $0 > 0 } }
+
+        func validate() throws {
+            guard Set(numbers).count == list(nodes).count, numbers.count <= NodeSettings.nodeLimit
+            else {
+                throw ValidationError("nodes: must be different numbers from 1, such as 1,2,3")
+            }
+            for host in list(hosts) where !NetworkAddress(host: host, port: 0).isLiteral {
+                guard Create.isName(host.trimmingPrefix("*.")) else {
+                    throw ValidationError(
+                        "hosts: '\(host)' is not a name or an address without a port")
+                }
+            }
+            guard clusterId.map({ Create.isName($0[...]) }) ?? true else {
+                throw ValidationError("cluster-id: must be letters, digits and . _ -")
+            }
+            guard (1...Create.authorityDays).contains(days) else {
+                throw ValidationError("days: must be from 1 to \(Create.authorityDays)")
+            }
+        }
+
+        private static func isName(_ text: Substring) -> Bool {
+            (1...253).contains(text.count)
+                && text.allSatisfy {
+                    $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0))
+                }
+        }
+
+        func run() throws {
+            do {
+                try create()
+            } catch let error as KraftError {
+                complain(error.message)
+                throw NodeExit.usage
+            } catch {
+                complain("\(error)")
+                throw NodeExit.storage
+            }
+        }
+
+        private func create() throws {
+            let folder = Folder(to)
+            try folder.make(isPrivate: true)
+            let present = try folder.names()
+            if !renew, let taken = numbers.first(where: { present.contains("node-\($0).pem") }) {
+                throw KraftError(
+                    .conflict, "\(folder.path(of: "node-\(taken).pem")) exists; --renew replaces it"
+                )
+            }
+            let authority: CertificateAuthority
+            if present.contains("ca.pem") || present.contains("ca-key.pem") {
+                authority = try CertificateAuthority(
+                    certificate: folder.path(of: "ca.pem"), key: folder.path(of: "ca-key.pem"))
+            } else {
+                authority = try CertificateAuthority(days: Create.authorityDays)
+                try write(authority.issued, as: "ca", folder)
+            }
+            for node in numbers {
+                let issued = try authority.issue(
+                    "Kraft node \(node)", hosts: list(hosts), clusterID: clusterId, days: days)
+                try write(issued, as: "node-\(node)", folder)
+            }
+            if !present.contains("admin-token") {
+                try write(
+                    Secrets.random(byteCount: 32).hex + "\n", to: "admin-token", folder,
+                    isSecret: true)
+            }
+            try folder.sync()
+            let own = folder.path(of: "node-\(numbers[0])")
+            print(
+                """
+                start each node with its own files, like node \(numbers[0]):
+                  --tls-cert \(own).pem --tls-key \(own)-key.pem --tls-ca \(folder.path(of: "ca.pem")) \
+                --admin-token-file \(folder.path(of: "admin-token"))
+                """)
+        }
+
+        private func write(_ issued: CertificateAuthority.Issued, as name: String, _ folder: Folder)
+            throws
+        {
+            try write(issued.key, to: "\(name)-key.pem", folder, isSecret: true)
+            try write(issued.certificate, to: "\(name).pem", folder, isSecret: false)
+        }
+
+        /// In one step, because a node may be reading the file.
+        private func write(_ text: String, to name: String, _ folder: Folder, isSecret: Bool) throws
+        {
+            let draft = name + Folder.temporarySuffix
+            try folder.remove(draft)
+            let file = try File(folder.path(of: draft), isSecret ? .createPrivate : .create)
+            try file.write(Array(text.utf8), at: 0)
+            try file.syncAll()
+            try folder.move(draft, to: name)
+            print("wrote \(folder.path(of: name))")
+        }
+    }
+}

@@ -1,0 +1,65 @@
+import ArgumentParser
+import Foundation
+import KraftBodies
+
+struct TokenCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "token", abstract: "Makes, lists and revokes tokens. Needs an admin token.",
+        subcommands: [Create.self, List.self, Revoke.self])
+
+    struct Create: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Makes a token and prints it. Nothing shows it again.")
+        @Argument(help: "For lists and audit lines.") var name: String
+        @Option(help: "read, write or admin.") var role: String
+        @Option(help: "Only keys that begin with this. May be repeated.") var prefix: [String] = []
+        @Option(help: "After how many milliseconds it expires. (default: never)") var ttlMs: UInt64?
+        @Flag(help: "Print the id and the secret too, as JSON.") var json = false
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            let request = TokenRequest(
+                name: name, role: role, prefixes: prefix.isEmpty ? nil : prefix, ttlMs: ttlMs)
+            let issued = try await options.client.post("/v1/tokens", request).json(
+                IssuedTokenInfo.self)
+            print(json ? issued.json.text : issued.token)
+        }
+    }
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Lists the tokens, without their secrets.")
+        @Flag(help: "Print JSON.") var json = false
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            let tokens = try await options.client.send(.get, "/v1/tokens").json([TokenInfo].self)
+            guard !json else { return print(tokens.json.text) }
+            var table = TextTable("id", "name", "role", "prefixes", "expires")
+            for token in tokens {
+                let expiry = token.expiresUnixMs.map {
+                    Date(timeIntervalSince1970: Double($0) / 1_000)
+                }
+                table.add(
+                    token.id, token.name, token.role,
+                    token.prefixes?.map(\.debugDescription).joined(separator: " ") ?? "-",
+                    expiry?.ISO8601Format() ?? "-")
+            }
+            for line in table.lines { print(line) }
+        }
+    }
+
+    struct Revoke: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Ends a token on all nodes, also on open connections.")
+        @Argument(help: "The token's id, which is its part before the dot.") var id: String
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            let id = id.prefix { $0 != "." }
+            _ = try await options.client.send(
+                .delete, "/v1/tokens/\(PercentCoding.encode(id.utf8))")
+            print("\(id): revoked")
+        }
+    }
+}

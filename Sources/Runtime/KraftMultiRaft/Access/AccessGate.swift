@@ -1,0 +1,92 @@
+import Synchronization
+
+/// Decides on all requests of clients, on every port of a node. What it doesn't allow is refused.
+///
+/// `AccessTokens` in the product `KraftTokens` makes one for the cluster's own tokens. Other nodes aren't asked for tokens:
+/// TLS says who is a node.
+public final class AccessGate: Sendable {
+    /// Returns false to refuse something that the role and the prefixes allow. Runs on the node's loop, and must not block.
+    public typealias Check = @Sendable (AccessIdentity, AccessRequest) -> Bool
+
+    /// A port waits this long before it refuses a token, and then asks again. That slows guessing down, and lets this node
+    /// learn of a token that another has just made.
+    public static let pauseMilliseconds: UInt64 = 300
+    /// A connection that has shown no valid token may send so much, and take so long.
+    public static let strangerLimitBytes = 32 << 10
+    public static let strangerLimitNanoseconds: UInt64 = 10_000_000_000
+
+    /// Whether requests without a token pass. They are counted. A wrong token is refused all the same.
+    public let isOptional: Bool
+    private let identify: @Sendable (String) -> AccessIdentity?
+    private let ownCheck: Check?
+    private let anonymous = Atomic<UInt64>(0)
+    private let failures = Atomic<UInt64>(0)
+
+    /// - `identify`: returns whom a token stands for, or nil. Runs on the node's loop, must not block, and must
+    ///   compare secrets in constant time.
+    public init(
+        isOptional: Bool = false,
+        identify: @escaping @Sendable (_ token: String) -> AccessIdentity?,
+        check: Check? = nil
+    ) {
+        (self.isOptional, self.identify, ownCheck) = (isOptional, identify, check)
+    }
+
+    /// Nil if the token isn't valid.
+    ///
+    /// - `isLastTry`: the port has paused, and refuses the token if this fails.
+    public func identity(of token: String, isLastTry: Bool) -> AccessIdentity? {
+        if let identity = identify(token), identity.isValid { return identity }
+        if isLastTry { failures.add(1, ordering: .relaxed) }
+        return nil
+    }
+
+    /// The first check of each request. Throws `unauthenticated` or `forbidden`.
+    ///
+    /// - `identity`: nil if the client has shown no token.
+    ///
+    /// Returns whom to `check` for each thing that the request does; nil if no keys can make a difference.
+    public func admit(
+        _ identity: AccessIdentity?, as role: AccessRole
+    ) throws(KraftError) -> AccessIdentity? {
+        guard let identity else {
+            guard isOptional else { throw .missingToken }
+            anonymous.add(1, ordering: .relaxed)
+            return nil
+        }
+        try check(identity, role)
+        return identity.prefixes != nil || ownCheck != nil ? identity : nil
+    }
+
+    /// Throws `unauthenticated` or `forbidden`.
+    public func check(_ identity: AccessIdentity, _ request: AccessRequest) throws(KraftError) {
+        try check(identity, request.role)
+        if request.keys != .none, identity.prefixes?.contains(where: request.keys.lie) == false {
+            let what = request.keys == .all ? "may concern any key" : "has keys outside of them"
+            throw KraftError(
+                .forbidden, "the token is limited to prefixes, and the request \(what)")
+        }
+        guard ownCheck?(identity, request) != false else {
+            throw KraftError(.forbidden, "the server doesn't allow this for the token")
+        }
+    }
+
+    private func check(_ identity: AccessIdentity, _ role: AccessRole) throws(KraftError) {
+        guard identity.isValid else { throw .invalidToken }
+        guard identity.role >= role else {
+            throw KraftError(
+                .forbidden, "this needs the role \(role), and the token has \(identity.role)")
+        }
+    }
+
+    /// How many requests have passed without a token.
+    public var anonymousCount: UInt64 { anonymous.load(ordering: .relaxed) }
+    /// How many tokens were refused.
+    public var failureCount: UInt64 { failures.load(ordering: .relaxed) }
+}
+
+extension KraftError {
+    package static let missingToken = KraftError(.unauthenticated, "this needs a token")
+    package static let invalidToken = KraftError(
+        .unauthenticated, "the token is unknown, revoked or expired")
+}

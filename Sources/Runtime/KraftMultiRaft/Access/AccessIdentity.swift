@@ -1,0 +1,31 @@
+import KraftLoop
+import Synchronization
+
+/// Whom a token stands for. Open connections keep it, so it is checked again for each request.
+public final class AccessIdentity: Sendable {
+    /// For audit lines.
+    public let name: String
+    public let role: AccessRole
+    /// Only keys that begin with one of these may be used, in any keyspace. Nil means all keys.
+    public let prefixes: [[UInt8]]?
+    /// When it ends, in milliseconds since 1970 on the node's clock; nil if it doesn't.
+    public let expiresUnixMilliseconds: UInt64?
+    private let isRevoked = Atomic(false)
+
+    public init(
+        name: String, role: AccessRole, prefixes: [[UInt8]]? = nil,
+        expiresUnixMilliseconds: UInt64? = nil
+    ) {
+        (self.name, self.role, self.prefixes) = (name, role, prefixes)
+        self.expiresUnixMilliseconds = expiresUnixMilliseconds
+    }
+
+    /// Refuses all its further requests on this node, on open connections too.
+    public func revoke() { isRevoked.store(true, ordering: .relaxed) }
+
+    /// Whether it is neither revoked nor expired.
+    public var isValid: Bool {
+        !isRevoked.load(ordering: .relaxed)
+            && expiresUnixMilliseconds.map { EventLoop.wallClockMilliseconds < $0 } ?? true
+    }
+}

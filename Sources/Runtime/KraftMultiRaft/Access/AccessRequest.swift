@@ -1,0 +1,51 @@
+/// What a token allows. Each role includes those before it.
+public enum AccessRole: String, CaseIterable, Comparable, Codable, Sendable {
+    /// Reads data, and looks at the cluster.
+    case read
+    /// Changes data.
+    case write
+    /// Changes the cluster, takes backups and manages tokens.
+    case admin
+
+    public static func < (a: AccessRole, b: AccessRole) -> Bool {
+        a == .read && b != .read || a == .write && b == .admin
+    }
+}
+
+/// One thing that a client wants to do.
+public struct AccessRequest: Hashable, Sendable {
+    /// What a request reads or changes: keys, or names of things such as queues.
+    public enum Keys: Hashable, Sendable {
+        /// No user's data, such as a node's health.
+        case none
+        case one([UInt8])
+        /// From `start` on, up to but without `end`. Nil is no end.
+        case range(start: [UInt8], end: [UInt8]?)
+        /// Any. Tokens with prefixes are refused.
+        case all
+
+        public static func one(_ key: String) -> Keys { .one(Array(key.utf8)) }
+
+        func lie(within prefix: [UInt8]) -> Bool {
+            switch self {
+            case .none: return true
+            case .one(let key): return key.starts(with: prefix)
+            case .all: return prefix.isEmpty
+            case .range(let start, let end):
+                guard start.starts(with: prefix) else { return false }
+                guard let last = prefix.lastIndex(where: { $0 < .max }) else { return true }
+                let limit = prefix[..<last] + [prefix[last] + 1]
+                return end.map { !limit.lexicographicallyPrecedes($0) } ?? false
+            }
+        }
+    }
+
+    public var role: AccessRole
+    public var keys: Keys
+    /// Nil if the request isn't about one keyspace.
+    public var keyspace: String?
+
+    public init(_ role: AccessRole, _ keys: Keys, in keyspace: String? = nil) {
+        (self.role, self.keys, self.keyspace) = (role, keys, keyspace)
+    }
+}

@@ -1,0 +1,55 @@
+import KraftLoop
+
+/// How the node's ports are protected.
+extension KraftConfiguration {
+    /// For the listener of a port with this name. Nil without TLS.
+    package func encryption(of port: String, as role: TLSRole = .server) -> Encryption? {
+        tls.map { Encryption($0, role, isOptional: tlsOptional.contains(port)) }
+    }
+
+    /// What is wrong with a port that other machines can reach; nil if nothing is.
+    package func exposure(of port: String, at address: NetworkAddress) -> String? {
+        guard !address.isLoopback else { return nil }
+        let isEncrypted = tls != nil && !tlsOptional.contains(port)
+        let open = "the \(port) port at \(address) is open beyond loopback"
+        if port == "peer" {
+            return isEncrypted ? nil : "\(open) without authentication: anybody can pose as a node"
+        }
+        guard gate?.isOptional == false else {
+            return "\(open) without authentication: anybody can read and change data"
+        }
+        return isEncrypted ? nil : "\(open) without TLS: tokens and data travel in the clear"
+    }
+
+    /// The same for the ports in this configuration. Another transport may protect its peers itself.
+    var exposures: [String] {
+        let peers = parts.map(\.configuration).filter { $0.makeTransport == nil }
+        let ports =
+            peers.map { ("peer", $0.listen) } + (clientListen.map { [("client", $0)] } ?? [])
+        return ports.compactMap { port, listen in
+            NetworkAddress(listen).flatMap { exposure(of: port, at: $0) }
+        }
+    }
+
+    func validateTLS() throws(KraftError) {
+        guard let tls else { return }
+        try check(tls.source.term != nil, "tls: is a client's; a node needs a certificate")
+        try check(
+            makeTransport == nil || tlsOptional.contains("peer"),
+            "tls: can't protect another transport; add \"peer\" to tlsOptional")
+    }
+}
+
+extension CertificateTerm {
+    private static let warningSeconds = 30 * 86_400
+
+    /// A warning from 30 days before the end on. It is urgent in the last quarter of the term: certificates that are
+    /// renewed automatically may be valid for less than 30 days in all.
+    func warning(atUnixSeconds now: Int) -> (text: String, isUrgent: Bool)? {
+        let rest = end - now
+        guard rest <= CertificateTerm.warningSeconds else { return nil }
+        let time = rest >= 2 * 86_400 ? "\(rest / 86_400) days" : "\(rest / 3_600) h"
+        let what = rest > 0 ? "expires in \(time)" : "has expired"
+        return ("the TLS certificate \(subject) \(what)", rest < (end - start) / 4)
+    }
+}

@@ -1,0 +1,56 @@
+import KraftDirectory
+
+/// What programs outside the cluster may ask for.
+extension Keyspaces {
+    /// Throws if a client must not make this request.
+    func admit(
+        _ request: KeyspaceRequest, from identity: AccessIdentity?, _ gate: AccessGate?
+    ) throws(KraftError) {
+        let host = host(forGroup: request.group)
+        // Kraft's own groups have the tokens.
+        let isOwn = gate != nil && GroupName(request.group)?.isInternal == true
+        guard let role = request.work.role, host?.isAdopted != true, !isOwn else {
+            throw KraftError(.badRequest, "only nodes ask for that")
+        }
+        guard let gate, let identity = try gate.admit(identity, as: role) else { return }
+        for (keyspace, keys) in try request.work.keys(in: host) {
+            try gate.check(identity, AccessRequest(role, keys, in: keyspace ?? host?.table.name))
+        }
+    }
+}
+
+extension KeyspaceRequest.Work {
+    /// What a client needs for it. Nil if only nodes may ask.
+    fileprivate var role: AccessRole? {
+        switch self {
+        case .claims, .track, .division, .clientAddress, .nodes, .read: .read
+        case .open: .write
+        case .transact(let command, _, _, _):
+            command == ByteWriter.bytes(of: TransactionCommand.seal) ? nil : .write
+        // It would be applied as a transaction's command, which nobody has checked.
+        case .propose(let command, _, _, _):
+            command.withUnsafeBytes { TransactionMark.begins($0) } ? nil : .write
+        case .backup, .cluster, .openFor, .touch, .close: nil
+        }
+    }
+
+    /// What it reads or changes. The keyspace is nil for the group's own.
+    fileprivate func keys(
+        in host: HostedKeyspace?
+    ) throws(KraftError) -> [(keyspace: String?, AccessRequest.Keys)] {
+        switch self {
+        case .propose(let command, _, _, _):
+            guard let host else { throw Keyspaces.notOpen }
+            return [(nil, host.key(ofCommand: command).map { .one($0) } ?? .all)]
+        case .read(let query, _, _):
+            guard let host else { throw Keyspaces.notOpen }
+            return [(nil, host.key(ofQuery: query).map { .one($0) } ?? .all)]
+        case .transact(let bytes, _, _, _):
+            let command = ByteReader.value(TransactionCommand.self, of: bytes, as: .command)
+            guard let named = command?.namedKeys else { return [(nil, .all)] }
+            return named.isEmpty ? [(nil, .none)] : named.map { ($0.keyspace, .one($0.key)) }
+        case .claims, .track, .division, .clientAddress, .nodes, .open: return [(nil, .none)]
+        case .backup, .cluster, .openFor, .touch, .close: return [(nil, .all)]
+        }
+    }
+}

@@ -1,0 +1,126 @@
+import COpenSSL
+import Foundation
+import KraftBase
+import KraftLoop
+
+/// An X.509 certificate. `@unchecked Sendable`: nothing changes it once it is signed.
+final class Certificate: @unchecked Sendable {
+    /// The alternative name that marks a node, perhaps followed by a slash and a cluster's name.
+    static let nodeName = "kraft://node"
+
+    let handle: OpaquePointer
+
+    /// Takes over a reference.
+    init(_ handle: OpaquePointer) { self.handle = handle }
+
+    deinit { X509_free(handle) }
+
+    /// All certificates in a file. Throws if there is none, or if one is damaged or cut off.
+    static func all(in file: WatchedFile) throws(KraftError) -> [Certificate] {
+        let (all, isWhole) = file.withBIO { bio in
+            var all: [Certificate] = []
+            while let next = PEM_read_bio_X509_AUX(bio, nil, noPassword, nil) {
+                all.append(Certificate(next))
+            }
+            return (all, kraft_is_end_of_pem(ERR_peek_last_error()) != 0)
+        }
+        guard isWhole else {
+            throw file.fault("certificate \(all.count + 1) is damaged or cut off")
+        }
+        guard !all.isEmpty else { throw file.fault("has no certificate in PEM") }
+        return all
+    }
+
+    /// Its alternative names that mark it as a node's.
+    var nodeNames: Set<String> {
+        guard let list = X509_get_ext_d2i(handle, NID_subject_alt_name, nil, nil) else { return [] }
+        let names = OpaquePointer(list)
+        defer { GENERAL_NAMES_free(names) }
+        var found: Set<String> = []
+        for place in 0..<max(0, OPENSSL_sk_num(names)) {
+            guard
+                let name = OPENSSL_sk_value(names, place)?.assumingMemoryBound(
+                    to: GENERAL_NAME.self
+                ).pointee, name.type == GEN_URI, let uri = name.d.uniformResourceIdentifier?.pointee
+            else { continue }
+            let text = String(
+                decoding: UnsafeBufferPointer(start: uri.data, count: Int(uri.length)),
+                as: UTF8.self)
+            if "\(text)/".hasPrefix("\(Certificate.nodeName)/") { found.insert(text) }
+        }
+        return found
+    }
+
+    var term: CertificateTerm {
+        func seconds(_ time: UnsafePointer<ASN1_TIME>?) -> Int {
+            var parts = tm()
+            return ASN1_TIME_to_tm(time, &parts) == 1 ? Int(timegm(&parts)) : 0
+        }
+        return CertificateTerm(
+            subject: written { X509_NAME_print_ex($0, X509_get_subject_name(handle), 0, 0) },
+            start: seconds(X509_get0_notBefore(handle)), end: seconds(X509_get0_notAfter(handle)))
+    }
+
+    var pem: String { written { PEM_write_bio_X509($0, handle) } }
+}
+
+/// A private key. `@unchecked Sendable`: nothing changes it.
+final class PrivateKey: @unchecked Sendable {
+    let handle: OpaquePointer
+
+    init() { handle = made(kraft_new_key()) }
+
+    init(in file: WatchedFile) throws(KraftError) {
+        guard let handle = file.withBIO({ PEM_read_bio_PrivateKey($0, nil, noPassword, nil) })
+        else { throw file.fault("has no private key in PEM, or one that needs a password") }
+        self.handle = handle
+    }
+
+    deinit { EVP_PKEY_free(handle) }
+
+    var pem: String { written { PEM_write_bio_PrivateKey($0, handle, nil, nil, 0, nil, nil) } }
+}
+
+// MARK: Calling OpenSSL
+
+/// An object whose allocation fails only without memory.
+func made(_ object: OpaquePointer?) -> OpaquePointer {
+    guard let object else { preconditionFailure("OpenSSL is out of memory: \(lastOpenSSLError())") }
+    return object
+}
+
+/// Why the last call on this thread has failed. Forgets that.
+func lastOpenSSLError() -> String {
+    defer { ERR_clear_error() }
+    return ERR_reason_error_string(ERR_peek_error()).map { String(cString: $0) } ?? "unknown error"
+}
+
+/// Without it, OpenSSL would ask on the terminal.
+private func noPassword(
+    _: UnsafeMutablePointer<CChar>?, _: Int32, _: Int32, _: UnsafeMutableRawPointer?
+) -> Int32 { -1 }
+
+/// The text that `write` writes to a stream.
+private func written(_ write: (OpaquePointer) -> Int32) -> String {
+    let bio = made(BIO_new(BIO_s_mem()))
+    defer { BIO_free(bio) }
+    _ = write(bio)
+    var bytes = [UInt8](repeating: 0, count: BIO_ctrl_pending(bio))
+    BIO_read(bio, &bytes, Int32(bytes.count))
+    return String(decoding: bytes, as: UTF8.self)
+}
+
+extension WatchedFile {
+    fileprivate func withBIO<Result>(_ body: (OpaquePointer) -> Result) -> Result {
+        // An empty array may have no address.
+        (bytes + [10]).withUnsafeBytes { bytes in
+            let bio = made(BIO_new_mem_buf(bytes.baseAddress, Int32(bytes.count)))
+            ERR_clear_error()
+            defer {
+                BIO_free(bio)
+                ERR_clear_error()
+            }
+            return body(bio)
+        }
+    }
+}

@@ -1,0 +1,99 @@
+import COpenSSL
+import KraftBase
+import KraftLoop
+
+/// Issues the certificates of nodes, with keys on the curve P-256.
+package struct CertificateAuthority {
+    /// A certificate and its key, in PEM.
+    package struct Issued {
+        package let certificate: String
+        package let key: String
+    }
+
+    /// Certificates are valid this long before they are made, because clocks differ.
+    private static let leadSeconds = 3_600
+
+    private let certificate: Certificate
+    private let key: PrivateKey
+
+    /// Makes a CA.
+    package init(days: Int) throws(KraftError) {
+        key = PrivateKey()
+        // A name of its own, so that two CAs in one file aren't taken for each other.
+        certificate = try CertificateAuthority.sign(
+            key, name: "Kraft CA \(Secrets.random(byteCount: 4).hex)", days: days, by: nil,
+            [
+                (NID_basic_constraints, "critical,CA:TRUE,pathlen:0"),
+                (NID_key_usage, "critical,keyCertSign,cRLSign"),
+            ])
+    }
+
+    /// Reads a CA from two files.
+    package init(certificate path: String, key keyPath: String) throws(KraftError) {
+        let keyFile = try WatchedFile(keyPath)
+        let key = try PrivateKey(in: keyFile)
+        let all = try Certificate.all(in: WatchedFile(path))
+        defer { ERR_clear_error() }
+        guard let own = all.first(where: { X509_check_private_key($0.handle, key.handle) == 1 })
+        else { throw keyFile.fault("isn't the key of a certificate in \(path)") }
+        (certificate, self.key) = (own, key)
+    }
+
+    package var issued: Issued { Issued(certificate: certificate.pem, key: key.pem) }
+
+    /// - `hosts`: the names and addresses at which clients reach the node. None may have a comma.
+    /// - `clusterID`: nil if all nodes with a certificate of this CA belong together.
+    package func issue(
+        _ name: String, hosts: [String], clusterID: String?, days: Int
+    ) throws(KraftError) -> Issued {
+        let names = hosts.map { host in
+            let isAddress = host != "localhost" && NetworkAddress(host: host, port: 0).isLiteral
+            return isAddress ? "IP:\(host)" : "DNS:\(host)"
+        }
+        let mark = "URI:\(Certificate.nodeName)" + (clusterID.map { "/\($0)" } ?? "")
+        let own = PrivateKey()
+        let signed = try CertificateAuthority.sign(
+            own, name: name, days: days, by: self,
+            [
+                (NID_basic_constraints, "critical,CA:FALSE"),
+                (NID_key_usage, "critical,digitalSignature"),
+                (NID_ext_key_usage, "serverAuth,clientAuth"),
+                (NID_subject_alt_name, (names + [mark]).joined(separator: ",")),
+                (NID_authority_key_identifier, "keyid"),
+            ])
+        return Issued(certificate: signed.pem, key: own.pem)
+    }
+
+    /// - `issuer`: nil if it signs itself.
+    private static func sign(
+        _ key: PrivateKey, name: String, days: Int, by issuer: CertificateAuthority?,
+        _ extensions: [(kind: Int32, text: String)]
+    ) throws(KraftError) -> Certificate {
+        func check(_ isDone: Bool) throws(KraftError) {
+            guard !isDone else { return }
+            throw KraftError(.configuration, "no certificate for \(name): \(lastOpenSSLError())")
+        }
+        let result = Certificate(made(X509_new()))
+        let (own, parent) = (result.handle, issuer?.certificate.handle ?? result.handle)
+        let serial = Secrets.random(byteCount: 8).reduce(0) { $0 << 8 | UInt64($1) }
+        try check(
+            X509_set_version(own, Int(X509_VERSION_3)) == 1
+                && ASN1_INTEGER_set_uint64(X509_get_serialNumber(own), serial | 1 << 63) == 1
+                && X509_time_adj_ex(X509_getm_notBefore(own), 0, -leadSeconds, nil) != nil
+                && X509_time_adj_ex(X509_getm_notAfter(own), Int32(days), 0, nil) != nil
+                && X509_set_pubkey(own, key.handle) == 1)
+        try check(
+            X509_NAME_add_entry_by_txt(
+                X509_get_subject_name(own), "CN", MBSTRING_ASC, name, -1, -1, 0) == 1
+                && X509_set_issuer_name(own, X509_get_subject_name(parent)) == 1)
+        var context = X509V3_CTX()
+        X509V3_set_ctx(&context, parent, own, nil, nil, 0)
+        for (kind, text) in [(NID_subject_key_identifier, "hash")] + extensions {
+            let added = X509V3_EXT_conf_nid(nil, &context, kind, text)
+            defer { X509_EXTENSION_free(added) }
+            try check(added != nil && X509_add_ext(own, added, -1) == 1)
+        }
+        try check(X509_sign(own, (issuer?.key ?? key).handle, EVP_sha256()) > 0)
+        return result
+    }
+}

@@ -1,0 +1,94 @@
+import COpenSSL
+import KraftBase
+import KraftLoop
+
+/// The certificates of one moment, checked and ready for connections.
+///
+/// `@unchecked Sendable`: nothing changes it after `init`, and OpenSSL lets threads share a context.
+final class TLSContext: @unchecked Sendable {
+    let handle = made(SSL_CTX_new(TLS_method()))
+    /// Another node must have one of these names. Empty for clients.
+    private(set) var nodeNames: Set<String> = []
+    private(set) var term: CertificateTerm?
+
+    /// - `files`: the CAs, then a node's certificate and its key. Without any, the system's CAs are trusted.
+    init(_ files: [WatchedFile], replacing earlier: TLSContext?) throws(KraftError) {
+        guard kraft_ssl_restrict(handle) == 1 else {
+            throw KraftError(.configuration, "tls: \(lastOpenSSLError())")
+        }
+        guard let authorities = files.first else {
+            SSL_CTX_set_default_verify_paths(handle)
+            return
+        }
+        let store = SSL_CTX_get_cert_store(handle)
+        for authority in try Certificate.all(in: authorities) {
+            X509_STORE_add_cert(store, authority.handle)
+        }
+        // The file may have only an intermediate CA, so that other children of its root aren't trusted.
+        X509_STORE_set_flags(store, UInt(X509_V_FLAG_PARTIAL_CHAIN))
+        guard files.count == 3 else { return }
+        try use(files[1], key: files[2], authorities: authorities)
+        if let earlier, earlier.nodeNames.isDisjoint(with: nodeNames) {
+            throw files[1].fault(
+                "other nodes would refuse it: it lacks the name \(earlier.nodeNames.min() ?? "")")
+        }
+    }
+
+    deinit { SSL_CTX_free(handle) }
+
+    private func use(
+        _ file: WatchedFile, key keyFile: WatchedFile, authorities: WatchedFile
+    ) throws(KraftError) {
+        let (chain, key) = (try Certificate.all(in: file), try PrivateKey(in: keyFile))
+        guard X509_check_private_key(chain[0].handle, key.handle) == 1 else {
+            ERR_clear_error()
+            throw keyFile.fault("isn't the key of the first certificate in \(file.path)")
+        }
+        guard SSL_CTX_use_certificate(handle, chain[0].handle) == 1,
+            SSL_CTX_use_PrivateKey(handle, key.handle) == 1,
+            chain.dropFirst().allSatisfy({ kraft_ssl_add_issuer(handle, $0.handle) == 1 })
+        else { throw file.fault(lastOpenSSLError()) }
+        nodeNames = chain[0].nodeNames
+        guard !nodeNames.isEmpty else {
+            throw file.fault(
+                "isn't a node's certificate: it needs the alternative name URI:\(Certificate.nodeName)"
+            )
+        }
+        for purpose in [X509_PURPOSE_SSL_SERVER, X509_PURPOSE_SSL_CLIENT] {
+            do throws(CipherError) {
+                term = try verified(chain, for: purpose).map(\.term).min { $0.end < $1.end }
+            } catch {
+                throw file.fault("nodes that trust \(authorities.path) refuse it: \(error.reason)")
+            }
+        }
+    }
+
+    /// Checks a certificate as another node would. Returns it with all its issuers.
+    private func verified(
+        _ chain: [Certificate], for purpose: Int32
+    ) throws(CipherError) -> [Certificate] {
+        let (check, issuers) = (made(X509_STORE_CTX_new()), made(OPENSSL_sk_new_null()))
+        defer {
+            X509_STORE_CTX_free(check)
+            OPENSSL_sk_free(issuers)
+            ERR_clear_error()
+        }
+        for issuer in chain.dropFirst() {
+            OPENSSL_sk_push(issuers, UnsafeRawPointer(issuer.handle))
+        }
+        X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(handle), chain[0].handle, issuers)
+        X509_STORE_CTX_set_purpose(check, purpose)
+        guard X509_verify_cert(check) == 1 else {
+            let code = X509_STORE_CTX_get_error(check)
+            let hint =
+                code == X509_V_ERR_INVALID_PURPOSE ? "; it needs serverAuth and clientAuth" : ""
+            throw CipherError(String(cString: X509_verify_cert_error_string(Int(code))) + hint)
+        }
+        let path = X509_STORE_CTX_get0_chain(check)
+        return (0..<OPENSSL_sk_num(path)).map { place in
+            let certificate = made(OpaquePointer(OPENSSL_sk_value(path, place)))
+            X509_up_ref(certificate)
+            return Certificate(certificate)
+        }
+    }
+}

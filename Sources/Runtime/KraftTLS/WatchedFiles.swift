@@ -1,0 +1,96 @@
+import Dispatch
+import Foundation
+import KraftBase
+import Logging
+import Synchronization
+
+/// A value that is made from files, and made again when they change.
+///
+/// It compares contents, not dates, so it also notices files that are swapped by a symbolic link.
+package final class WatchedFiles<Value: Sendable>: Sendable {
+    /// Gets the files in the order of their paths, and the value that is in force.
+    package typealias Load = @Sendable ([WatchedFile], Value?) throws(KraftError) -> Value
+
+    private struct State {
+        var value: Value
+        var inForce: [WatchedFile]
+        /// What the last look has found.
+        var last: Result<[WatchedFile], KraftError>
+        var loggedFailure: KraftError?
+    }
+
+    private let paths: [String]
+    private let logger: Logger
+    private let load: Load
+    private let state: Mutex<State>
+    /// A queue of its own, because a read may hang. Unsafe, but a source may be used from any thread.
+    nonisolated(unsafe) private let timer = DispatchSource.makeTimerSource(
+        queue: DispatchQueue(label: "kraft.files"))
+
+    /// Throws what `load` throws, and `configuration` if a file can't be read.
+    package init(_ paths: [String], logger: Logger, load: @escaping Load) throws(KraftError) {
+        // A timer that was never started can't be released.
+        timer.activate()
+        let files = try paths.map(WatchedFile.init)
+        state = Mutex(State(value: try load(files, nil), inForce: files, last: .success(files)))
+        (self.paths, self.logger, self.load) = (paths, logger, load)
+        guard !paths.isEmpty else { return }
+        timer.setEventHandler { [weak self] in self?.look() }
+        timer.schedule(deadline: .now(), repeating: .milliseconds(400), leeway: .milliseconds(50))
+    }
+
+    deinit { timer.cancel() }
+
+    package var value: Value { state.withLock { $0.value } }
+
+    private func look() {
+        let found = Result { () throws(KraftError) in try paths.map(WatchedFile.init) }
+        let known = state.withLock { state in
+            defer { state.last = found }
+            if found == .success(state.inForce) { state.loggedFailure = nil }
+            return state
+        }
+        // Files that are still being written differ from one look to the next.
+        guard found == known.last, found != .success(known.inForce) else { return }
+        do throws(KraftError) {
+            // Each time again, because a certificate may only become valid.
+            let files = try found.get()
+            let value = try load(files, known.value)
+            state.withLock { ($0.value, $0.inForce) = (value, files) }
+            logger.notice("files were reloaded", metadata: ["files": "\(paths)"])
+        } catch {
+            guard error != known.loggedFailure else { return }
+            state.withLock { $0.loggedFailure = error }
+            logger.error(
+                "changed files can't be used; the earlier ones stay in force",
+                metadata: ["reason": "\(error.message)"])
+        }
+    }
+}
+
+package struct WatchedFile: Equatable, Sendable {
+    private static let sizeLimitBytes = 1 << 20
+
+    let path: String
+    package let bytes: [UInt8]
+
+    init(_ path: String) throws(KraftError) {
+        self.path = path
+        // Without waiting for the writer of a pipe.
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
+        guard descriptor >= 0 else {
+            throw KraftError(.configuration, "\(path): \(String(cString: strerror(errno)))")
+        }
+        let handle = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
+        do {
+            bytes = Array(try handle.read(upToCount: WatchedFile.sizeLimitBytes + 1) ?? Data())
+        } catch {
+            throw KraftError(.configuration, "\(path): is not a file that can be read")
+        }
+        guard bytes.count <= WatchedFile.sizeLimitBytes else { throw fault("is over 1 MiB") }
+    }
+
+    package func fault(_ words: String) -> KraftError {
+        KraftError(.configuration, "\(path): \(words)")
+    }
+}

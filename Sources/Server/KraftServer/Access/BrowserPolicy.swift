@@ -1,0 +1,55 @@
+import KraftHTTP
+import KraftLoop
+
+/// Keeps web pages from using the HTTP port through their visitor's browser.
+public struct BrowserPolicy: Hashable, Sendable {
+    /// Pages that may use the port, beside its own: `https://app.example.com`. `*` allows all.
+    public var origins: [String]
+    /// The names that a request's `Host` may have, without a port. Addresses and `localhost` always pass. Nil allows
+    /// all, which proxies need.
+    public var hosts: [String]?
+
+    public init(origins: [String] = [], hosts: [String]? = nil) {
+        (self.origins, self.hosts) = (origins, hosts)
+    }
+
+    /// Returns the origin of a foreign page that is allowed. Throws `forbidden`.
+    ///
+    /// - `openPort`: the port's number if it takes requests without a token.
+    func check(_ head: HTTPHead, openPort: UInt16?) throws(HTTPFault) -> String? {
+        let origin = head["origin"]
+        guard origin != nil || hosts != nil else { return nil }
+        let host = head["host"]?.lowercased() ?? ""
+        let address = NetworkAddress(host) ?? NetworkAddress("\(host):0")
+        let isKnown =
+            address?.isLiteral == true
+            || hosts?.contains { $0.lowercased() == address?.host } == true
+        guard isKnown || hosts == nil || host.isEmpty else {
+            throw HTTPFault(.forbidden, "Host: \(host.prefix(100)) isn't among the allowed hosts")
+        }
+        guard let page = origin?.lowercased() else { return nil }
+        if origins.contains(where: { $0 == "*" || $0.lowercased() == page }) { return origin }
+        // A page can point its own name at this node (DNS rebinding). Then it has the node's port, and no TLS.
+        let mayBeRebound =
+            !isKnown && openPort != nil && (address?.port == openPort || openPort == 80)
+        guard page == "https://\(host)" || page == "http://\(host)" && !mayBeRebound else {
+            throw HTTPFault(
+                .forbidden, "Origin: \(page.prefix(100)) isn't among the allowed origins")
+        }
+        return nil
+    }
+
+    /// What a browser wants to know before it lets an allowed page send a request. Nil for other requests.
+    static func preflight(_ head: HTTPHead) -> HTTPAnswer? {
+        guard head.methodName == "OPTIONS", let method = head["access-control-request-method"]
+        else {
+            return nil
+        }
+        let names = head["access-control-request-headers"] ?? ""
+        return HTTPAnswer(
+            headers: [
+                .init(name: "Access-Control-Allow-Methods", value: method),
+                .init(name: "Access-Control-Allow-Headers", value: names),
+            ], body: [])
+    }
+}

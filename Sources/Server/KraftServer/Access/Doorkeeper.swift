@@ -1,0 +1,94 @@
+import KraftHTTP
+import KraftMultiRaft
+import Logging
+
+/// Asks the gate about the requests on the HTTP port, and writes audit lines.
+///
+/// Requests that another node passes on don't come by here. That node has checked them.
+struct Doorkeeper {
+    /// Who has sent the current request of a connection.
+    struct Visitor {
+        var identity: AccessIdentity?
+        /// Its keys must be checked once the body is there.
+        var isLimited = false
+        /// Only set if there may be an audit line, because the connection can end before the request does.
+        var address: String?
+    }
+
+    enum Verdict {
+        case pass(RequestHead)
+        /// Ask again after `AccessGate.pauseMilliseconds`.
+        case pause
+    }
+
+    let gate: AccessGate?
+    private var logger: Logger
+
+    init(_ kraft: KraftMultiRaft) {
+        (gate, logger) = (kraft.configuration.gate, kraft.logger)
+        // A quiet log keeps its audit lines.
+        logger.logLevel = min(logger.logLevel, .notice)
+    }
+
+    var needsTokens: Bool { gate?.isOptional == false }
+
+    /// Finds a request's route, and checks all that doesn't depend on its body.
+    func admit(
+        _ head: HTTPHead, _ routes: RouteTable, _ visitor: inout Visitor, isLastTry: Bool
+    ) throws(HTTPFault) -> Verdict {
+        guard let gate else { return .pass(try RequestHead(head, routes)) }
+        let found = Result { () throws(HTTPFault) in try RequestHead(head, routes) }
+        // What is wrong with a request is only told to those with a token.
+        let role: AccessRole? =
+            switch found {
+            case .success(let request): request.route.needs.role
+            case .failure: head.effectiveMethod == "GET" && head.target == "/" ? nil : .read
+            }
+        guard let role else { return .pass(try found.get()) }
+        if let token = head.token {
+            visitor.identity = gate.identity(of: token, isLastTry: isLastTry)
+            guard visitor.identity != nil else {
+                guard isLastTry else { return .pause }
+                throw HTTPFault(thrown: KraftError.invalidToken)
+            }
+        }
+        do { visitor.isLimited = try gate.admit(visitor.identity, as: role) != nil } catch {
+            throw HTTPFault(thrown: error)
+        }
+        return .pass(try found.get())
+    }
+
+    /// The last check before a handler runs. A body may take a minute to arrive.
+    func check(
+        _ visitor: Visitor, _ route: HTTPRoute, _ request: @autoclosure () -> ServerRequest
+    ) throws {
+        guard let gate, let identity = visitor.identity else { return }
+        guard identity.isValid else { throw KraftError.invalidToken }
+        if visitor.isLimited { try route.needs.check(identity, gate, request()) }
+    }
+
+    func audit(_ visitor: Visitor, _ route: HTTPRoute, _ request: ServerRequest, status: Int) {
+        // After all other errors nothing has changed.
+        guard status < 400 || status == 500 || status == 504, let address = visitor.address,
+            let detail = route.needs.audit?(request)
+        else { return }
+        let what = "\(request.method) \(request.head?.target.prefix(512) ?? "")"
+        // Quoted, so that no text of a client can pass for another field or line.
+        var fields: Logger.Metadata = [
+            "who": "\((visitor.identity?.name ?? "anonymous").debugDescription)",
+            "what": "\(what.debugDescription)", "from": "\(address)", "status": "\(status)",
+        ]
+        if !detail.isEmpty { fields["detail"] = "\(detail.debugDescription)" }
+        logger.notice("audit", metadata: fields)
+    }
+}
+
+extension HTTPHead {
+    /// Other schemes count as no token: a proxy in front may have its own.
+    fileprivate var token: String? {
+        guard let value = self["authorization"]?.utf8, value.count > 6,
+            value.lazy.map({ $0 | 0x20 }).starts(with: "bearer ".utf8)
+        else { return self["api-key"] }
+        return String(Substring(value.dropFirst(7).drop { $0 == 0x20 }))
+    }
+}

@@ -1,0 +1,220 @@
+import KraftLoop
+import KraftMultiRaft
+import KraftTLS
+import Logging
+import Synchronization
+
+/// Tokens with roles, which all nodes of a cluster share.
+///
+/// <!-- snippet: var configuration: KraftConfiguration -->
+/// ```swift
+/// let tokens = try AccessTokens(adminTokenFile: "certs/admin-token")
+/// configuration.gate = tokens.gate()
+/// let kraft = try KraftMultiRaft(configuration)
+/// try await kraft.start()
+/// try await KraftServer(kraft, http: "0.0.0.0:8001", services: [tokens]).run()
+/// ```
+///
+/// A program without a server calls ``run(on:)`` in a task.
+public final class AccessTokens: Sendable {
+    /// A token that was just made. Nothing shows its secret again.
+    public struct Issued: Sendable {
+        public let id: String
+        public let secret: String
+        /// What clients send.
+        public var token: String { "\(id).\(secret)" }
+    }
+
+    /// How often a node reads the tokens, and how long it waits for them. Together less than a second.
+    private static let interval = Duration.milliseconds(200)
+    private static let readTimeout = Duration.milliseconds(500)
+    private static let prefixLimit = 64
+
+    private struct State {
+        var kraft: KraftMultiRaft?
+        var keyspace: Keyspace<TokenList>?
+    }
+
+    private let admins: WatchedFiles<AdminTokens>
+    private let known = KnownTokens()
+    private let logger: Logger
+    private let state = Mutex(State())
+
+    /// - `adminTokenFile`: has tokens with the role `admin`, one a line. Give all nodes the same. It is read again
+    ///   when it changes.
+    ///
+    /// Throws `configuration` if the file has none.
+    public init(adminTokenFile: String, logger: Logger = Logger(label: "kraft")) throws(KraftError)
+    {
+        self.logger = logger
+        admins = try WatchedFiles([adminTokenFile], logger: logger) {
+            files, earlier throws(KraftError) in
+            try AdminTokens(files[0], replacing: earlier, logger)
+        }
+    }
+
+    /// A gate that knows these tokens, for `KraftConfiguration.gate`. `AccessGate` explains the arguments.
+    public func gate(isOptional: Bool = false, check: AccessGate.Check? = nil) -> AccessGate {
+        AccessGate(isOptional: isOptional, identify: identity(of:), check: check)
+    }
+
+    /// Whom a token stands for, as far as this node knows. Compares in constant time.
+    @Sendable public func identity(of token: String) -> AccessIdentity? {
+        let hash = Secrets.hash(Array(token.utf8))
+        if let admin = admins.value.identity(ofHash: hash) { return admin }
+        let id = String(Substring(token.utf8.prefix { $0 != UInt8(ascii: ".") }))
+        guard let found = known.find(id), Secrets.areEqual(found.stored.hash, hash) else {
+            return nil
+        }
+        return found.identity
+    }
+
+    /// The secret of a token, for protocols whose requests are signed with it. Nil if there is no such token, or the admin
+    /// token with which it was made isn't in the file.
+    public func secret(of id: String) -> String? {
+        guard let stored = known.find(id)?.stored else { return nil }
+        return admins.value.secrets(salt: stored.salt).first {
+            Secrets.areEqual(
+                Secrets.hash(Array(Issued(id: id, secret: $0).token.utf8)), stored.hash)
+        }
+    }
+
+    // MARK: Following the cluster
+
+    /// Keeps this node's tokens up to date until the task is cancelled. A server calls it for its service.
+    public func run(on kraft: KraftMultiRaft) async {
+        attach(to: kraft)
+        // The gate refers to this object, and the node to the gate.
+        defer { state.withLock { $0 = State() } }
+        var lastFailure: KraftError?
+        repeat {
+            do throws(KraftError) {
+                try await refresh(kraft)
+                lastFailure = nil
+            } catch {
+                let isPassing = [.unavailable, .cancelled].contains(error.code)
+                if error != lastFailure {
+                    logger.log(
+                        level: isPassing ? .debug : .warning, "the tokens can't be read",
+                        metadata: ["reason": "\(error)"])
+                }
+                lastFailure = error
+            }
+        } while (try? await Task.sleep(for: AccessTokens.interval)) != nil
+    }
+
+    func attach(to kraft: KraftMultiRaft) {
+        guard state.withLock({ $0.kraft == nil }) else { return }
+        known.open(in: kraft.configuration.dataDirectory, logger)
+        state.withLock { $0.kraft = kraft }
+    }
+
+    var kraft: KraftMultiRaft? { state.withLock { $0.kraft } }
+
+    /// Only `run` calls this, so no older answer can replace a newer one.
+    private func refresh(_ kraft: KraftMultiRaft) async throws(KraftError) {
+        guard let keyspace = state.withLock({ $0.keyspace }) else {
+            let opened = try await kraft.ownKeyspace { TokenList() }
+            state.withLock { $0.keyspace = opened }
+            return try await refresh(kraft)
+        }
+        let query = TokenList.Query(knownDigest: known.digest)
+        if let contents = try await keyspace.read(query, timeout: AccessTokens.readTimeout) {
+            known.replace(by: contents)
+        }
+    }
+
+    private func keyspace(
+        until deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> Keyspace<TokenList> {
+        var pause = GrowingPause()
+        let failure = KraftError(
+            .unavailable,
+            "the tokens' group hasn't begun: enough nodes must run with an admin token")
+        while true {
+            if let keyspace = state.withLock({ $0.keyspace }) { return keyspace }
+            try await pause.wait(after: failure, deadline: deadline)
+        }
+    }
+
+    // MARK: Managing tokens
+
+    /// Makes a token.
+    ///
+    /// - `name`: for lists and audit lines; 1 to 128 bytes.
+    /// - `prefixes`: the token may use only keys that begin with one of these; up to 64. Nil means all keys.
+    /// - `lifetime`: nil if it doesn't expire.
+    ///
+    /// Throws `badRequest` with the argument that is wrong, and `conflict` if there are 10,000 tokens.
+    public func create(
+        _ name: String, role: AccessRole, prefixes: [String]? = nil, lifetime: Duration? = nil,
+        timeout: Duration = .seconds(5)
+    ) async throws(KraftError) -> Issued {
+        try AccessTokens.check(name, prefixes, lifetime)
+        let deadline = ContinuousClock.now + timeout
+        let salt = Secrets.random(byteCount: 32)
+        let issued = Issued(
+            id: Secrets.random(byteCount: 10).hex, secret: admins.value.secrets(salt: salt)[0])
+        let description = TokenDescription(
+            id: issued.id, name: name, role: role, prefixes: prefixes,
+            expiresUnixMilliseconds: lifetime.map {
+                EventLoop.wallClockMilliseconds + $0.wholeMilliseconds
+            })
+        let token = StoredToken(
+            description: description, salt: salt, hash: Secrets.hash(Array(issued.token.utf8)))
+        guard try await keyspace(until: deadline).propose(.add(token), timeout: deadline.timeLeft)
+        else {
+            throw KraftError(.conflict, "there are too many tokens: revoke some")
+        }
+        await settle(until: deadline) { known.find(issued.id) != nil }
+        return issued
+    }
+
+    private static func check(
+        _ name: String, _ prefixes: [String]?, _ lifetime: Duration?
+    ) throws(KraftError) {
+        func require(_ holds: Bool, _ message: String) throws(KraftError) {
+            guard holds else { throw KraftError(.badRequest, message) }
+        }
+        let hasControl = name.unicodeScalars.contains { $0.properties.generalCategory == .control }
+        try require(
+            (1...128).contains(name.utf8.count) && !hasControl,
+            "name: must be 1 to 128 bytes, without control characters")
+        try require(
+            (1...prefixLimit).contains(prefixes?.count ?? 1),
+            "prefixes: must be 1 to \(prefixLimit); leave them out for all keys")
+        try require(
+            (prefixes ?? []).allSatisfy { (1...KeyBytes.sizeLimitBytes).contains($0.utf8.count) },
+            "prefixes: each must be 1 to \(KeyBytes.sizeLimitBytes) bytes")
+        try require(
+            lifetime.map { $0 >= .milliseconds(1) && $0 <= .seconds(100 * 365 * 86_400) } ?? true,
+            "ttl_ms: must be from 1 ms to 100 years")
+    }
+
+    /// The tokens that haven't expired, by name.
+    public func list(timeout: Duration = .seconds(5)) async throws(KraftError) -> [TokenDescription]
+    {
+        let deadline = ContinuousClock.now + timeout
+        let contents = try await keyspace(until: deadline).read(.init(), timeout: deadline.timeLeft)
+        let now = EventLoop.wallClockMilliseconds
+        return (contents?.tokens ?? []).map(\.description)
+            .filter { $0.expiresUnixMilliseconds ?? .max > now }
+            .sorted { ($0.name, $0.id) < ($1.name, $1.id) }
+    }
+
+    /// Ends a token: on this node when it returns, and within a second on all that reach a quorum. Throws `notFound`.
+    public func revoke(_ id: String, timeout: Duration = .seconds(5)) async throws(KraftError) {
+        let deadline = ContinuousClock.now + timeout
+        // Somebody may give a whole token, whose secret must not get into the log or a message.
+        let unknown = KraftError(.notFound, "no token has this id")
+        guard id.utf8.count == 20, id.allSatisfy(\.isHexDigit),
+            try await keyspace(until: deadline).propose(.remove(id: id), timeout: deadline.timeLeft)
+        else { throw unknown }
+        known.find(id)?.identity.revoke()
+    }
+
+    private func settle(until deadline: ContinuousClock.Instant, _ isDone: () -> Bool) async {
+        let end = min(deadline, .now + .seconds(1))
+        while !isDone(), end > .now, (try? await Task.sleep(for: .milliseconds(10))) != nil {}
+    }
+}

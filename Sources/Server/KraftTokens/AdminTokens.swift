@@ -1,0 +1,56 @@
+import KraftMultiRaft
+import KraftTLS
+import Logging
+
+/// The tokens in the admin token file, one a line. With two, the operator can replace one without a pause.
+struct AdminTokens: Sendable {
+    private typealias Entry = (token: [UInt8], hash: [UInt8], identity: AccessIdentity)
+
+    private static let countLimit = 8
+    /// Shorter ones can be guessed.
+    private static let advisedLength = 16
+
+    private let entries: [Entry]
+
+    /// Revokes those of `earlier` that are no longer in the file.
+    init(_ file: WatchedFile, replacing earlier: AdminTokens?, _ logger: Logger) throws(KraftError)
+    {
+        let text = String(decoding: file.bytes, as: UTF8.self).trimmingPrefix("\u{FEFF}")
+        let lines = text.split(whereSeparator: \.isNewline).map {
+            $0.split(whereSeparator: \.isWhitespace)
+        }
+        let tokens = lines.joined().map { Array($0.utf8) }
+        guard (1...AdminTokens.countLimit).contains(tokens.count),
+            lines.allSatisfy({ $0.count <= 1 }),
+            tokens.allSatisfy({ $0.count <= 4_096 && $0.allSatisfy { $0 > 32 && $0 < 127 } })
+        else {
+            throw file.fault(
+                "must have 1 to \(AdminTokens.countLimit) tokens, one a line, each of ASCII without spaces"
+            )
+        }
+        guard !tokens.contains(where: { $0.first == UInt8(ascii: "#") }) else {
+            throw file.fault("can't have comments: each line is a token")
+        }
+        if tokens.contains(where: { $0.count < AdminTokens.advisedLength }) {
+            logger.warning(
+                "the admin token is short enough to be guessed; make one with 'openssl rand -hex 32'"
+            )
+        }
+        entries = tokens.map { token in
+            earlier?.entries.first { $0.token == token }
+                ?? (token, Secrets.hash(token), AccessIdentity(name: "admin", role: .admin))
+        }
+        for entry in earlier?.entries ?? [] where !tokens.contains(entry.token) {
+            entry.identity.revoke()
+        }
+    }
+
+    func identity(ofHash hash: [UInt8]) -> AccessIdentity? {
+        entries.first { Secrets.areEqual($0.hash, hash) }?.identity
+    }
+
+    /// The secret of a token, derived with each of these. Tokens are made with the first.
+    func secrets(salt: [UInt8]) -> [String] {
+        entries.map { Secrets.signature(of: salt, key: $0.token).hex }
+    }
+}

@@ -1,0 +1,77 @@
+import Dispatch
+import Foundation
+import KraftMultiRaft
+import KraftTLS
+import Logging
+import Synchronization
+
+/// The tokens as this node has last read them. A file keeps them, for a start without a quorum.
+final class KnownTokens: Sendable {
+    private static let fileName = "tokens"
+
+    private struct State {
+        var digest: UInt64?
+        var tokens: [String: (stored: StoredToken, identity: AccessIdentity)] = [:]
+        var file: (url: URL, logger: Logger)?
+    }
+
+    private let state = Mutex(State())
+    /// A disk that hangs must not hold up a revocation.
+    private let writer = DispatchQueue(label: "kraft.tokens")
+
+    var digest: UInt64? { state.withLock { $0.digest } }
+
+    func find(_ id: String) -> (stored: StoredToken, identity: AccessIdentity)? {
+        state.withLock { $0.tokens[id] }
+    }
+
+    /// Reads the file, and keeps it up to date from now on. It holds the SHA-256 of what follows, and the tokens.
+    func open(in folder: String, _ logger: Logger) {
+        let url = URL(fileURLWithPath: "\(folder)/\(KnownTokens.fileName)")
+        defer { state.withLock { $0.file = (url, logger) } }
+        guard let data = try? Data(contentsOf: url) else { return }
+        let bytes = Array(data.dropFirst(32))
+        guard data.starts(with: Secrets.hash(bytes)),
+            let contents = ByteReader.value(TokenList.Contents.self, of: bytes, as: .reply)
+        else {
+            return logger.warning(
+                "the file of tokens is damaged; they are read from the cluster again",
+                metadata: ["file": "\(url.path)"])
+        }
+        replace(by: contents)
+    }
+
+    /// Revokes the tokens that are gone.
+    func replace(by contents: TokenList.Contents) {
+        let (old, file) = state.withLock { ($0.tokens, $0.file) }
+        var new = State(digest: contents.digest, file: file)
+        for token in contents.tokens {
+            let id = token.description.id
+            new.tokens[id] = old[id] ?? (token, AccessIdentity(token.description))
+        }
+        state.withLock { $0 = new }
+        for (id, entry) in old where new.tokens[id] == nil { entry.identity.revoke() }
+        guard let file else { return }
+        writer.async { [self] in
+            guard digest == contents.digest else { return }
+            let bytes = ByteWriter.bytes(of: contents) ?? []
+            do {
+                try Data(Secrets.hash(bytes) + bytes).write(to: file.url, options: .atomic)
+            } catch {
+                // The old file would bring revoked tokens back.
+                try? FileManager.default.removeItem(at: file.url)
+                file.logger.warning(
+                    "the file of tokens can't be written", metadata: ["reason": "\(error)"])
+            }
+        }
+    }
+}
+
+extension AccessIdentity {
+    fileprivate convenience init(_ token: TokenDescription) {
+        self.init(
+            name: "\(token.name) (\(token.id))", role: token.role,
+            prefixes: token.prefixes?.map { Array($0.utf8) },
+            expiresUnixMilliseconds: token.expiresUnixMilliseconds)
+    }
+}

@@ -1,0 +1,61 @@
+import KraftBodies
+import KraftMultiRaft
+import KraftServer
+
+/// As a service it keeps the tokens up to date, and has the routes under `/v1/tokens`. List it first, so that the tokens are
+/// known when other services open their ports.
+extension AccessTokens: KraftService {
+    public func start(on server: KraftServer) throws -> [HTTPRoute] {
+        guard server.kraft.configuration.gate != nil else {
+            throw KraftError(.configuration, "gate: missing, so nothing would check the tokens")
+        }
+        attach(to: server.kraft)
+        return [
+            route("POST", "/v1/tokens", needs: .change) { try await self.create($0) },
+            route("GET", "/v1/tokens", needs: .admin) {
+                .body(try await self.list(timeout: $0.timeout).map(TokenInfo.init))
+            },
+            route("DELETE", "/v1/tokens/{id}", needs: .admin) { request in
+                let id = try request.text(at: 0)
+                try await self.revoke(id, timeout: request.timeout)
+                return .json(["id": .string(id), "revoked": .bool(true)])
+            },
+        ]
+    }
+
+    public func run() async {
+        if let kraft { await run(on: kraft) }
+    }
+
+    /// While tokens are optional, a stranger must not make one that works afterwards.
+    private func route(
+        _ method: String, _ path: String, needs: Permission,
+        _ answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer
+    ) -> HTTPRoute {
+        HTTPRoute(method, path, needs: needs) { request in
+            guard request.identity != nil else { throw KraftError.missingToken }
+            return try await answer(request)
+        }
+    }
+
+    private func create(_ request: ServerRequest) async throws -> HTTPAnswer {
+        let body = try TokenRequest(request.body)
+        guard let role = AccessRole(rawValue: body.role) else {
+            throw HTTPFault.badRequest("role: must be read, write or admin")
+        }
+        let issued = try await create(
+            body.name, role: role, prefixes: body.prefixes,
+            lifetime: body.ttlMs.map { .milliseconds($0) }, timeout: request.timeout)
+        var answer = HTTPAnswer.body(
+            IssuedTokenInfo(id: issued.id, secret: issued.secret, token: issued.token), status: 201)
+        answer.headers.append(.init(name: "Cache-Control", value: "no-store"))
+        return answer
+    }
+}
+
+extension TokenInfo {
+    fileprivate init(_ token: TokenDescription) {
+        self.init(id: token.id, name: token.name, role: token.role.rawValue)
+        (prefixes, expiresUnixMs) = (token.prefixes, token.expiresUnixMilliseconds)
+    }
+}

@@ -1,0 +1,121 @@
+import KraftMultiRaft
+import KraftRedis
+import KraftServer
+
+/// Asks the gate about the commands of one connection. Loop-confined.
+final class RedisTokens: RedisDoor {
+    private enum Pause { case none, running, over }
+
+    static let missingToken = "NOAUTH Authentication required."
+
+    private let gate: AccessGate
+    private let port: ServicePort
+    private let socket: PortSocket
+    // Unchecked: accesses can't overlap, and each command makes several.
+    @exclusivity(unchecked) private var identity: AccessIdentity?
+    @exclusivity(unchecked) private var pause = Pause.none
+    /// When the client has connected, while it needs a token and has never shown one.
+    @exclusivity(unchecked) private var strangerSince: UInt64?
+    private var strangerBytes = 0
+    /// Called when a token can be looked up again.
+    var whenPauseEnds: () -> Void = {}
+
+    init(_ gate: AccessGate, _ port: ServicePort, _ socket: PortSocket) {
+        (self.gate, self.port, self.socket) = (gate, port, socket)
+        strangerSince = gate.isOptional ? nil : port.now
+        socket.setStranger(!gate.isOptional)
+    }
+
+    var isPausing: Bool { pause == .running }
+
+    /// Counts received bytes. Returns false if a stranger has sent too many.
+    func allows(byteCount: Int) -> Bool {
+        guard strangerSince != nil else { return true }
+        strangerBytes += byteCount
+        return strangerBytes <= AccessGate.strangerLimitBytes
+    }
+
+    func isOverdue(now: UInt64) -> Bool {
+        strangerSince.map { now - min(now, $0) > AccessGate.strangerLimitNanoseconds } ?? false
+    }
+
+    // MARK: RedisDoor
+
+    func signIn(_ token: [UInt8]) -> Bool? {
+        guard !isPausing else { return nil }
+        let isLastTry = pause == .over
+        pause = .none
+        if let found = gate.identity(
+            of: String(decoding: token, as: UTF8.self), isLastTry: isLastTry)
+        {
+            (identity, strangerSince) = (found, nil)
+            socket.setStranger(false)
+            return true
+        }
+        guard !isLastTry else { return false }
+        pause = .running
+        port.after(milliseconds: AccessGate.pauseMilliseconds) { [self] in
+            pause = .over
+            whenPauseEnds()
+        }
+        return nil
+    }
+
+    func signOut() { identity = nil }
+
+    func refusal(of command: RedisCommand?, _ reader: borrowing RedisReader) -> String? {
+        guard let (role, reach) = command.map(\.needs) ?? (.read, .nothing) else { return nil }
+        do throws(KraftError) {
+            guard let identity = try gate.admit(identity, as: role) else { return nil }
+            guard reach == .arguments, let keys = command?.keys else {
+                try check(identity, role, reach == .allKeys ? .all : .none)
+                return nil
+            }
+            let end = keys.last < 0 ? reader.count : min(keys.last + 1, reader.count)
+            for place in stride(from: keys.first, to: end, by: keys.step) {
+                try check(identity, role, .one(reader[place]))
+            }
+            return nil
+        } catch {
+            guard error.code == .unauthenticated else { return "NOPERM \(error.message)" }
+            return identity == nil ? RedisTokens.missingToken : "NOAUTH \(error.message)"
+        }
+    }
+
+    func shows(_ key: UnsafeRawBufferPointer) -> Bool {
+        guard let identity else { return gate.isOptional }
+        return (try? check(identity, .read, .one(Array(key)))) != nil
+    }
+
+    private func check(
+        _ identity: AccessIdentity, _ role: AccessRole, _ keys: AccessRequest.Keys
+    ) throws(KraftError) {
+        try gate.check(identity, AccessRequest(role, keys, in: KeyValueService.keyspace))
+    }
+}
+
+extension RedisCommand {
+    /// Which keys a command shows or changes.
+    enum Reach { case nothing, arguments, allKeys }
+
+    /// Nil if it needs no token. Without a `default`, so that each command must say it.
+    var needs: (role: AccessRole, reach: Reach)? {
+        switch self {
+        case .auth, .quit, .reset: nil
+        case .client, .command, .echo, .hello, .info, .ping, .select, .time, .readonly, .readwrite,
+            .discard, .exec, .multi, .unwatch:
+            (.read, .nothing)
+        // Each key that they find is checked.
+        case .keys, .scan: (.read, .nothing)
+        case .dbsize, .randomkey: (.read, .allKeys)
+        case .flushall, .flushdb: (.write, .allKeys)
+        case .exists, .expiretime, .get, .getrange, .mget, .pexpiretime, .pttl, .strlen, .substr,
+            .touch, .ttl, .type, .watch:
+            (.read, .arguments)
+        case .append, .decr, .decrby, .del, .delifeq, .expire, .expireat, .getdel, .getex, .getset,
+            .incr, .incrby, .incrbyfloat, .mset, .msetnx, .persist, .pexpire, .pexpireat, .psetex,
+            .set, .setex, .setnx, .setrange, .unlink:
+            (.write, .arguments)
+        }
+    }
+}

@@ -1,0 +1,29 @@
+/// Decides which commands a connection may send. A stream asks it before it does anything with one.
+public protocol RedisDoor: AnyObject {
+    /// The error for the reader's command; nil if it may be carried out.
+    ///
+    /// - `command`: nil if it is unknown. Its number of arguments may be wrong.
+    func refusal(of command: RedisCommand?, _ reader: borrowing RedisReader) -> String?
+
+    /// Whether the token is valid. Nil if that isn't known yet: the stream asks again at its owner's next call.
+    func signIn(_ token: [UInt8]) -> Bool?
+
+    /// For `RESET`.
+    func signOut()
+
+    /// Whether `SCAN` and `KEYS` may name this key.
+    func shows(_ key: UnsafeRawBufferPointer) -> Bool
+}
+
+extension RedisReader {
+    /// The password of `AUTH` or `HELLO`; nil if it has none. Any user name will do.
+    func token(of command: RedisCommand) -> [UInt8]? {
+        if command == .auth { return count == 2 || count == 3 ? self[count - 1] : nil }
+        var place = 2
+        while command == .hello, place + 2 < count {
+            if word(place) == "auth" { return self[place + 2] }
+            place += 2
+        }
+        return nil
+    }
+}

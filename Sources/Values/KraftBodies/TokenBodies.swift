@@ -1,0 +1,35 @@
+/// The body of `POST /v1/tokens`.
+package struct TokenRequest: JSONBody {
+    package var name: String
+    package var role: String
+    package var prefixes: [String]?
+    package var ttlMs: UInt64?
+
+    package init(name: String, role: String, prefixes: [String]?, ttlMs: UInt64?) {
+        (self.name, self.role, self.prefixes, self.ttlMs) = (name, role, prefixes, ttlMs)
+    }
+}
+
+/// The answer to that.
+package struct IssuedTokenInfo: JSONBody {
+    package var id: String
+    package var secret: String
+    package var token: String
+
+    package init(id: String, secret: String, token: String) {
+        (self.id, self.secret, self.token) = (id, secret, token)
+    }
+}
+
+/// Each item of `GET /v1/tokens`.
+package struct TokenInfo: JSONBody {
+    package var id: String
+    package var name: String
+    package var role: String
+    @OrNull package var prefixes: [String]?
+    @OrNull package var expiresUnixMs: UInt64?
+
+    package init(id: String, name: String, role: String) {
+        (self.id, self.name, self.role) = (id, name, role)
+    }
+}
