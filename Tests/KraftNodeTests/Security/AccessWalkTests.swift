@@ -1,0 +1,132 @@
+import KraftMultiRaft
+import KraftRedis
+import Testing
+
+@testable import KraftServer
+
+/// Each route and each Redis command, with each role. One that is added fails here until it is listed.
+@Suite(.timeLimit(.minutes(2))) struct AccessWalkTests {
+    private static let open = ["GET /healthz", "GET /readyz"]
+    /// These work with a token for the prefix `in`.
+    private static let limited: [AccessRole: [String]] = [
+        .read: [
+            "GET /metrics", "GET /v1/health", "GET /v1/cluster/info", "GET /v1/cluster/members",
+            "GET /v1/cluster/policy", "GET /v1/kv/in", "GET /v1/kv?prefix=in", "GET /v1/kv/a/b/c",
+            "GET /v1/kv?start=ina&end=io", "GET /v1/kv/%69n",
+        ],
+        .write: [
+            "PUT /v1/kv/in 1", "DELETE /v1/kv/in", "POST /v1/kv/in/append 1",
+            "POST /v1/kv/in/increment", "POST /v1/sessions",
+            #"POST /v1/txn {"writes":[{"delete":{"key":"in"}}]}"#,
+        ],
+    ]
+    /// These don't.
+    private static let wide: [AccessRole: [String]] = [
+        .read: [
+            "GET /v1/kv/out", "GET /v1/kv/i", "GET /v1/kv", "GET /v1/kv?prefix=i",
+            "GET /v1/kv?start=in",
+            "GET /v1/kv?start=in&end=ioa", "GET /v1/kv?prefix=in00&encoding=base64",
+            "GET /v1/cluster/sharding", "GET /v1/groups", "GET /v1/groups/none", "GET /v1/plans",
+            "GET /v1/plans/7", "GET /v1/cluster/migrations",
+        ],
+        .write: [
+            "PUT /v1/kv/out 1", "DELETE /v1/kv/out", "POST /v1/kv/out/append 1",
+            "POST /v1/kv/out/increment",
+            #"POST /v1/txn {"writes":[{"delete":{"key":"in"}},{"delete":{"key":"out"}}]}"#,
+            #"POST /v1/txn {"conditions":[{"key":"out","version":0}],"writes":[{"delete":{"key":"in"}}]}"#,
+        ],
+        // With bodies and names for which nothing happens.
+        .admin: [
+            "GET /v1/tokens", "DELETE /v1/tokens/7", "GET /v1/groups/none/backup",
+            "DELETE /v1/groups/none", "DELETE /v1/groups/none/replication", "DELETE /v1/plans/7",
+            "DELETE /v1/cluster/migrations/7",
+        ]
+            + ["tokens", "groups"].map { "POST /v1/\($0) x" }
+            + "init join leave drain maintenance migrations rebalance policy backup reports"
+            .split(separator: " ").map { "POST /v1/cluster/\($0) x" }
+            + "transfer step-down elect snapshot members replication home split merge move restore give sessions"
+            .split(separator: " ").map { "POST /v1/groups/none/\($0) x" },
+    ]
+
+    @Test func `each route is refused to all who lack its role or its keys`() async throws {
+        try await SecuredNode.with { node in
+            var holders: [(role: AccessRole, isLimited: Bool, token: String)] = []
+            for role in AccessRole.allCases {
+                holders.append((role, false, try await node.token(role)))
+                holders.append((role, true, try await node.token(role, ["zz", "in"])))
+            }
+            let table = node.server.dispatcher.table
+            var unvisited = table.routes
+            func visit(_ line: String) throws -> HTTPRoute {
+                let words = line.split(separator: " ")
+                let route = try table.route(String(words[0]), words[1].prefix { $0 != "?" })
+                unvisited.removeAll { $0 === route }
+                return route
+            }
+            for line in Self.open {
+                _ = try visit(line)
+                #expect(try await ![401, 403].contains(node.send(line, as: nil).status))
+            }
+            for (isWide, lists) in [(false, Self.limited), (true, Self.wide)] {
+                for (role, line) in lists.flatMap({ list in list.value.map { (list.key, $0) } }) {
+                    let isHidden = try visit(line).options.contains(.nodesOnly)
+                    let posing = [(name: "Kraft-Forwarded", value: "2")]
+                    #expect(try await node.send(line, as: nil, posing).status == 401, "\(line)")
+                    for holder in holders {
+                        let status = try await node.send(line, as: holder.token).status
+                        let isAllowed = holder.role >= role && !(isWide && holder.isLimited)
+                        #expect(
+                            isHidden
+                                ? [403, 404].contains(status)
+                                : status != 401 && (status != 403) == isAllowed,
+                            "\(line) as \(holder.role), limited: \(holder.isLimited): \(status)")
+                    }
+                }
+            }
+            #expect(unvisited.isEmpty, "\(unvisited.map(\.pattern))")
+            for line in ["GET /nowhere", "PUT /healthz", "GET /v1/queues", "GET /readyz?a=b"] {
+                #expect(try await node.send(line, as: nil).status == 401)
+            }
+            #expect(try await node.send("GET /", as: nil).status != 401)
+        }
+    }
+
+    @Test func `each Redis command is refused to all who lack its role or its keys`() async throws {
+        try await SecuredNode.with { node in
+            let (reader, writer) = (try await node.token(.read), try await node.token(.write))
+            let limited = try await node.token(.write, ["in"])
+            for command in RedisCommand.allCases where ![.auth, .quit, .reset].contains(command) {
+                let count = command.keys.last < 0 ? 1 + 2 * command.keys.step : abs(command.arity)
+                let lastKey = command.keys.last < 0 ? count - command.keys.step : command.keys.last
+                func refusal(_ token: String?, lastKey key: String = "in") async -> String? {
+                    let arguments = (0..<count).dropFirst().map { $0 == lastKey ? key : "in" }
+                    let line = ([command.rawValue] + arguments).joined(separator: " ")
+                    let answer = await node.redis([line], as: token).first ?? "NONE"
+                    return ["NOAUTH", "NOPERM", "NONE"].first { answer.contains($0) }
+                }
+                #expect(await refusal(nil) == "NOAUTH", "\(command)")
+                #expect(await refusal(reader) == (command.isWrite ? "NOPERM" : nil), "\(command)")
+                #expect(await refusal(writer, lastKey: "out") == nil, "\(command)")
+                let isWide = command.isOnAllKeys && command != .keys && command != .scan
+                #expect(await refusal(limited) == (isWide ? "NOPERM" : nil), "\(command)")
+                guard lastKey > 0 else { continue }
+                #expect(await refusal(limited, lastKey: "out") == "NOPERM", "\(command)")
+            }
+            _ = await node.redis(["MSET in 1 out 2"], as: writer)
+            for answer in await node.redis(["KEYS *", "SCAN 0 COUNT 100"], as: limited) {
+                #expect(answer.contains("in") && !answer.contains("out"), "\(answer)")
+            }
+            let queued = await node.redis(
+                ["MULTI", "SET in 3", "SET out 3", "EXEC", "GET in"], as: limited)
+            #expect(queued[3].contains("EXECABORT") && queued[4].contains("1"), "\(queued)")
+            let changing = await node.redis(
+                [
+                    "HELLO 2 AUTH any \(reader)", "GET in", "AUTH wrong", "RESET", "GET in",
+                    "NOSUCH",
+                ], as: nil)
+            #expect(
+                changing.map { $0.contains("NOAUTH") } == [false, false, false, false, true, true])
+            #expect(changing[2].contains("WRONGPASS"))
+        }
+    }
+}
