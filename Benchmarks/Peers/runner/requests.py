@@ -27,12 +27,13 @@ class Requests:
     pipeline: int
     target: float = 0
     groups: int = 1
+    remark: str = ""
 
     @property
     def words(self):
         pipeline = f", -P {self.pipeline}" if self.pipeline > 1 else ""
         groups = f", {self.groups} groups" if self.groups > 1 else ""
-        return f"{self.kind}, {CLIENTS} clients{pipeline}{groups}"
+        return f"{self.kind}, {CLIENTS} clients{pipeline}{groups}{self.remark}"
 
 
 @dataclass(frozen=True)
@@ -104,7 +105,7 @@ class RedisBenchmark:
         output = _run([
             self.executable, "-p", str(servers.redis[0]), "-t", kind.lower(), "-c", str(CLIENTS),
             "-P", str(pipeline), "-n", str(count), "-r", str(KEYS), "-d", str(VALUE_BYTES),
-            "-e", "--csv",
+            "-e", "--csv", *servers.client_flags,
         ], settings)
         # Warnings may come before the table.
         table = output[output.find('"test"'):]

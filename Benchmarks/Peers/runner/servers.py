@@ -22,6 +22,7 @@ class Servers:
         self.processes = processes
         self.redis = list(redis)
         self.http = list(http)
+        self.client_flags = []
 
     def cpu_seconds(self):
         return sum(cpu_seconds(process) for process in self.processes)
@@ -31,16 +32,20 @@ class KraftNodes:
     """Three durable replicas of each group. The leaders are where the elections put them. The node
     that leads a single group is the one to ask, as Redis is."""
 
-    def __init__(self, name, executable, flags=("--redis", "127.0.0.1:0"), groups=GROUPS):
+    def __init__(self, name, executable, flags=("--redis", "127.0.0.1:0"), groups=GROUPS,
+                 security=None):
         self.name = name
         self.executable = executable
         self.flags = flags
         self.groups = groups
+        self.security = security
 
     def missing(self):
         return None
 
     def start(self, place, settings):
+        if self.security:
+            self.security.create(place.folder, NODES)
         ports = free_ports(NODES)
         peers = ",".join(f"{number}=127.0.0.1:{port}" for number, port in enumerate(ports, 1))
         processes = [
@@ -50,6 +55,7 @@ class KraftNodes:
                 "--listen", f"127.0.0.1:{port}", "--http", "127.0.0.1:0", *self.flags,
                 "--cluster-id", "peers", "--peers", peers, "--groups", str(self.groups),
                 "--lease-ms", str(LEASE_MS), "--log-level", "warning", "--die-with-stdin",
+                *(self.security.node_flags(number) if self.security else []),
             ], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
             for number, port in enumerate(ports, 1)
         ]
@@ -63,11 +69,14 @@ class KraftNodes:
             place = self._leaders(servers)[0][0] - 1
             for ports in (servers.redis, servers.http):
                 ports[:] = ports[place:] + ports[:place]
+        if self.security:
+            servers.client_flags = self.security.client_flags(servers.http[0])
         return servers
 
     def _leaders(self, servers):
         """The leaders of all groups, from each node that knows them."""
-        told = [_leaders(port) for port in servers.http]
+        headers = {"api-key": self.security.admin_token} if self.security else {}
+        told = [_leaders(port, headers) for port in servers.http]
         return [leaders for leaders in told if len(leaders) == self.groups and all(leaders)]
 
 
@@ -81,11 +90,11 @@ def _ready_line(place, number, process):
             for name, address in told.items() if name in ("http", "redis")}
 
 
-def _leaders(port):
+def _leaders(port, headers):
     """The nodes that lead the groups, as far as the node with this port knows."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=5)
     try:
-        connection.request("GET", "/v1/groups")
+        connection.request("GET", "/v1/groups", headers=headers)
         return [group["leader"] for group in json.load(connection.getresponse())]
     except (OSError, ValueError, http.client.HTTPException):
         return []
