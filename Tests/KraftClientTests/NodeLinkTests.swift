@@ -1,3 +1,4 @@
+import KraftHTTPClient
 import KraftKeyspaces
 import KraftLoop
 import Synchronization
@@ -9,7 +10,7 @@ import Testing
     @Test func `who accepts connections without being a node can't be reached`() async throws {
         let loop = try ClientLoop.shared.get()
         let door = ClosedDoor(loop.loop)
-        let link = NodeLink(try await door.open(), clusterID: "kraft", loop)
+        let link = NodeLink(try await door.open(), clusterID: "kraft", ClientCredentials(), loop)
         let start = ContinuousClock.now
         for _ in 0..<20 {
             let request = KeyspaceRequest(nil, .nodes, timeout: .seconds(20))

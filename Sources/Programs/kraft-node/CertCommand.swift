@@ -105,7 +105,6 @@ struct CertCommand: ParsableCommand {
                     Secrets.random(byteCount: 32).hex + "\n", to: "admin-token", folder,
                     isSecret: true)
             }
-            try folder.sync()
             let own = folder.path(of: "node-\(numbers[0])")
             print(
                 """
@@ -125,12 +124,7 @@ struct CertCommand: ParsableCommand {
         /// In one step, because a node may be reading the file.
         private func write(_ text: String, to name: String, _ folder: Folder, isSecret: Bool) throws
         {
-            let draft = name + Folder.temporarySuffix
-            try folder.remove(draft)
-            let file = try File(folder.path(of: draft), isSecret ? .createPrivate : .create)
-            try file.write(Array(text.utf8), at: 0)
-            try file.syncAll()
-            try folder.move(draft, to: name)
+            try folder.replace(name, by: Array(text.utf8), isPrivate: isSecret)
             print("wrote \(folder.path(of: name))")
         }
     }

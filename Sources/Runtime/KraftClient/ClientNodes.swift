@@ -23,7 +23,7 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
     private(set) var lastFailure = KraftError(.unavailable, "no node can be reached")
 
     init(
-        seeds: [String], clusterID: String, _ credentials: ClientCredentials,
+        seeds: [String], clusterID: String, credentials: ClientCredentials = ClientCredentials(),
         requestTimeout: Duration, loop: ClientLoop
     ) {
         (self.seeds, self.clusterID, self.credentials) = (seeds, clusterID, credentials)

@@ -55,7 +55,8 @@ public final class KraftClient: Sendable {
             throw KraftError(.configuration, "seeds: \(seed) is not host:port")
         }
         nodes = ClientNodes(
-            seeds: seeds, clusterID: clusterID, credentials, requestTimeout: requestTimeout,
+            seeds: seeds, clusterID: clusterID, credentials: credentials,
+            requestTimeout: requestTimeout,
             loop: try ClientLoop.shared.get())
         caller = Caller(nodes)
     }

@@ -61,7 +61,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     private var silentSince: UInt64 = 0
 
     init(
-        _ address: String, clusterID: String, _ credentials: ClientCredentials = .init(),
+        _ address: String, clusterID: String, _ credentials: ClientCredentials,
         _ loop: ClientLoop
     ) {
         (self.address, self.credentials, clientLoop) = (address, credentials, loop)

@@ -104,6 +104,21 @@ package struct Folder: Sendable {
         guard rename(old, new) == 0 else { throw LoopError(-errno, "rename \(old)") }
     }
 
+    /// Writes a small file durably and in one step.
+    ///
+    /// - `isPrivate`: only its owner can read it.
+    package func replace(_ name: String, by bytes: [UInt8], isPrivate: Bool = false)
+        throws(LoopError)
+    {
+        let draft = name + Folder.temporarySuffix
+        if isPrivate { try remove(draft) }
+        let file = try File(path(of: draft), isPrivate ? .createPrivate : .create)
+        try file.write(bytes, at: 0)
+        try file.syncAll()
+        try move(draft, to: name)
+        try sync()
+    }
+
     /// Makes files that were created, renamed or removed here durable.
     package func sync() throws(LoopError) { try File(path, .read).syncAll() }
 

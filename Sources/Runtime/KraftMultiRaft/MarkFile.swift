@@ -28,13 +28,8 @@ struct MarkFile {
     @discardableResult
     func write(_ lines: [String]) throws(KraftError) -> Bool {
         guard try read() ?? [] != lines else { return true }
-        let draft = name + Folder.temporarySuffix
         do throws(LoopError) {
-            let file = try File(folder.path(of: draft), .create)
-            try file.write(Array(lines.map { $0 + "\n" }.joined().utf8), at: 0)
-            try file.syncAll()
-            try folder.move(draft, to: name)
-            try folder.sync()
+            try folder.replace(name, by: Array(lines.map { $0 + "\n" }.joined().utf8))
             return true
         } catch {
             guard error.isOutOfSpace else { throw KraftError(storage: error) }

@@ -28,6 +28,8 @@ public final class AccessTokens: Sendable {
     /// How often a node reads the tokens, and how long it waits for them. Together less than a second.
     private static let interval = Duration.milliseconds(200)
     private static let readTimeout = Duration.milliseconds(500)
+    /// A node whose reads take longer waits up to this time, or it would never learn of a revocation.
+    private static let readTimeoutLimit = Duration.seconds(8)
     private static let prefixLimit = 64
 
     private struct State {
@@ -87,11 +89,18 @@ public final class AccessTokens: Sendable {
         // The gate refers to this object, and the node to the gate.
         defer { state.withLock { $0 = State() } }
         var lastFailure: KraftError?
+        var timeout = AccessTokens.readTimeout
         repeat {
+            let start = ContinuousClock.now
             do throws(KraftError) {
-                try await refresh(kraft)
-                lastFailure = nil
+                try await refresh(kraft, timeout: timeout)
+                (lastFailure, timeout) = (nil, max(AccessTokens.readTimeout, (.now - start) * 2))
             } catch {
+                let next = min(timeout * 2, AccessTokens.readTimeoutLimit)
+                if next == AccessTokens.readTimeoutLimit, timeout < next, known.digest != nil {
+                    logger.warning("this node can't read the tokens, so it misses revocations")
+                }
+                timeout = next
                 let isPassing = [.unavailable, .cancelled].contains(error.code)
                 if error != lastFailure {
                     logger.log(
@@ -112,14 +121,14 @@ public final class AccessTokens: Sendable {
     var kraft: KraftMultiRaft? { state.withLock { $0.kraft } }
 
     /// Only `run` calls this, so no older answer can replace a newer one.
-    private func refresh(_ kraft: KraftMultiRaft) async throws(KraftError) {
+    private func refresh(_ kraft: KraftMultiRaft, timeout: Duration) async throws(KraftError) {
         guard let keyspace = state.withLock({ $0.keyspace }) else {
             let opened = try await kraft.ownKeyspace { TokenList() }
             state.withLock { $0.keyspace = opened }
-            return try await refresh(kraft)
+            return try await refresh(kraft, timeout: timeout)
         }
         let query = TokenList.Query(knownDigest: known.digest)
-        if let contents = try await keyspace.read(query, timeout: AccessTokens.readTimeout) {
+        if let contents = try await keyspace.read(query, timeout: timeout) {
             known.replace(by: contents)
         }
     }

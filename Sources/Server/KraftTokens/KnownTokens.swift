@@ -1,5 +1,6 @@
 import Dispatch
 import Foundation
+import KraftLoop
 import KraftMultiRaft
 import KraftTLS
 import Logging
@@ -12,7 +13,7 @@ final class KnownTokens: Sendable {
     private struct State {
         var digest: UInt64?
         var tokens: [String: (stored: StoredToken, identity: AccessIdentity)] = [:]
-        var file: (url: URL, logger: Logger)?
+        var file: (folder: Folder, logger: Logger)?
     }
 
     private let state = Mutex(State())
@@ -28,7 +29,7 @@ final class KnownTokens: Sendable {
     /// Reads the file, and keeps it up to date from now on. It holds the SHA-256 of what follows, and the tokens.
     func open(in folder: String, _ logger: Logger) {
         let url = URL(fileURLWithPath: "\(folder)/\(KnownTokens.fileName)")
-        defer { state.withLock { $0.file = (url, logger) } }
+        defer { state.withLock { $0.file = (Folder(folder), logger) } }
         guard let data = try? Data(contentsOf: url) else { return }
         let bytes = Array(data.dropFirst(32))
         guard data.starts(with: Secrets.hash(bytes)),
@@ -55,11 +56,12 @@ final class KnownTokens: Sendable {
         writer.async { [self] in
             guard digest == contents.digest else { return }
             let bytes = ByteWriter.bytes(of: contents) ?? []
-            do {
-                try Data(Secrets.hash(bytes) + bytes).write(to: file.url, options: .atomic)
+            do throws(LoopError) {
+                try file.folder.replace(
+                    KnownTokens.fileName, by: Secrets.hash(bytes) + bytes, isPrivate: true)
             } catch {
                 // The old file would bring revoked tokens back.
-                try? FileManager.default.removeItem(at: file.url)
+                try? file.folder.remove(KnownTokens.fileName)
                 file.logger.warning(
                     "the file of tokens can't be written", metadata: ["reason": "\(error)"])
             }

@@ -91,6 +91,31 @@ private struct Sums: RecordStateMachine {
         }
     }
 
+    @Test func `a transaction can't name its keys as those of another keyspace`() throws {
+        var mark = ByteWriter()
+        TransactionMark.write(to: &mark)
+        let own = try #require(KeyBytes("in"))
+        let foreign = try #require(KeyBytes(mark.bytes + [1] + "ain".utf8))
+        let identity = AccessIdentity(name: "a", role: .write, prefixes: [own.bytes])
+        func refusal(of key: KeyBytes, home: KeyBytes) -> KraftError.Code? {
+            var share = Transaction()
+            share.add([0], on: key)
+            let head = TransactionHead(
+                id: .init(process: 1, number: 1), home: home, deadline: .never)
+            let bytes = ByteWriter.bytes(of: TransactionCommand.prepare(head, share)) ?? []
+            let request = KeyspaceRequest(
+                GroupName("sums.1"), .transact(command: bytes, session: 0, sequence: 0, epoch: 1),
+                timeout: .seconds(1))
+            do { try Keyspaces().admit(request, from: identity, AccessGate { _ in nil }) } catch {
+                return error.code
+            }
+            return nil
+        }
+        #expect(refusal(of: own, home: own) == nil)
+        #expect(refusal(of: foreign, home: own) == .forbidden)
+        #expect(refusal(of: own, home: foreign) == .badRequest)
+    }
+
     @Test func `tokens expire, the admin token can be replaced, and no secret is kept or logged`()
         async throws
     {

@@ -116,6 +116,8 @@ import Testing
             for answer in await node.redis(["KEYS *", "SCAN 0 COUNT 100"], as: limited) {
                 #expect(answer.contains("in") && !answer.contains("out"), "\(answer)")
             }
+            #expect(
+                await node.redis(["KEYS *t"], as: limited) == node.redis(["KEYS none"], as: writer))
             let queued = await node.redis(
                 ["MULTI", "SET in 3", "SET out 3", "EXEC", "GET in"], as: limited)
             #expect(queued[3].contains("EXECABORT") && queued[4].contains("1"), "\(queued)")

@@ -114,8 +114,8 @@ private final class End: TCPConnectionDelegate, @unchecked Sendable {
         #expect(try await talk(own, to: foreign).contains("isn't that of a node of this cluster"))
         for number in 0..<100 { own.source.handshakeFailed(.server, with: "a:1", "\(number / 2)") }
         #expect(own.source.failedHandshakeCount == 101)
-        #expect(
-            [log.all(with: "with a node").count, log.all(with: "with a client").count] == [1, 5])
+        #expect(log.all(with: "with a node").count == 1)
+        #expect(log.all(with: "with a client").count == 5)
 
         func ask(_ node: TLSCertificates, clusterID: String?) async throws -> String {
             let client = Encryption(

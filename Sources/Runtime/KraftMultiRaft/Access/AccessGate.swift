@@ -55,7 +55,12 @@ public final class AccessGate: Sendable {
             return nil
         }
         try check(identity, role)
-        return identity.prefixes != nil || ownCheck != nil ? identity : nil
+        return looksAtKeys(of: identity) ? identity : nil
+    }
+
+    /// Whether `check` may refuse something that the identity's role allows.
+    public func looksAtKeys(of identity: AccessIdentity) -> Bool {
+        identity.prefixes != nil || ownCheck != nil
     }
 
     /// Throws `unauthenticated` or `forbidden`.

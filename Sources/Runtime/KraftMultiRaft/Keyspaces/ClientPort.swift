@@ -125,7 +125,8 @@ final class ServedClient: TCPConnectionDelegate {
     private var identity: AccessIdentity?
     /// Its token wasn't known, and is about to be looked up again.
     private var isPausing = false
-    private let openedAt: UInt64
+    /// When it connected, or was last known to be let in.
+    private var lastWelcome: UInt64
     private var underWayCount = 0
     private var underWayBytes = 0
     private var isAdvancing = false
@@ -135,15 +136,16 @@ final class ServedClient: TCPConnectionDelegate {
 
     init(_ port: ClientPort, _ socket: TCPConnection) {
         (self.port, self.socket, lastUse) = (port, socket, port.driver.loop.now)
-        (openedAt, socket.isStranger) = (lastUse, true)
+        (lastWelcome, socket.isStranger) = (lastUse, true)
     }
 
     /// Tells a client that waits for answers, or still sends a request, that the node is alive. Closes an idle
     /// connection.
     func beat() {
         let isIdle = port.driver.loop.now - lastUse > ClientPort.idleLimitNanoseconds
-        let isLate = port.driver.loop.now - openedAt > AccessGate.strangerLimitNanoseconds
-        if underWayCount == 0 && isIdle || !isGreeted && isLate { return close() }
+        if isGreeted, identity?.isValid != false { lastWelcome = port.driver.loop.now }
+        let isLate = port.driver.loop.now - lastWelcome > AccessGate.strangerLimitNanoseconds
+        if underWayCount == 0 && isIdle || isLate { return close() }
         if underWayCount > 0 || frames.isWaitingForMore { write(0, []) }
     }
 

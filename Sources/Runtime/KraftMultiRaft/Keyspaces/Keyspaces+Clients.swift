@@ -14,6 +14,12 @@ extension Keyspaces {
         }
         guard let gate, let identity = try gate.admit(identity, as: role) else { return }
         for (keyspace, keys) in try request.work.keys(in: host) {
+            // Nobody could finish a transaction with keys in any other.
+            if let keyspace,
+                keyspace == Keyspaces.ownName || self.host(named: keyspace)?.isAdopted != false
+            {
+                throw KraftError(.badRequest, "the keyspace \(keyspace) isn't open to clients here")
+            }
             try gate.check(identity, AccessRequest(role, keys, in: keyspace ?? host?.table.name))
         }
     }
@@ -47,7 +53,11 @@ extension KeyspaceRequest.Work {
             return [(nil, host.key(ofQuery: query).map { .one($0) } ?? .all)]
         case .transact(let bytes, _, _, _):
             let command = ByteReader.value(TransactionCommand.self, of: bytes, as: .command)
-            guard let named = command?.namedKeys else { return [(nil, .all)] }
+            // A group takes its own keys as they are, even if they look like those of another keyspace.
+            guard let command, !command.ownKeys.contains(where: \.isQualified) else {
+                return [(nil, .all)]
+            }
+            let named = command.namedKeys
             return named.isEmpty ? [(nil, .none)] : named.map { ($0.keyspace, .one($0.key)) }
         case .claims, .track, .division, .clientAddress, .nodes, .open: return [(nil, .none)]
         case .backup, .cluster, .openFor, .touch, .close: return [(nil, .all)]

@@ -64,7 +64,9 @@ struct Doorkeeper {
     ) throws {
         guard let gate, let identity = visitor.identity else { return }
         guard identity.isValid else { throw KraftError.invalidToken }
-        if visitor.isLimited { try route.needs.check(identity, gate, request()) }
+        if visitor.isLimited || route.needs.mayNeedMore {
+            try route.needs.check(identity, gate, request())
+        }
     }
 
     func audit(_ visitor: Visitor, _ route: HTTPRoute, _ request: ServerRequest, status: Int) {

@@ -11,6 +11,8 @@ public struct Permission: Sendable {
     let role: AccessRole?
     /// Nil for all keys.
     private(set) var requests: FindKeys?
+    /// Whether some request may need a higher role.
+    private(set) var mayNeedMore = false
     /// What an audit line says beside method and path. There is no line if it returns nil.
     private(set) var audit: (@Sendable (ServerRequest) -> String?)?
 
@@ -35,7 +37,9 @@ public struct Permission: Sendable {
         _ find: @escaping @Sendable (ServerRequest) throws -> [AccessRequest.Keys]
     ) -> Permission {
         guard let role else { return self }
-        return requests { try find($0).map { AccessRequest(role, $0, in: keyspace) } }
+        var permission = self
+        permission.requests = { try find($0).map { AccessRequest(role, $0, in: keyspace) } }
+        return permission
     }
 
     /// Like ``keys(of:_:)``, for a request that is about several keyspaces, or needs a higher role for some keys.
@@ -43,7 +47,7 @@ public struct Permission: Sendable {
         _ find: @escaping @Sendable (ServerRequest) throws -> [AccessRequest]
     ) -> Permission {
         var permission = self
-        permission.requests = find
+        (permission.requests, permission.mayNeedMore) = (find, true)
         return permission
     }
 
@@ -55,8 +59,10 @@ public struct Permission: Sendable {
     }
 
     /// For the server's own changes, whose bodies have no secrets.
-    package static let change = admin.audited {
-        String(decoding: $0.body.prefix(512), as: UTF8.self)
+    package static let change = admin.audited { request in
+        // Without white space, which could push the rest out of the line.
+        let text = (try? JSON(parsing: request.body).text) ?? ""
+        return text.count > 1_024 ? "\(text.prefix(1_024))…" : text
     }
 
     /// - `request`: only needed if the keys depend on it.

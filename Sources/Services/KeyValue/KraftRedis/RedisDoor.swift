@@ -11,6 +11,9 @@ public protocol RedisDoor: AnyObject {
     /// For `RESET`.
     func signOut()
 
+    /// Whether `shows` may return false.
+    var hidesKeys: Bool { get }
+
     /// Whether `SCAN` and `KEYS` may name this key.
     func shows(_ key: UnsafeRawBufferPointer) -> Bool
 }

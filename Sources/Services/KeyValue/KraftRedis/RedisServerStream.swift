@@ -206,7 +206,8 @@ public struct RedisServerStream: ~Copyable {
             return run.add(onAllKeys: command, reader, groups, random: random)
         }
         do throws(RedisProblem) {
-            let walk = try RedisWalk(command, reader, groups)
+            var walk = try RedisWalk(command, reader, groups)
+            walk.isFiltered = door?.hidesKeys == true
             if walk.isOver { run.add { walk.write(to: &$0) } } else { self.walk = walk }
         } catch {
             run.add { $0.error(error.text) }

@@ -31,6 +31,9 @@ struct RedisWalk: Sendable {
     private let wanted: Int?
     private let pattern: [UInt8]
     private var groups: RedisGroups
+    /// The client may not know of all keys. Then the pattern is matched here, against the others only: where a step
+    /// ends would tell about hidden ones.
+    var isFiltered = false
 
     /// The place of the current group in `groups`.
     private var place = 0
@@ -161,7 +164,7 @@ struct RedisWalk: Sendable {
         writer.write(layout)
         writer.write(position)
         writer.write(UInt32(min(RedisWalk.stepLimit, (wanted ?? .max) - seen)))
-        writer.write(raw: pattern)
+        writer.write(raw: isFiltered ? Array("*".utf8) : pattern)
         return writer.bytes
     }
 
@@ -223,9 +226,14 @@ struct RedisWalk: Sendable {
             found.bytes.removeSubrange(earlier.bytes...)
             foundCount = earlier.count
         }
+        let own = isFiltered ? pattern.withUnsafeBytes { RedisPattern($0) } : nil
+        var effort = 0
         for _ in 0..<count {
             guard case .value(let key) = try EditReply(from: &reader) else { throw .init() }
-            guard shows(key) else { continue }
+            guard effort < 16 * RedisWalk.effortLimit else {
+                return fail("ERR overloaded the pattern takes too long to match")
+            }
+            if let own, !shows(key) || !own.matches(key, effort: &effort) { continue }
             found.bulk(key)
             foundCount += 1
         }

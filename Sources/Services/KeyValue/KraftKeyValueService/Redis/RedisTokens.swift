@@ -14,7 +14,7 @@ final class RedisTokens: RedisDoor {
     // Unchecked: accesses can't overlap, and each command makes several.
     @exclusivity(unchecked) private var identity: AccessIdentity?
     @exclusivity(unchecked) private var pause = Pause.none
-    /// When the client has connected, while it needs a token and has never shown one.
+    /// Since when the client needs a valid token, and has none.
     @exclusivity(unchecked) private var strangerSince: UInt64?
     private var strangerBytes = 0
     /// Called when a token can be looked up again.
@@ -35,8 +35,14 @@ final class RedisTokens: RedisDoor {
         return strangerBytes <= AccessGate.strangerLimitBytes
     }
 
+    /// Call this regularly.
     func isOverdue(now: UInt64) -> Bool {
-        strangerSince.map { now - min(now, $0) > AccessGate.strangerLimitNanoseconds } ?? false
+        if strangerSince == nil, !(identity?.isValid ?? gate.isOptional) {
+            (strangerSince, strangerBytes) = (now, 0)
+            socket.setStranger(true)
+        }
+        return strangerSince.map { now - min(now, $0) > AccessGate.strangerLimitNanoseconds }
+            ?? false
     }
 
     // MARK: RedisDoor
@@ -81,6 +87,8 @@ final class RedisTokens: RedisDoor {
             return identity == nil ? RedisTokens.missingToken : "NOAUTH \(error.message)"
         }
     }
+
+    var hidesKeys: Bool { identity.map(gate.looksAtKeys) ?? false }
 
     func shows(_ key: UnsafeRawBufferPointer) -> Bool {
         guard let identity else { return gate.isOptional }
