@@ -16,7 +16,11 @@ static inline int kraft_ssl_restrict(SSL_CTX *context) {
     SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
     SSL_CTX_set_read_ahead(context, 1);
     SSL_CTX_set_max_cert_list(context, 32 << 10);
-    return SSL_CTX_set_num_tickets(context, 0)
+    // The cheapest cipher first, unless the client has no instructions for AES.
+    SSL_CTX_set_options(context, SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
+    const char *suites =
+        "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
+    return SSL_CTX_set_num_tickets(context, 0) && SSL_CTX_set_ciphersuites(context, suites)
         && SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION)
         && SSL_CTX_set_cipher_list(context, "ECDHE+AESGCM:ECDHE+CHACHA20");
 }
