@@ -52,7 +52,9 @@ let package = Package(
         .library(name: "KraftMultiRaft", targets: ["KraftMultiRaft"]),
         .library(name: "KraftServer", targets: ["KraftServer", "Kraft"]),
         .library(name: "KraftClient", targets: ["KraftClient"]),
-        // Only these two need OpenSSL.
+        .library(name: "KraftQueue", targets: ["KraftQueue"]),
+        // Only these three need OpenSSL.
+        .library(name: "KraftQueueService", targets: ["KraftQueueService"]),
         .library(name: "KraftTLS", targets: ["KraftTLS"]),
         .library(name: "KraftTokens", targets: ["KraftTokens"]),
         // Released programs that depend on this product alone import KraftEngine.
@@ -128,12 +130,16 @@ let package = Package(
         module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"], busy),
         module("Sources/Services/KeyValue/KraftKeyValueService", ["KraftServer", "KraftRedis"]),
 
+        module("Sources/Services/Queue/KraftQueueMachine", ["KraftMachines"]),
+        module("Sources/Services/Queue/KraftQueue", ["KraftQueueMachine", "KraftClient"]),
+        module("Sources/Services/Queue/KraftQueueService", ["KraftQueue", "KraftTokens"]),
+
         // Clusters of real processes, and load on them: for the demo, benchmarks and tests.
         module("Sources/Programs/KraftHarness", ["KraftHTTPClient"], busy),
         program(
             "Sources/Programs/kraft-node",
             [
-                "KraftKeyValueService", "KraftTokens", "KraftHarness", "KraftHTTPClient",
+                "KraftKeyValueService", "KraftQueueService", "KraftHarness", "KraftHTTPClient",
                 "CKraftVersion",
                 argumentParser,
                 .product(name: "Yams", package: "Yams", condition: .when(traits: ["Tools"])),
@@ -148,7 +154,9 @@ let package = Package(
         module("Sources/Testing/KraftTestKit", ["KraftEngine"]),
 
         // Runs of the simulator that need more than the engine. Users' tests don't.
-        module("Tests/BugHunting/KraftSwarm", ["KraftTestKit", "KraftDirectory", "KraftKeyValue"]),
+        module(
+            "Tests/BugHunting/KraftSwarm",
+            ["KraftTestKit", "KraftDirectory", "KraftKeyValue", "KraftQueueMachine"]),
         program("Tests/BugHunting/kraft-sim", ["KraftSwarm", "KraftHarness"]),
         // All states that a few replicas can reach, with the same core.
         program("Tests/BugHunting/kraft-explore", ["RaftCore", "KraftHarness"]),
@@ -196,6 +204,9 @@ let package = Package(
             dependencies: ["KraftKeyValue", "KraftMachines", "KraftTestKit"],
             swiftSettings: ours),
         .testTarget(
+            name: "KraftQueueTests", dependencies: ["KraftQueueMachine", "KraftTestKit"],
+            swiftSettings: waiting),
+        .testTarget(
             name: "KraftTestKitTests",
             dependencies: ["KraftTestKit", "KraftSwarm", "KraftKeyValue", "kraft-sim"],
             swiftSettings: ours),
@@ -218,7 +229,7 @@ let package = Package(
             dependencies: [
                 "kraft-node", "kraft-chaos", "KraftServer", "KraftClient", "KraftDirectory",
                 "KraftHTTP", "KraftHTTPClient", "KraftHarness", "KraftMultiRaft",
-                "KraftTestKit", "KraftTLS", "KraftTokens",
+                "KraftTestKit", "KraftTLS", "KraftTokens", "KraftQueueService",
             ], swiftSettings: waiting),
     ]
 )

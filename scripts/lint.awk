@@ -95,7 +95,7 @@ FNR == 1 {
     path = FILENAME
     if (index(path, root "/") == 1) path = substr(path, length(root) + 2)
     target = target_of(path)
-    isOrdered = path ~ /^Sources\/Values\// || target ~ /^(KraftKeyValue|KraftRedis)$/
+    isOrdered = path ~ /^Sources\/Values\// || target ~ /^Kraft(KeyValue|Redis|QueueMachine)$/
     isValue = isOrdered || target ~ /^(KraftTestKit|KraftSwarm)$/
     inText = 0
     marked = 0

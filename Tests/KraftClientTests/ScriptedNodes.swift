@@ -49,10 +49,10 @@ final class ScriptedNodes: Sendable {
     var sessionCount: Int { state.withLock { $0.sessionCount } }
 
     func client() throws -> KeyValueClient {
-        try KeyValueClient(nodes: ["a:1", "b:1"], requestTimeout: .seconds(20)) {
-            request, _ throws(HTTPClientError) in
+        let nodes = try HTTPNodes(["a:1", "b:1"]) { request, _ throws(HTTPClientError) in
             try self.answer(request).get()
         }
+        return KeyValueClient(nodes, requestTimeout: .seconds(20))
     }
 
     private func answer(

@@ -102,7 +102,7 @@ struct CertCommand: ParsableCommand {
             }
             if !present.contains("admin-token") {
                 try write(
-                    Secrets.random(byteCount: 32).hex + "\n", to: "admin-token", folder,
+                    Cryptography.random(byteCount: 32).hex + "\n", to: "admin-token", folder,
                     isSecret: true)
             }
             let own = folder.path(of: "node-\(numbers[0])")

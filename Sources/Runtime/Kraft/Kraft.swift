@@ -50,6 +50,7 @@
 @_exported import struct KraftMachines.ApplyContext
 @_exported import struct KraftMachines.CommittedBatch
 @_exported import struct KraftMachines.EncodedSnapshot
+@_exported import struct KraftMachines.KeySample
 @_exported import protocol KraftMachines.KeyedStateMachine
 @_exported import protocol KraftMachines.PostponableStateMachine
 @_exported import protocol KraftMachines.RecordKey
@@ -89,6 +90,7 @@
 @_exported import struct KraftMultiRaft.MachineProvider
 @_exported import class KraftMultiRaft.MachineRead
 @_exported import struct KraftMultiRaft.NodeStatus
+@_exported import class KraftMultiRaft.OnDemandKeyspace
 @_exported import struct KraftMultiRaft.RestoreReport
 // Transports
 @_exported import protocol KraftMultiRaft.Transport

@@ -1,10 +1,11 @@
 import KraftBodies
 import KraftHTTPClient
 import KraftKeyspaces
+import KraftLoop
 import Synchronization
 
 /// A request that any `kraft-node` can serve.
-struct NodeRequest: Sendable {
+package struct NodeRequest: Sendable {
     var method = HTTPMethod.get
     var path: String
     /// The parameters, encoded, each after a `&`.
@@ -15,11 +16,22 @@ struct NodeRequest: Sendable {
     /// The session of a write, and its number there: it takes effect once, however often it is sent.
     var tag: (session: String, sequence: UInt64)?
 
-    var isRepeatable: Bool { !isWrite || tag != nil }
+    /// It may be sent again without a session.
+    package var isIdempotent = false
+    /// How long the node may wait, beside the request's time.
+    package var wait = Duration.zero
+
+    var isRepeatable: Bool { !isWrite || tag != nil || isIdempotent }
+}
+
+extension NodeRequest {
+    package init(_ method: HTTPMethod, _ path: String, query: String = "", body: [UInt8]? = nil) {
+        self.init(method: method, path: path, query: query, body: body, isWrite: method != .get)
+    }
 }
 
 /// The HTTP interfaces of some `kraft-node`s. Speaks with one, and goes on to the next if that fails.
-final class HTTPNodes: Sendable {
+package final class HTTPNodes: Sendable {
     /// Sends a request to the node in its URL.
     typealias Send =
         @Sendable (HTTPClientRequest, _ timeout: Duration) async throws(HTTPClientError) ->
@@ -37,10 +49,25 @@ final class HTTPNodes: Sendable {
         (self.addresses, self.send) = (addresses, send)
     }
 
+    /// Throws `configuration` for something that isn't an address or a token.
+    package convenience init(_ addresses: [String], _ credentials: ClientCredentials)
+        throws(KraftError)
+    {
+        guard !addresses.isEmpty, addresses.allSatisfy({ NetworkAddress($0) != nil }) else {
+            throw KraftError(.configuration, "nodes: must be addresses, each as host:port")
+        }
+        if let fault = credentials.fault { throw KraftError(.configuration, fault) }
+        self.init(addresses) { request, timeout throws(HTTPClientError) in
+            var request = request
+            request.credentials = credentials
+            return try await HTTPClient.shared.send(request, timeout: timeout)
+        }
+    }
+
     /// Asks one node after the other until one has carried the request out.
     ///
     /// Throws `outcomeUnknown` only for writes, `locked` and `sessionExpired` only for those in a session.
-    func ask(
+    package func ask(
         _ request: NodeRequest, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> HTTPClientAnswer {
         var pause = GrowingPause()
@@ -99,7 +126,7 @@ final class HTTPNodes: Sendable {
         let answer: HTTPClientAnswer
         do throws(HTTPClientError) {
             // The node answers by its deadline. Allow a little more for the network.
-            answer = try await send(sent, timeout + .milliseconds(200))
+            answer = try await send(sent, timeout + request.wait + .milliseconds(200))
         } catch {
             let hasNoEffect = !request.isWrite || error.isNeverSent
             throw KraftError(hasNoEffect ? .unavailable : .outcomeUnknown, "\(node): \(error)")

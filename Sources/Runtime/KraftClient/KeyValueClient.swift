@@ -56,23 +56,13 @@ public final class KeyValueClient: Sendable {
         nodes: [String], tls: TLSCertificates?, token: String?,
         requestTimeout: Duration = .seconds(5)
     ) throws(KraftError) {
-        let credentials = ClientCredentials(tls: tls, token: token)
-        if let fault = credentials.fault { throw KraftError(.configuration, fault) }
-        try self.init(nodes: nodes, requestTimeout: requestTimeout) {
-            request, timeout throws(HTTPClientError) in
-            var request = request
-            request.credentials = credentials
-            return try await HTTPClient.shared.send(request, timeout: timeout)
-        }
+        self.init(
+            try HTTPNodes(nodes, ClientCredentials(tls: tls, token: token)),
+            requestTimeout: requestTimeout)
     }
 
-    init(
-        nodes: [String], requestTimeout: Duration, send: @escaping HTTPNodes.Send
-    ) throws(KraftError) {
-        guard !nodes.isEmpty, nodes.allSatisfy({ NetworkAddress($0) != nil }) else {
-            throw KraftError(.configuration, "nodes: must be addresses, each as host:port")
-        }
-        self.nodes = HTTPNodes(nodes, send: send)
+    init(_ nodes: HTTPNodes, requestTimeout: Duration) {
+        self.nodes = nodes
         writes = SessionWrites(self.nodes)
         self.requestTimeout = requestTimeout
     }

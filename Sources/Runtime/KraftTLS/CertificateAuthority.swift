@@ -21,7 +21,7 @@ package struct CertificateAuthority {
         key = PrivateKey()
         // A name of its own, so that two CAs in one file aren't taken for each other.
         certificate = try CertificateAuthority.sign(
-            key, name: "Kraft CA \(Secrets.random(byteCount: 4).hex)", days: days, by: nil,
+            key, name: "Kraft CA \(Cryptography.random(byteCount: 4).hex)", days: days, by: nil,
             [
                 (NID_basic_constraints, "critical,CA:TRUE,pathlen:0"),
                 (NID_key_usage, "critical,keyCertSign,cRLSign"),
@@ -75,7 +75,7 @@ package struct CertificateAuthority {
         }
         let result = Certificate(made(X509_new()))
         let (own, parent) = (result.handle, issuer?.certificate.handle ?? result.handle)
-        let serial = Secrets.random(byteCount: 8).reduce(0) { $0 << 8 | UInt64($1) }
+        let serial = Cryptography.random(byteCount: 8).reduce(0) { $0 << 8 | UInt64($1) }
         try check(
             X509_set_version(own, Int(X509_VERSION_3)) == 1
                 && ASN1_INTEGER_set_uint64(X509_get_serialNumber(own), serial | 1 << 63) == 1

@@ -103,6 +103,11 @@ final class ClusterHandler: Sendable {
     private func sharding(_ request: ServerRequest) async throws(HTTPFault) -> HTTPAnswer {
         await manager.learnClaims()
         let name = request.parameters["keyspace"]
+        // A restore asks this first.
+        do throws(KraftError) { try await manager.begin(name ?? "", until: request.deadline) } catch
+        {
+            throw HTTPFault(thrown: error)
+        }
         guard let table = name.map(manager.keyspaces.table(named:)) ?? mainTable else {
             var fault = HTTPFault(
                 .unavailable, "this node has not learned the cluster's routing yet")
@@ -289,6 +294,7 @@ final class ClusterHandler: Sendable {
             incomplete: manager.agent.shortages.count
         )
         metrics.writeSecurity(manager.configuration)
+        for service in services { for metric in await service.metrics() { metrics.write(metric) } }
         return .text(metrics.text, contentType: MetricsText.contentType)
     }
 }

@@ -177,6 +177,14 @@ public final class KraftServer: Service, Sendable {
         }
     }
 
+    /// Whether the request's token allows something more, for answers that list only what a client may see.
+    public func allows(_ access: AccessRequest, for request: ServerRequest) -> Bool {
+        guard let gate = kraft.configuration.gate, let identity = request.identity else {
+            return true
+        }
+        return (try? gate.check(identity, access)) != nil
+    }
+
     /// Answers a request with `here`. If that throws a fault with `elsewhere`, another node answers. The server does
     /// this for each route; call it to see or change the other node's answer.
     public func passingOn(

@@ -25,6 +25,9 @@ public protocol KraftService: Sendable {
     /// Why the service can't serve requests yet; nil if it can. `/readyz` reports it.
     func obstacle() async -> String?
 
+    /// What `/metrics` shows of the service. Must not take long.
+    func metrics() async -> [ServiceMetric]
+
     /// Finishes what is under way, in a second or two. The HTTP port takes no more requests, and the node
     /// still runs.
     func drain() async
@@ -34,10 +37,45 @@ public protocol KraftService: Sendable {
     func discard(_ group: GroupName, deadline: ContinuousClock.Instant) async throws -> Bool
 }
 
+/// A number for each of a service's things, such as its queues.
+public struct ServiceMetric: Sendable {
+    /// A counter's ends in `_total`.
+    public var name: String
+    public var help: String
+    /// The name of the label that tells the things apart.
+    public var label: String
+    public var values: [(key: String, value: Double)]
+
+    public init(_ name: String, help: String, label: String, values: [(key: String, value: Double)])
+    {
+        (self.name, self.help, self.label, self.values) = (name, help, label, values)
+    }
+}
+
+/// A service whose writes can be part of another one's transactions, as jobs are of `POST /v1/txn`.
+public protocol TransactionGuest: Sendable {
+    /// The one field that such a write has.
+    var writeName: String { get }
+    /// Fields within it whose JSON is passed on as `JSON.raw`.
+    var verbatimFields: [String] { get }
+
+    /// What the write needs of the request's token.
+    ///
+    /// - `path`: how errors name it.
+    func access(for write: JSON, at path: String) throws -> AccessRequest
+
+    /// Adds the commands of all its writes. Returns what to wait for after a commit, so that they can be seen.
+    func add(
+        _ writes: [(path: String, write: JSON)], to transaction: inout SpanningTransaction,
+        timeout: Duration
+    ) async throws -> @Sendable () async -> Void
+}
+
 extension KraftService {
     public var keyspaces: [String] { [] }
     public func run() async throws {}
     public func obstacle() async -> String? { nil }
+    public func metrics() async -> [ServiceMetric] { [] }
     public func drain() async {}
     public func discard(_ group: GroupName, deadline: ContinuousClock.Instant) async throws -> Bool
     { false }

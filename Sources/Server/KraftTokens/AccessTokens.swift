@@ -62,10 +62,10 @@ public final class AccessTokens: Sendable {
 
     /// Whom a token stands for, as far as this node knows. Compares in constant time.
     @Sendable public func identity(of token: String) -> AccessIdentity? {
-        let hash = Secrets.hash(Array(token.utf8))
+        let hash = Cryptography.hash(Array(token.utf8))
         if let admin = admins.value.identity(ofHash: hash) { return admin }
         let id = String(Substring(token.utf8.prefix { $0 != UInt8(ascii: ".") }))
-        guard let found = known.find(id), Secrets.areEqual(found.stored.hash, hash) else {
+        guard let found = known.find(id), Cryptography.areEqual(found.stored.hash, hash) else {
             return nil
         }
         return found.identity
@@ -76,9 +76,14 @@ public final class AccessTokens: Sendable {
     public func secret(of id: String) -> String? {
         guard let stored = known.find(id)?.stored else { return nil }
         return admins.value.secrets(salt: stored.salt).first {
-            Secrets.areEqual(
-                Secrets.hash(Array(Issued(id: id, secret: $0).token.utf8)), stored.hash)
+            Cryptography.areEqual(
+                Cryptography.hash(Array(Issued(id: id, secret: $0).token.utf8)), stored.hash)
         }
+    }
+
+    /// The whole token with this id and secret.
+    public static func token(id: String, secret: String) -> String {
+        Issued(id: id, secret: secret).token
     }
 
     // MARK: Following the cluster
@@ -161,16 +166,16 @@ public final class AccessTokens: Sendable {
     ) async throws(KraftError) -> Issued {
         try AccessTokens.check(name, prefixes, lifetime)
         let deadline = ContinuousClock.now + timeout
-        let salt = Secrets.random(byteCount: 32)
+        let salt = Cryptography.random(byteCount: 32)
         let issued = Issued(
-            id: Secrets.random(byteCount: 10).hex, secret: admins.value.secrets(salt: salt)[0])
+            id: Cryptography.random(byteCount: 10).hex, secret: admins.value.secrets(salt: salt)[0])
         let description = TokenDescription(
             id: issued.id, name: name, role: role, prefixes: prefixes,
             expiresUnixMilliseconds: lifetime.map {
                 EventLoop.wallClockMilliseconds + $0.wholeMilliseconds
             })
         let token = StoredToken(
-            description: description, salt: salt, hash: Secrets.hash(Array(issued.token.utf8)))
+            description: description, salt: salt, hash: Cryptography.hash(Array(issued.token.utf8)))
         guard try await keyspace(until: deadline).propose(.add(token), timeout: deadline.timeLeft)
         else {
             throw KraftError(.conflict, "there are too many tokens: revoke some")

@@ -38,7 +38,7 @@ struct AdminTokens: Sendable {
         }
         entries = tokens.map { token in
             earlier?.entries.first { $0.token == token }
-                ?? (token, Secrets.hash(token), AccessIdentity(name: "admin", role: .admin))
+                ?? (token, Cryptography.hash(token), AccessIdentity(name: "admin", role: .admin))
         }
         for entry in earlier?.entries ?? [] where !tokens.contains(entry.token) {
             entry.identity.revoke()
@@ -46,11 +46,11 @@ struct AdminTokens: Sendable {
     }
 
     func identity(ofHash hash: [UInt8]) -> AccessIdentity? {
-        entries.first { Secrets.areEqual($0.hash, hash) }?.identity
+        entries.first { Cryptography.areEqual($0.hash, hash) }?.identity
     }
 
     /// The secret of a token, derived with each of these. Tokens are made with the first.
     func secrets(salt: [UInt8]) -> [String] {
-        entries.map { Secrets.signature(of: salt, key: $0.token).hex }
+        entries.map { Cryptography.signature(of: salt, key: $0.token).hex }
     }
 }

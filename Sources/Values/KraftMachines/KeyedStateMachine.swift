@@ -19,10 +19,18 @@ public protocol KeyedStateMachine: SplittableStateMachine, KeyspaceSchema {
     /// if the command uses a record other than its key's; then the transaction fails. The default
     /// can't tell, and calls `apply`.
     mutating func applyInTransaction(_ command: Command, at context: ApplyContext) -> Reply?
+
+    /// How long the answer to a query should wait for the state to change, as a worker waits for a job. Nil, the
+    /// default, answers now.
+    ///
+    /// The replica that has the query asks again whenever it has applied commands. It answers in any case after the
+    /// first span that this has returned, and before the request's timeout. Waiting writes nothing to the log.
+    func patience(for query: Query) -> Duration?
 }
 
 extension KeyedStateMachine {
     public static func isRefusal(_ reply: Reply) -> Bool { false }
+    public func patience(for query: Query) -> Duration? { nil }
 
     public mutating func split(off keys: [[UInt8]]) -> Self { split(off: KeyPart(only: keys)) }
 

@@ -132,7 +132,7 @@ extension ProcessTests {
                 #expect(try await cluster.group("kv-9", on: 1).status == 404)
                 #expect(
                     try await cluster.send(.get, "/v1/queues/q/stats", to: 1)["error.code"]
-                        == "not_implemented")
+                        == "not_found")
             }
         }
 

@@ -2,6 +2,7 @@ import KraftMultiRaft
 import KraftRedis
 import Testing
 
+@testable import KraftQueueService
 @testable import KraftServer
 
 /// Each route and each Redis command, with each role. One that is added fails here until it is listed.
@@ -12,13 +13,13 @@ import Testing
         .read: [
             "GET /metrics", "GET /v1/health", "GET /v1/cluster/info", "GET /v1/cluster/members",
             "GET /v1/cluster/policy", "GET /v1/kv/in", "GET /v1/kv?prefix=in", "GET /v1/kv/a/b/c",
-            "GET /v1/kv?start=ina&end=io", "GET /v1/kv/%69n",
-        ],
+            "GET /v1/kv?start=ina&end=io", "GET /v1/kv/%69n", "GET /v1/queues", "GET /v1/queues/",
+        ] + queues("in", .read),
         .write: [
             "PUT /v1/kv/in 1", "DELETE /v1/kv/in", "POST /v1/kv/in/append 1",
             "POST /v1/kv/in/increment", "POST /v1/sessions",
             #"POST /v1/txn {"writes":[{"delete":{"key":"in"}}]}"#,
-        ],
+        ] + queues("in", .write),
     ]
     /// These don't.
     private static let wide: [AccessRole: [String]] = [
@@ -28,13 +29,13 @@ import Testing
             "GET /v1/kv?start=in&end=ioa", "GET /v1/kv?prefix=in00&encoding=base64",
             "GET /v1/cluster/sharding", "GET /v1/groups", "GET /v1/groups/none", "GET /v1/plans",
             "GET /v1/plans/7", "GET /v1/cluster/migrations",
-        ],
+        ] + queues("out", .read),
         .write: [
             "PUT /v1/kv/out 1", "DELETE /v1/kv/out", "POST /v1/kv/out/append 1",
             "POST /v1/kv/out/increment",
             #"POST /v1/txn {"writes":[{"delete":{"key":"in"}},{"delete":{"key":"out"}}]}"#,
             #"POST /v1/txn {"conditions":[{"key":"out","version":0}],"writes":[{"delete":{"key":"in"}}]}"#,
-        ],
+        ] + queues("out", .write),
         // With bodies and names for which nothing happens.
         .admin: [
             "GET /v1/tokens", "DELETE /v1/tokens/7", "GET /v1/groups/none/backup",
@@ -48,6 +49,23 @@ import Testing
             .split(separator: " ").map { "POST /v1/groups/none/\($0) x" },
     ]
 
+    private static func queues(_ name: String, _ role: AccessRole) -> [String] {
+        func job(_ more: String) -> String {
+            let jobs = ["in", name].map { #"{"job_id":"\#($0):1","lease_id":"1"\#(more)}"# }
+            return #" {"jobs":[\#(jobs.joined(separator: ","))]}"#
+        }
+        let lines =
+            role == .read
+            ? ["stats", "dead", "rate_limit"].map { ("GET /v1/queues/\(name)/\($0)", "") }
+            : ["enqueue", "lease", "redrive", "purge", "rate_limit"].map {
+                ("POST /v1/queues/\(name)/\($0)", "")
+            }
+                + [("DELETE /v1/queues/\(name)", ""), ("POST /v1/ack", job(""))]
+                + [("POST /v1/nack", job("")), ("POST /v1/extend", job(#","visibility_ms":1"#))]
+        let transaction = #"POST /v1/txn {"writes":[{"enqueue":{"queue":"\#(name)","payload":1}}]}"#
+        return lines.flatMap { [$0 + $1, $0 + "/" + $1] } + (role == .write ? [transaction] : [])
+    }
+
     @Test func `each route is refused to all who lack its role or its keys`() async throws {
         try await SecuredNode.with { node in
             var holders: [(role: AccessRole, isLimited: Bool, token: String)] = []
@@ -56,7 +74,8 @@ import Testing
                 holders.append((role, true, try await node.token(role, ["zz", "in"])))
             }
             let table = node.server.dispatcher.table
-            var unvisited = table.routes
+            // The route of SQS has a walk of its own.
+            var unvisited = table.routes.filter { $0.dialect == nil }
             func visit(_ line: String) throws -> HTTPRoute {
                 let words = line.split(separator: " ")
                 let route = try table.route(String(words[0]), words[1].prefix { $0 != "?" })
@@ -84,10 +103,40 @@ import Testing
                 }
             }
             #expect(unvisited.isEmpty, "\(unvisited.map(\.pattern))")
-            for line in ["GET /nowhere", "PUT /healthz", "GET /v1/queues", "GET /readyz?a=b"] {
+            for line in ["GET /nowhere", "PUT /healthz", "GET /v1/vectors", "GET /readyz?a=b"] {
                 #expect(try await node.send(line, as: nil).status == 401)
             }
             #expect(try await node.send("GET /", as: nil).status != 401)
+        }
+    }
+
+    @Test func `each action of SQS is refused to all who lack its role or its queue`() async throws
+    {
+        try await SecuredNode.with { node in
+            let (reader, limited) = (
+                try await node.token(.read), try await node.token(.write, ["in"])
+            )
+            for action in SQSAction.allCases {
+                func isRefused(_ token: String?, _ queue: String) async throws -> Bool {
+                    let field = action.form.fields.contains("QueueName") ? "QueueName" : "QueueUrl"
+                    let target = [(name: "X-Amz-Target", value: "AmazonSQS.\(action.rawValue)")]
+                    return try await node.send(
+                        #"POST / {"\#(field)":"\#(queue)"}"#, as: token, target
+                    ).status == 403
+                }
+                let reads = ["Get", "List"].contains(where: action.rawValue.hasPrefix)
+                #expect(try await isRefused(nil, "in"), "\(action)")
+                #expect(try await isRefused(reader, "in") != reads, "\(action)")
+                #expect(try await !isRefused(limited, "in"), "\(action)")
+                #expect(try await isRefused(limited, "out") == (action != .listQueues), "\(action)")
+            }
+            for queue in ["in", "out"] {
+                _ = try await node.send(
+                    #"POST /v1/queues/\#(queue)/enqueue {"payload":1}"#, as: node.files.adminToken)
+            }
+            #expect(
+                try await node.send("GET /v1/queues", as: limited).text.hasPrefix(
+                    #"{"queues":["in"]}"#))
         }
     }
 

@@ -4,12 +4,13 @@ import KraftHarness
 import KraftKeyValue
 import KraftKeyValueService
 import KraftMultiRaft
+import KraftQueueService
 import KraftServer
 import KraftTLS
 import KraftTokens
 import Testing
 
-/// A node in this process with TLS, tokens, the key-value store, and a port for Swift clients. Its Redis port takes plain
+/// A node in this process with TLS, tokens, the key-value store, queues, and a port for Swift clients. Its Redis port takes plain
 /// connections too.
 struct SecuredNode {
     let kraft: KraftMultiRaft
@@ -40,11 +41,12 @@ struct SecuredNode {
         let kraft = try KraftMultiRaft(configuration)
         try await kraft.start()
         _ = try await kraft.createGroup("kv-0") { KeyValueStore() }
+        let queues = QueueService(tokens: tokens)
         let store = KeyValueService(
             kraft, router: try .hash(groups: [try #require(GroupName("kv-0"))], hashing: .tags),
-            redis: "127.0.0.1:0")
+            redis: "127.0.0.1:0", guests: [queues])
         let server = KraftServer(
-            kraft, http: "127.0.0.1:0", services: [tokens, store], browsers: browsers)
+            kraft, http: "127.0.0.1:0", services: [tokens, store, queues], browsers: browsers)
         let (addresses, listening) = AsyncStream<String>.makeStream()
         let serving = Task {
             defer { listening.finish() }

@@ -85,7 +85,7 @@ struct EndpointTests {
         "the contract's other paths are not implemented",
         arguments: [
             "GET /",
-            "GET /v1/groups/a/explain", "POST /v1/queues/q/enqueue", "GET /v1/queues/q/stats",
+            "GET /v1/groups/a/explain",
             "PUT /v1/vectors/c/1", "POST /v1/vectors/c/search",
         ])
     func notImplemented(request: String) async {

@@ -4,6 +4,7 @@ import KraftBodies
 import KraftHTTPClient
 import KraftLoop
 import KraftMultiRaft
+import KraftQueue
 import KraftServer
 
 struct BackupCommand: AsyncParsableCommand {
@@ -19,7 +20,7 @@ struct BackupCommand: AsyncParsableCommand {
     @OptionGroup var options: ClusterOptions
     @Option(help: "A new or empty folder. Use - for standard output, with one --group.")
     var to: String
-    @Option(help: "The keyspace to back up. (default: kv, or the only one)")
+    @Option(help: "The keyspace to back up. (default: kv and the queues, or the only one)")
     var keyspace: String?
 
     func validate() throws {
@@ -47,11 +48,9 @@ struct BackupCommand: AsyncParsableCommand {
             let folder = BackupFolder(to)
             try folder.make()
             var items: [BackupManifest.Item] = []
+            var hasQueues = false
             if options.group.isEmpty, cluster.knowsCuts {
-                items = try await ClusterBackup(
-                    HTTPBackupNodes(cluster), into: folder, timeout: .milliseconds(options.timeout)
-                ).run().map(BackupManifest.Item.init)
-                for item in items { BackupCommand.report(item) }
+                (items, hasQueues) = try await takeCut(of: cluster, into: folder, begun: begun)
             } else if options.group.isEmpty {
                 complain(
                     "warning: not all nodes are upgraded, so \(BackupCommand.notOneCut)")
@@ -60,20 +59,58 @@ struct BackupCommand: AsyncParsableCommand {
                 if names.count > 1 { complain("warning: with --group, \(BackupCommand.notOneCut)") }
                 for name in names { items.append(try await back(up: name, cluster, into: folder)) }
             }
-            var manifest = BackupManifest(
-                clusterID: cluster.info.clusterId, begunUnixMilliseconds: begun,
-                endedUnixMilliseconds: BackupCommand.unixMilliseconds,
-                router: cluster.sharding.bootstrap?.name ?? cluster.sharding.router,
-                routedGroups: cluster.sharding.names, groups: items)
-            manifest.keyspace = cluster.otherKeyspace
-            var draft = try folder.begin(BackupManifest.fileName)
-            try draft.append(try manifest.encoded())
-            try folder.finish(draft)
-            print("\(items.count) groups are in \(to)")
+            try finish(folder, with: items, of: cluster, begun: begun, hasQueues: hasQueues)
+            print("\(items.count) groups\(hasQueues ? " and the queues" : "") are in \(to)")
         } catch let error as KraftError {
             complain(error.message)
             throw BackupCommand.exit(error)
         }
+    }
+
+    /// The store's queues are in the same cut, in a folder of their own.
+    private func takeCut(
+        of cluster: ClusterClient, into folder: BackupFolder, begun: Int64
+    ) async throws -> (items: [BackupManifest.Item], hasQueues: Bool) {
+        func needsQueues() async -> Bool {
+            guard keyspace == nil, cluster.otherKeyspace == nil else { return false }
+            return await cluster.groups().contains { $0.keyspace == TaskQueues.keyspace }
+        }
+        let queues =
+            await needsQueues()
+            ? try await ClusterClient(options, keyspace: TaskQueues.keyspace) : nil
+        let inner = BackupFolder("\(to)/\(TaskQueues.keyspace)")
+        var parts: [ClusterBackup.Part] = [(HTTPBackupNodes(cluster), folder)]
+        if let queues {
+            try inner.make()
+            parts.append((HTTPBackupNodes(queues), inner))
+        }
+        let items = try await ClusterBackup(parts, timeout: .milliseconds(options.timeout)).run()
+            .map { $0.map(BackupManifest.Item.init) }
+        for item in items.joined() { BackupCommand.report(item) }
+        if let queues {
+            try finish(inner, with: items[1], of: queues, begun: begun, hasQueues: false)
+        } else if await needsQueues() {
+            throw KraftError(
+                .unavailable, "the first queue was made meanwhile. Begin again, in another folder")
+        }
+        return (items[0], queues != nil)
+    }
+
+    /// Writes the manifest, which says that a backup is whole.
+    private func finish(
+        _ folder: BackupFolder, with items: [BackupManifest.Item], of cluster: ClusterClient,
+        begun: Int64,
+        hasQueues: Bool
+    ) throws {
+        var manifest = BackupManifest(
+            clusterID: cluster.info.clusterId, begunUnixMilliseconds: begun,
+            endedUnixMilliseconds: BackupCommand.unixMilliseconds,
+            router: cluster.sharding.bootstrap?.name ?? cluster.sharding.router,
+            routedGroups: cluster.sharding.names, groups: items)
+        (manifest.keyspace, manifest.hasQueues) = (cluster.otherKeyspace, hasQueues ? true : nil)
+        var draft = try folder.begin(BackupManifest.fileName)
+        try draft.append(try manifest.encoded())
+        try folder.finish(draft)
     }
 
     static let notOneCut =
@@ -96,7 +133,7 @@ struct BackupCommand: AsyncParsableCommand {
         for look in 0...BackupCommand.lookLimit {
             // The first time, everything is backed up. Usually nothing has changed the second time.
             if look > 1 { try await Task.sleep(for: .seconds(1)) }
-            let names = await cluster.groupNames()
+            let names = Set(await cluster.groups().map(\.name)).sorted()
             var owned: [GroupInfo] = []
             for name in names {
                 guard let keys = try await cluster.keys(of: name) else { continue }

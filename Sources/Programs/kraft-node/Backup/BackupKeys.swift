@@ -6,7 +6,7 @@ import KraftServer
 /// The keys of a backup, and which groups of a new cluster get them.
 struct BackupKeys {
     let manifest: BackupManifest
-    let contents: BackupContents<KeyValueStore>
+    var contents: BackupContents<KeyValueStore>
     /// Whether some group owned other keys than when its cluster began. Its epoch rises with each
     /// change.
     let haveMoved: Bool

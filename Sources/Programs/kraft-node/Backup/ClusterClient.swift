@@ -61,16 +61,16 @@ struct ClusterClient {
         try await entry.send(.get, GroupCommand.path(name)).json(GroupInfo.self)
     }
 
-    /// The names of all groups that some node holds. One node's routing may lack the latest.
-    func groupNames() async -> [String] {
-        var names: Set<String> = []
+    /// The groups of all nodes, once for each replica. One node's routing may lack the latest.
+    func groups() async -> [GroupInfo] {
+        var all: [GroupInfo] = []
         for var node in members.values.filter({ $0.url != entry.url }) + [entry] {
             node.timeoutMilliseconds = min(entry.timeoutMilliseconds, ClusterClient.patience)
             node.isQuiet = true
             let groups = try? await node.send(.get, "/v1/groups").json([GroupInfo].self)
-            names.formUnion((groups ?? []).map(\.name))
+            all += groups ?? []
         }
-        return names.sorted()
+        return all
     }
 
     /// The keys that a group owns now. Nil if its leader has just changed.

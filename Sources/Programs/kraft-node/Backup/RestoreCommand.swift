@@ -44,7 +44,16 @@ struct RestoreCommand: AsyncParsableCommand {
 
     func run() async throws {
         do {
-            let keys = try read()
+            var queues = options.group.isEmpty ? try QueueRestore(from) : nil
+            if let queues, queues.isAlone {
+                let restore = try await queues.checked(options, isDryRun: dryRun)
+                return try await queues.carryOut(restore, isDryRun: dryRun)
+            }
+            var keys = try read()
+            if let jobs = queues?.contents {
+                queues?.contents.adoptDecisions(of: keys.contents)
+                keys.contents.adoptDecisions(of: jobs)
+            }
             let cluster = try await ClusterClient(options)
             guard cluster.otherKeyspace == nil else {
                 throw KraftError(.conflict, "the cluster has no key-value store")
@@ -68,7 +77,9 @@ struct RestoreCommand: AsyncParsableCommand {
             let restore = ClusterRestore(
                 keys.contents, into: HTTPBackupNodes(cluster), only: only,
                 timeout: .milliseconds(options.timeout))
+            let jobs = try await queues?.checked(options, isDryRun: dryRun)
             try await carryOut(restore, cluster)
+            if let jobs { try await queues?.carryOut(jobs, isDryRun: dryRun) }
         } catch let error as KraftError {
             complain(error.message)
             throw BackupCommand.exit(error)

@@ -9,6 +9,8 @@ struct NodeClient {
     var url: String
     var timeoutMilliseconds: Int
     var credentials = ClientCredentials()
+    /// How much longer than its timeout the node may take, for requests that wait.
+    var extraMilliseconds = 0
     /// Don't report errors, because the caller retries.
     var isQuiet = false
 
@@ -46,7 +48,7 @@ struct NodeClient {
         let answer: Answer
         do {
             // The node answers by its deadline. Allow a little more for the network.
-            let timeout = Duration.milliseconds(timeoutMilliseconds + 2_000)
+            let timeout = Duration.milliseconds(timeoutMilliseconds + extraMilliseconds + 2_000)
             let response = try await HTTPClient.shared.send(request, timeout: timeout)
             answer = Answer(status: response.status, headers: response.headers, body: response.body)
         } catch {

@@ -18,11 +18,6 @@ extension UnbuiltCommand {
     }
 }
 
-struct QueueCommand: UnbuiltCommand {
-    static let name = "queue"
-    @Argument(parsing: .allUnrecognized) var arguments: [String] = []
-}
-
 struct VectorCommand: UnbuiltCommand {
     static let name = "vector"
     @Argument(parsing: .allUnrecognized) var arguments: [String] = []

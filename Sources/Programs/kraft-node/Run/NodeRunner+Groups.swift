@@ -17,6 +17,7 @@ extension NodeRunner {
     func openGroups(
         _ manager: KraftMultiRaft, _ entry: NodeEntry
     ) async throws(KraftError) {
+        let services = NodeRunner.services(nil)
         var names = await manager.status().groups.map(\.name).filter {
             KeyValueService.owns($0, beside: services)
         }

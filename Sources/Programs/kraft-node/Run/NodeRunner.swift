@@ -1,6 +1,7 @@
 import Foundation
 import KraftKeyValueService
 import KraftMultiRaft
+import KraftQueueService
 import KraftServer
 import KraftTokens
 import Logging
@@ -9,8 +10,13 @@ import Logging
 struct NodeRunner {
     let settings: NodeSettings
     let logger: Logger
+
     /// What the node offers beside the key-value store, one line for each.
-    let services: [any KraftService] = []
+    static func services(_ tokens: AccessTokens?) -> [any KraftService] {
+        [
+            QueueService(tokens: tokens)
+        ]
+    }
 
     /// Events that the process reacts to.
     private enum Event: Sendable {
@@ -98,7 +104,7 @@ struct NodeRunner {
         configuration.logger = logger
         // If the system chooses the port, it is announced once it is known.
         configuration.info = info(http: settings.reachableHTTP(), entry.record)
-        configuration.machines = MachineProvider { [services] in
+        configuration.machines = MachineProvider { [services = NodeRunner.services(nil)] in
             KeyValueService.owns($0, beside: services) ? NodeRunner.makeStore() : nil
         }
         configuration.datacenter = settings.datacenter
@@ -135,9 +141,11 @@ struct NodeRunner {
         _ post: AsyncStream<Event>.Continuation
     ) async throws(KraftError) -> KraftError? {
         let record = entry.record
+        let services = NodeRunner.services(tokens)
         let store = KeyValueService(
             manager, router: try record.routing.map(NodeRunner.router),
-            redis: settings.redis?.description)
+            redis: settings.redis?.description,
+            guests: services.compactMap { $0 as? any TransactionGuest })
         let server = KraftServer(
             manager, http: settings.http.description,
             services: (tokens.map { [$0] } ?? []) + [store] + services,

@@ -79,6 +79,8 @@ package struct Attempt {
     package var deadline = Instant.zero
     /// A query waits only for locks up to this one.
     package var lastLock = LogIndex(.max)
+    /// Whether a query may still wait for the state to change.
+    package var mayWait = true
     /// `none` for this node.
     package var node = NodeID.none
 

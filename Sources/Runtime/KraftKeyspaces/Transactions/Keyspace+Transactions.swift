@@ -77,6 +77,9 @@ public struct SpanningTransaction: Sendable {
 
     public init() {}
 
+    /// One that is going to be carried out together with a `Transaction` of this keyspace.
+    public init(beside keyspace: LoopKeyspace) { keyspaces = [keyspace] }
+
     @discardableResult
     public mutating func add<Schema>(
         _ command: Schema.Command, to keyspace: Keyspace<Schema>
@@ -98,19 +101,41 @@ public struct SpanningTransaction: Sendable {
         try await commit(in: nil, isRepeated: false, timeout: timeout)
     }
 
-    fileprivate func commit(
-        in session: SessionTag?, isRepeated: Bool, timeout: Duration?
-    ) async throws(KraftError) -> Replies {
-        guard let caller = keyspaces.first?.caller else { return Replies(all: []) }
-        let (transaction, tables) = (try encoded(), keyspaces.map(\.table))
+    /// Carries out `first`, on the keyspace that `init(beside:)` was given, and then these commands: all or none. The
+    /// outcome counts the steps of `first` first.
+    ///
+    /// - `session`: must be open in that keyspace, and `first` must have a key.
+    public func commit(
+        after first: Transaction, in session: SessionTag?, timeout: Duration
+    ) async -> Transaction.Outcome {
+        do throws(KraftError) {
+            guard !first.keys.contains(where: \.isQualified) else { throw KeyBytes.isReserved }
+            return try await outcome(of: encoded(after: first), session, isRepeated: false, timeout)
+        } catch {
+            return .failed(error)
+        }
+    }
+
+    private func outcome(
+        of transaction: Transaction, _ session: SessionTag?, isRepeated: Bool, _ timeout: Duration?
+    ) async throws(KraftError) -> Transaction.Outcome {
+        guard let caller = keyspaces.first?.caller else { return .committed(replies: []) }
+        let tables = keyspaces.map(\.table)
         let deadline = ContinuousClock.now + (timeout ?? caller.network.requestTimeout)
         if tables.count > 1 { try await checkCluster(deadline: deadline) }
-        let outcome: Transaction.Outcome = await caller.onLoop(or: .failed(.loopHasEnded)) { then in
+        return await caller.onLoop(or: .failed(.loopHasEnded)) { then in
             TransactionRun(
                 transaction, in: tables, session: session, isRepeated: isRepeated, by: caller
             ).start(timeout: Nanoseconds(deadline.timeLeft), isPatient: true, then: then)
         }
-        switch outcome {
+    }
+
+    fileprivate func commit(
+        in session: SessionTag?, isRepeated: Bool, timeout: Duration?
+    ) async throws(KraftError) -> Replies {
+        switch try await outcome(
+            of: encoded(after: Transaction()), session, isRepeated: isRepeated, timeout)
+        {
         case .committed(let replies): return Replies(all: replies)
         case .refused(.step(let place, let reply)):
             let reason = commands.indices.contains(place) ? commands[place].describe(reply) : nil
@@ -123,8 +148,8 @@ public struct SpanningTransaction: Sendable {
     }
 
     /// Throws `badRequest` if a command's key is too long, `tooLarge` if there are too many commands.
-    private func encoded() throws(KraftError) -> Transaction {
-        var transaction = Transaction()
+    private func encoded(after first: Transaction) throws(KraftError) -> Transaction {
+        var transaction = first
         for (place, command) in commands.enumerated() {
             let qualified =
                 keyspaces.count == 1

@@ -29,6 +29,8 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         case openFor(session: UInt64, ttlMilliseconds: UInt64)
         case touch(sessions: [UInt64])
         case close(session: UInt64)
+        /// Opens the first groups of a keyspace that has waited for its first use.
+        case begin
     }
 
     package enum Freshness: Codable, BinaryCodable {

@@ -1,4 +1,4 @@
-/// Takes a backup that is one cut of all groups of a set, and writes a file for each. See
+/// Takes a backup that is one cut of all groups of some keyspaces, and writes a file for each. See
 /// docs/decisions/0040-backups.md.
 package struct ClusterBackup: Sendable {
     /// How long to look for a moment at which all groups have leaders and pause together.
@@ -7,33 +7,47 @@ package struct ClusterBackup: Sendable {
     private static let attemptLimit = 5
     private static let groupsAtOnce = 8
 
-    private let nodes: any BackupNodes
-    private let folder: BackupFolder
+    /// The groups of one keyspace, and the folder for their files, which exists and is empty.
+    package typealias Part = (nodes: any BackupNodes, folder: BackupFolder)
+
+    private let parts: [Part]
     private let timeout: Duration
 
-    /// - `folder`: exists and is empty.
     /// - `timeout`: for each request.
-    package init(_ nodes: any BackupNodes, into folder: BackupFolder, timeout: Duration) {
-        (self.nodes, self.folder, self.timeout) = (nodes, folder, timeout)
+    package init(_ parts: [Part], timeout: Duration) {
+        (self.parts, self.timeout) = (parts, timeout)
     }
 
-    /// Describes the files, ascending by group. After an error there are none.
-    package func run() async throws(KraftError) -> [BackupFacts] {
+    /// Describes the files of each part, ascending by group. After an error there are none.
+    package func run() async throws(KraftError) -> [[BackupFacts]] {
         var attempts = 0
         while true {
             attempts += 1
             let (cut, groups) = try await findCut()
             let result = await outcome { () async throws(KraftError) in
-                try await groups.map(atOnce: ClusterBackup.groupsAtOnce) {
-                    group throws(KraftError) in try await download(group, of: cut)
+                try await each { place, part throws(KraftError) in
+                    try await groups[place].map(atOnce: ClusterBackup.groupsAtOnce) {
+                        group throws(KraftError) in try await download(group, of: cut, part)
+                    }
                 }
             }
-            await end(cut, on: ClusterBackup.leaders(of: groups))
+            await end(cut, on: groups.map(ClusterBackup.leaders))
             do throws(KraftError) { return try result.get() } catch {
-                try await BackupQueue.run { Result { () throws(KraftError) in try folder.empty() } }
-                    .get()
+                for (_, folder) in parts {
+                    try await BackupQueue.run {
+                        Result { () throws(KraftError) in try folder.empty() }
+                    }.get()
+                }
                 guard error.isPassing, attempts < ClusterBackup.attemptLimit else { throw error }
             }
+        }
+    }
+
+    private func each<Value: Sendable>(
+        _ body: @escaping @Sendable (Int, Part) async throws(KraftError) -> Value
+    ) async throws(KraftError) -> [Value] {
+        try await Array(parts.indices).map(atOnce: parts.count) { place throws(KraftError) in
+            try await body(place, parts[place])
         }
     }
 
@@ -41,7 +55,7 @@ package struct ClusterBackup: Sendable {
         Set(groups.map(\.leader)).sorted()
     }
 
-    private func findCut() async throws(KraftError) -> (UInt64, [LedGroup]) {
+    private func findCut() async throws(KraftError) -> (UInt64, [[LedGroup]]) {
         let deadline = ContinuousClock.now + min(timeout, ClusterBackup.searchLimit)
         var wait = GrowingPause()
         var pause = Duration.seconds(1)
@@ -49,13 +63,15 @@ package struct ClusterBackup: Sendable {
             let began = ContinuousClock.now
             do throws(KraftError) {
                 // Writes aren't paused for a cut that can't succeed, nor for nodes that don't answer.
-                let groups = try await nodes.groups(
-                    .look(withDigests: false), of: await nodes.all(), timeout: timeout)
-                if let closed = groups.first(where: \.mark.isClosed) {
+                let groups = try await each { _, part throws(KraftError) in
+                    try await part.nodes.groups(
+                        .look(withDigests: false), of: await part.nodes.all(), timeout: timeout)
+                }
+                if let closed = groups.joined().first(where: \.mark.isClosed) {
                     throw KraftError(
                         .conflict, "a backup is being restored into \(closed.mark.name)")
                 }
-                return try await cut(on: ClusterBackup.leaders(of: groups), pause: pause)
+                return try await cut(on: groups.map(ClusterBackup.leaders), pause: pause)
             } catch {
                 guard error.isPassing else { throw error }
                 // Writes get at least as much time as they have lost.
@@ -69,19 +85,26 @@ package struct ClusterBackup: Sendable {
         }
     }
 
+    /// All groups of all parts pause before the first one is frozen.
     private func cut(
-        on leaders: [NodeID], pause: Duration
-    ) async throws(KraftError) -> (UInt64, [LedGroup]) {
+        on leaders: [[NodeID]], pause: Duration
+    ) async throws(KraftError) -> (UInt64, [[LedGroup]]) {
         let cut = UInt64.random(in: .min ... .max)
         do throws(KraftError) {
-            let groups = try await nodes.groups(
-                .pause(milliseconds: pause.wholeMilliseconds), of: leaders, timeout: pause)
-            _ = try await leaders.map(atOnce: leaders.count) { node throws(KraftError) in
-                let marks = groups.filter { $0.leader == node }.map(\.mark)
-                // A node that has lost all its groups must end its pause, and keep nothing.
-                let request: BackupRequest =
-                    marks.isEmpty ? .end(cut: cut) : .freeze(cut: cut, marks: marks.encoded)
-                return try await nodes.ask(node, request, timeout: pause)
+            let groups = try await each { place, part throws(KraftError) in
+                try await part.nodes.groups(
+                    .pause(milliseconds: pause.wholeMilliseconds), of: leaders[place],
+                    timeout: pause)
+            }
+            _ = try await each { place, part throws(KraftError) in
+                try await leaders[place].map(atOnce: leaders[place].count) {
+                    node throws(KraftError) in
+                    let marks = groups[place].filter { $0.leader == node }.map(\.mark)
+                    // A node that has lost all its groups must end its pause, and keep nothing.
+                    let request: BackupRequest =
+                        marks.isEmpty ? .end(cut: cut) : .freeze(cut: cut, marks: marks.encoded)
+                    return try await part.nodes.ask(node, request, timeout: pause)
+                }
             }
             return (cut, groups)
         } catch {
@@ -91,19 +114,21 @@ package struct ClusterBackup: Sendable {
     }
 
     /// A node that doesn't hear this ends the cut by itself.
-    private func end(_ cut: UInt64, on leaders: [NodeID]) async {
-        _ = await leaders.mapAtOnce { node in
-            try? await nodes.ask(node, .end(cut: cut), timeout: .seconds(1))
+    private func end(_ cut: UInt64, on leaders: [[NodeID]]) async {
+        _ = try? await each { place, part in
+            await leaders[place].mapAtOnce { node in
+                try? await part.nodes.ask(node, .end(cut: cut), timeout: .seconds(1))
+            }
         }
     }
 
     private func download(
-        _ group: LedGroup, of cut: UInt64
+        _ group: LedGroup, of cut: UInt64, _ part: Part
     ) async throws(KraftError) -> BackupFacts {
-        let file = CheckedFile(BackupFolder.fileName(of: group.mark.name.string), in: folder)
+        let file = CheckedFile(BackupFolder.fileName(of: group.mark.name.string), in: part.folder)
         var offset = 0
         while true {
-            let chunk = try await nodes.ask(
+            let chunk = try await part.nodes.ask(
                 group.leader, .read(cut: cut, group: group.mark.name.string, offset: offset),
                 timeout: min(timeout, .seconds(30)))
             offset += chunk.count

@@ -35,7 +35,7 @@ extension KraftMultiRaft {
         let nodes = try await KeyspaceNodes(self, keyspace.name, for: "a backup of a keyspace")
         let folder = BackupFolder(folder)
         try await BackupQueue.run { Result { () throws(KraftError) in try folder.make() } }.get()
-        _ = try await ClusterBackup(nodes, into: folder, timeout: timeout).run()
+        _ = try await ClusterBackup([(nodes, folder)], timeout: timeout).run()
     }
 
     /// Restores a backup into an empty keyspace, which may have another name, other groups and other

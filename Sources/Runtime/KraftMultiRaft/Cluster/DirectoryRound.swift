@@ -100,8 +100,9 @@ struct DirectoryRound {
             try await kraft.limitMigrations(bytesPerSecond: Int(clamping: rate))
         case .learn(let table):
             for keyspace in table.keyspaces {
-                let routing = kraft.keyspaces.table(named: keyspace.name.string)
-                _ = try? routing?.learn(table.claims(of: keyspace.name))
+                let host = kraft.keyspaces.host(named: keyspace.name.string)
+                _ = try? host?.table.learn(table.claims(of: keyspace.name))
+                if table.isReady(keyspace: keyspace.name) { host?.dormancy?.end() }
             }
             kraft.keyspaces.forgetLeaders { table.group($0) == nil }
         case .leaders(let leaders):

@@ -40,6 +40,29 @@ extension KraftMultiRaft {
         return try await open(name, division, nil, settings, options, make)
     }
 
+    /// Like `keyspace`, but its groups begin only when some node first uses it. Until then it costs nothing, and isn't
+    /// listed. For a service that many clusters never use.
+    public func keyspace<Machine: KeyedStateMachine & Sendable>(
+        onDemand name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> OnDemandKeyspace<Machine> {
+        let table = try KeyspaceTable(name, division)
+        let wanted = NewKeyspace(
+            try GroupName(checking: name), first: table.first, settings: KeyspaceSettings())
+        let dormancy = Dormancy(wanted) { kraft throws(KraftError) in
+            let voters = await kraft.firstVoters(kraft.configuration.nodes)
+            guard voters.contains(kraft.node) else { return }
+            let held = Set(await kraft.status().groups.map(\.name))
+            let new = await kraft.creatable(among: table.firstGroups.filter { !held.contains($0) })
+            let errors = await new.mapAtOnce {
+                await kraft.openMember($0, voters, GroupOptions(), make)
+            }
+            for case let error? in errors { throw error }
+        }
+        let keyspace = try await open(
+            name, division, nil, KeyspaceSettings(), GroupOptions(), dormancy: dormancy, make)
+        return OnDemandKeyspace(self, keyspace, keyspaces.host(named: name)?.dormancy ?? dormancy)
+    }
+
     /// Deletes a keyspace with all its data, on all nodes. Its calls then throw `notFound`. Opening it
     /// again, after a restart too, creates an empty one. Needs automatic placement.
     ///
@@ -75,7 +98,8 @@ extension KraftMultiRaft {
 
     private func open<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ division: KeyDivision, _ voters: [NodeID]?, _ settings: KeyspaceSettings,
-        _ options: GroupOptions, isOwn: Bool = false, _ make: @escaping @Sendable () -> Machine
+        _ options: GroupOptions, isOwn: Bool = false, dormancy: Dormancy? = nil,
+        _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> Keyspace<Machine> {
         // Programs of format 3 may have taken the name.
         let isFree = configuration.placement == .manual && configuration.gate == nil
@@ -112,7 +136,7 @@ extension KraftMultiRaft {
         }
         try opened?.get()
         let (table, isNew) = try keyspaces.enter(
-            KeyedKeyspace<Machine>(fresh, place: runtime.driver.place))
+            KeyedKeyspace<Machine>(fresh, place: runtime.driver.place, dormancy))
         // A later call won't be the first one. So nothing may fail before what only this one starts, unless the node
         // is stopping.
         let found = await runtime.run { driver in
@@ -123,9 +147,10 @@ extension KraftMultiRaft {
         }
         guard let found else { throw .notRunning() }
         let isPlaced = await cluster.hasDirectory()
-        var first = voters ?? Array(runtime.configuration.nodes.prefix(settings.copies ?? .max))
-        // A node that has joined may not know yet whether there is a directory.
-        if configuration.placement != .manual, await founders().isEmpty || isPlaced { first = [] }
+        if !found.isEmpty { dormancy?.end() }
+        let isDormant = dormancy != nil && found.isEmpty
+        let named = voters ?? Array(runtime.configuration.nodes.prefix(settings.copies ?? .max))
+        let first = isDormant ? [] : await firstVoters(named)
         let known = Set(found)
         let new = first.contains(self.node) ? table.firstGroups.filter { !known.contains($0) } : []
         let errors = await (found + new).mapAtOnce { [first] group -> KraftError? in
@@ -135,19 +160,29 @@ extension KraftMultiRaft {
         for case let error? in errors { throw error }
         try table.learn(await claims())
         if configuration.placement != .manual {
-            let placed = DirectoryAgent.Placed(entry: .keyspace(wanted)) {
+            let placed = DirectoryAgent.Placed(entry: isDormant ? nil : .keyspace(wanted)) {
                 [weak self] group, voters in
                 _ = await self?.openMember(group, voters, options, make)
             }
             agent.place(wanted.name, placed)
         }
-        while isPlaced, found.isEmpty, !agent.table.isReady(keyspace: wanted.name), deadline > .now
+        while isPlaced, found.isEmpty, !isDormant, !agent.table.isReady(keyspace: wanted.name),
+            deadline > .now
         {
             agent.hurry()
             try await cluster.rest(.milliseconds(20))
         }
         try table.learn(agent.table.claims(of: wanted.name))
+        if agent.table.isReady(keyspace: wanted.name) { dormancy?.end() }
         return Keyspace<Machine>(table, runtime.caller)
+    }
+
+    /// With which voters this node begins groups. None if the directory chooses them.
+    private func firstVoters(_ named: [NodeID]) async -> [NodeID] {
+        guard configuration.placement != .manual else { return named }
+        let isPlaced = await cluster.hasDirectory()
+        // A node that has joined may not know yet whether there is a directory.
+        return await founders().isEmpty || isPlaced ? [] : named
     }
 
     /// Opens a group, unless this node was removed from it. Then it comes back when it is added again.

@@ -8,6 +8,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
     /// Before a query that has met a lock is asked again.
     private static let lockPauseMilliseconds: UInt64 = 3
 
+    /// How often waiting queries are checked for their ends.
+    private static let waitTickMilliseconds: UInt64 = 20
+
     let driver: NodeDriver
     let delays: Delays
     private let node: NodeID
@@ -16,6 +19,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
     /// By token. The engine limits how many there are. Unchecked: accesses can't overlap.
     @exclusivity(unchecked) private var calls: [GroupCall?] = []
     @exclusivity(unchecked) private var freeTokens: [Int] = []
+    @exclusivity(unchecked) private var waiting = WaitingQueries()
+    private var waitTimer: LoopTimer?
 
     init(_ driver: NodeDriver, node: NodeID, _ keyspaces: Keyspaces) {
         (self.driver, self.node, self.keyspaces) = (driver, node, keyspaces)
@@ -75,6 +80,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
             if isMarked { TransactionMark.write(to: &mark) }
             propose(mark.bytes + call.attempt.payload, call, slot)
         case .read:
+            call.attempt.mayWait = true
             call.attempt.lastLock = call.attempt.consistency == .local ? .zero : LogIndex(.max)
             read(call, slot)
         case .other: preconditionFailure("only commands and queries are served like this")
@@ -130,7 +136,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
         return call
     }
 
-    private func answer(_ call: GroupCall, _ slot: GroupSlot) {
+    /// - `end`: of the wait of a query that has waited before.
+    private func answer(_ call: GroupCall, _ slot: GroupSlot, waitingUntil end: Instant? = nil) {
         guard let group = call.attempt.contact, let host = host(of: group),
             let box = driver.groups[slot.rawValue]?.box, host.holds(box)
         else { return fail(call, .refused(.groupNotFound, leader: .none)) }
@@ -142,7 +149,44 @@ final class GroupService: LoopServer, @unchecked Sendable {
         case .locked(let lock):
             call.attempt.lastLock = lock
             delays.add(GroupService.lockPauseMilliseconds) { [self] in readAgain(call, group) }
+        case .waiting(let span):
+            // The answer needs some of the time.
+            let rest = Duration(call.attempt.deadline - driver.now) * 3 / 4
+            wait(
+                .init(call: call, end: end ?? driver.now + Nanoseconds(min(span, rest))), group,
+                slot)
         }
+    }
+
+    // MARK: Queries that wait
+
+    private func wait(_ waiter: WaitingQueries.Waiter, _ group: GroupContact, _ slot: GroupSlot) {
+        guard waiting.add(waiter, to: group.name, slot, at: driver.appliedIndex(of: slot)) else {
+            return waiter.call.refused(
+                KraftError(.overloaded, "too many queries wait", group: group.name))
+        }
+        guard waitTimer == nil else { return }
+        waitTimer = LoopTimer(driver.loop, everyMilliseconds: GroupService.waitTickMilliseconds) {
+            [unowned self] in
+            for waiter in waiting.takeEnded(at: driver.now) {
+                waiter.call.attempt.mayWait = false
+                resume(waiter)
+            }
+            if waiting.isEmpty { waitTimer.take()?.stop() }
+        }
+    }
+
+    /// The query was linearizable when it began to wait, and the replica has only gone on since.
+    private func resume(_ waiter: WaitingQueries.Waiter) {
+        let call = waiter.call
+        guard let group = call.attempt.contact, driver.acceptsRequests,
+            [.leader, .follower].contains(replica(of: group))
+        else { return fail(call, .refused(.groupNotFound, leader: .none)) }
+        let slot = GroupSlot(rawValue: group.slot)
+        guard driver.serves(call.attempt.epoch, slot) else {
+            return fail(call, .refused(.staleRoute, leader: .none))
+        }
+        answer(call, slot, waitingUntil: waiter.end)
     }
 
     private func readAgain(_ call: GroupCall, _ group: GroupContact) {
@@ -192,7 +236,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     }
 
     func abandoned() {
-        let open = calls.compactMap { $0 }
+        let open = calls.compactMap { $0 } + waiting.takeEnded(at: .never).map(\.call)
         (calls, freeTokens) = ([], [])
         for call in open {
             let reason = "the node shut down while the request was in progress"
@@ -208,5 +252,12 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     func received(_ message: [UInt8], from node: NodeID) {}
     func disconnected(from node: NodeID) {}
-    func turnEnds() {}
+
+    func turnEnds() {
+        guard !waiting.isEmpty else { return }
+        let changed = waiting.takeChanged { [driver] name, slot in
+            driver.groups[slot.rawValue]?.name == name ? driver.appliedIndex(of: slot) : nil
+        }
+        for waiter in changed { resume(waiter) }
+    }
 }

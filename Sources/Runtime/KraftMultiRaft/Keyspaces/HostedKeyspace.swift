@@ -18,6 +18,8 @@ public enum EncodedAnswer {
     /// as its `lastLock`.
     case locked(upTo: LogIndex)
     case failed(KraftError)
+    /// See `KeyedStateMachine.patience(for:)`. The machine is asked again when it has changed.
+    case waiting(Duration)
 }
 
 /// A query that looks at a `LockingStateMachine` itself if the replica is on this node, so that nothing is encoded.
@@ -37,8 +39,11 @@ class HostedKeyspace: @unchecked Sendable {
     let place: Int
     let boxType: ObjectIdentifier
     let backups: BackupService
+    /// Set for a keyspace whose groups begin when it is first used.
+    let dormancy: Dormancy?
 
-    init(_ table: KeyspaceTable, place: Int, boxType: MachineBox.Type) {
+    init(_ table: KeyspaceTable, place: Int, boxType: MachineBox.Type, dormancy: Dormancy? = nil) {
+        self.dormancy = dormancy
         (self.table, self.place, self.boxType) = (table, place, ObjectIdentifier(boxType))
         backups = BackupService(
             contains: { table.contains($0) }, firstPart: { table.firstPart(of: $0) })
@@ -69,7 +74,9 @@ final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: HostedKeyspace
     private typealias Held = TransactionalMachine<Machine>
     private typealias Box = TypedMachineBox<Held>
 
-    init(_ table: KeyspaceTable, place: Int) { super.init(table, place: place, boxType: Box.self) }
+    init(_ table: KeyspaceTable, place: Int, _ dormancy: Dormancy?) {
+        super.init(table, place: place, boxType: Box.self, dormancy: dormancy)
+    }
 
     override func key(ofCommand bytes: [UInt8]) -> [UInt8]? {
         ByteReader.value(Machine.Command.self, of: bytes, as: .command).map { Machine.key(of: $0) }
@@ -93,10 +100,14 @@ final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: HostedKeyspace
                 ByteReader.value(Machine.Query.self, of: $0, as: .command)
             }
         guard let own else { return .failed(KraftError(.badRequest, "the query can't be decoded")) }
+        // A checked cast would look the type up by name.
+        let box = unsafeDowncast(box, to: Box.self)
+        if call.attempt.mayWait, let span = box.withMachine({ $0.machine.patience(for: own) }) {
+            return .waiting(span)
+        }
         var query = Held.Query(own)
         query.lastLock = call.attempt.lastLock
-        // A checked cast would look the type up by name.
-        switch unsafeDowncast(box, to: Box.self).withMachine({ $0.answer(query, at: now) }) {
+        switch box.withMachine({ $0.answer(query, at: now) }) {
         case .locked(let lock):
             query.waits(for: lock)
             return .locked(upTo: query.lastLock)

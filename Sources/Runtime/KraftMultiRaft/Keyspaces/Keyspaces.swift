@@ -51,9 +51,11 @@ package final class Keyspaces: Sendable {
 
     var hosts: [HostedKeyspace] { state.withLock { Array($0.hosts.values) } }
 
-    /// By name, without Kraft's own.
+    /// By name, without Kraft's own and those that haven't begun.
     package var tables: [KeyspaceTable] {
-        hosts.map(\.table).filter { $0.name != Keyspaces.ownName }.sorted { $0.name < $1.name }
+        hosts.filter { $0.dormancy?.isOver != false }.map(\.table).filter {
+            $0.name != Keyspaces.ownName
+        }.sorted { $0.name < $1.name }
     }
 
     func host(named name: String) -> HostedKeyspace? { state.withLock { $0.hosts[name] } }
@@ -118,7 +120,7 @@ package final class Keyspaces: Sendable {
         _ request: KeyspaceRequest, on driver: NodeDriver, then: @escaping (NodeAnswer) -> Void
     ) {
         switch request.work {
-        case .track, .division, .clientAddress, .nodes, .backup, .cluster:
+        case .track, .division, .clientAddress, .nodes, .backup, .cluster, .begin:
             let reply = LoopReply(driver.loop, then)
             let leader = GroupName(request.group).flatMap { driver.leader(of: $0) }
             Task { reply.send(NodeAnswer(await serve(request), leader: leader)) }
@@ -152,7 +154,12 @@ package final class Keyspaces: Sendable {
             }
             guard let host, let division = host.table.division else { throw Keyspaces.notOpen }
             switch request.work {
-            case .division: return .done(ByteWriter.bytes(of: division) ?? [])
+            case .begin:
+                try await host.dormancy?.found(kraft)
+                return .done([])
+            case .division:
+                try await kraft.begin(host.table.name, until: .now + timeout * 3 / 4)
+                return .done(ByteWriter.bytes(of: division) ?? [])
             case .backup(let step):
                 return await host.backups.answer(step, on: kraft, timeout: timeout)
             case .track:

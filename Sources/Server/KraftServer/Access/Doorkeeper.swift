@@ -11,6 +11,8 @@ struct Doorkeeper {
         var identity: AccessIdentity?
         /// Its keys must be checked once the body is there.
         var isLimited = false
+        /// The token with which the request says that it is signed. Its body must show that.
+        var claimedToken: String?
         /// Only set if there may be an audit line, because the connection can end before the request does.
         var address: String?
     }
@@ -45,7 +47,14 @@ struct Doorkeeper {
             case .failure: head.effectiveMethod == "GET" && head.target == "/" ? nil : .read
             }
         guard let role else { return .pass(try found.get()) }
-        if let token = head.token {
+        if head.token == nil, case .success(let request) = found,
+            let signature = request.route.needs.signature
+        {
+            let claim = signature.claim(ServerRequest(head, request, body: []))
+            // Such clients must sign with something, also before they have a token.
+            visitor.claimedToken = claim == "" && gate.isOptional ? nil : claim
+        }
+        if let token = visitor.claimedToken ?? head.token {
             visitor.identity = gate.identity(of: token, isLastTry: isLastTry)
             guard visitor.identity != nil else {
                 guard isLastTry else { return .pause }
@@ -64,6 +73,7 @@ struct Doorkeeper {
     ) throws {
         guard let gate, let identity = visitor.identity else { return }
         guard identity.isValid else { throw KraftError.invalidToken }
+        if let token = visitor.claimedToken { try route.needs.signature?.verify(request(), token) }
         if visitor.isLimited || route.needs.mayNeedMore {
             try route.needs.check(identity, gate, request())
         }

@@ -7,6 +7,24 @@ import KraftMultiRaft
 public struct Permission: Sendable {
     typealias FindKeys = @Sendable (ServerRequest) throws -> [AccessRequest]
 
+    /// For clients that sign their requests with a token's secret, instead of sending the token.
+    public struct Signature: Sendable {
+        let claim: @Sendable (ServerRequest) -> String?
+        let verify: @Sendable (ServerRequest, String) throws -> Void
+
+        /// Both run on the node's loop.
+        ///
+        /// - `claim`: gets the request without its body. Returns the token with which it says that it is signed: an
+        ///   empty text if that is unknown, and nil if the request isn't signed.
+        /// - `verify`: gets the whole request and that token. Throws unless the signature is right.
+        public init(
+            claim: @escaping @Sendable (ServerRequest) -> String?,
+            verify: @escaping @Sendable (ServerRequest, _ token: String) throws -> Void
+        ) {
+            (self.claim, self.verify) = (claim, verify)
+        }
+    }
+
     /// Nil if no token is needed.
     let role: AccessRole?
     /// Nil for all keys.
@@ -15,6 +33,8 @@ public struct Permission: Sendable {
     private(set) var mayNeedMore = false
     /// What an audit line says beside method and path. There is no line if it returns nil.
     private(set) var audit: (@Sendable (ServerRequest) -> String?)?
+
+    private(set) var signature: Signature?
 
     /// No token.
     public static let nothing = Permission(role: nil)
@@ -37,17 +57,27 @@ public struct Permission: Sendable {
         _ find: @escaping @Sendable (ServerRequest) throws -> [AccessRequest.Keys]
     ) -> Permission {
         guard let role else { return self }
-        var permission = self
-        permission.requests = { try find($0).map { AccessRequest(role, $0, in: keyspace) } }
-        return permission
+        return requests(haveOwnRoles: false) {
+            try find($0).map { AccessRequest(role, $0, in: keyspace) }
+        }
     }
 
-    /// Like ``keys(of:_:)``, for a request that is about several keyspaces, or needs a higher role for some keys.
+    /// Like ``keys(of:_:)``, for a request that is about several keyspaces.
+    ///
+    /// - `haveOwnRoles`: some may need a higher role, so `find` runs for each request.
     public func requests(
+        haveOwnRoles: Bool = true,
         _ find: @escaping @Sendable (ServerRequest) throws -> [AccessRequest]
     ) -> Permission {
         var permission = self
-        (permission.requests, permission.mayNeedMore) = (find, true)
+        (permission.requests, permission.mayNeedMore) = (find, haveOwnRoles)
+        return permission
+    }
+
+    /// A signature counts like its token.
+    public func accepting(_ signature: Signature) -> Permission {
+        var permission = self
+        permission.signature = signature
         return permission
     }
 

@@ -24,6 +24,8 @@ public struct BackupManifest: Codable, Equatable, Sendable {
     public var groups: [Item]
     /// Nil for the key-value store.
     public var keyspace: String?
+    /// Whether the folder `kraft-queues` beside it has the queues of the same cut.
+    public var hasQueues: Bool?
 
     /// One group's file.
     public struct Item: Codable, Equatable, Sendable {
@@ -68,6 +70,7 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         case router
         case routedGroups = "routed_groups"
         case groups, keyspace
+        case hasQueues = "has_queues"
     }
 
     public init(

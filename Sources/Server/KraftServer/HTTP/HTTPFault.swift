@@ -74,7 +74,7 @@ public struct HTTPFault: Error, Equatable {
     }
 
     /// The answer to whatever a route's handler has thrown.
-    init(thrown error: any Error) {
+    public init(thrown error: any Error) {
         switch error {
         case let fault as HTTPFault: self = fault
         case let error as KraftError: self.init(error) { _ in nil }

@@ -41,6 +41,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// The body of a request that is passed to its task while it arrives.
     private var parts: PartQueue?
     private var hasRoomForParts = true
+    private var waitingTask: Task<Void, Never>?
     /// Called with true when there is room for more of a long answer, and with false if the
     /// connection ends.
     private var whenDrained: ((Bool) -> Void)?
@@ -100,6 +101,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     func ended(_ connection: TCPConnection) {
         hasInputEnded = true
+        endWait()
         parts?.finish(.init("the client has stopped sending"))
         advance()
         port.touch(self)
@@ -136,14 +138,14 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             case .request: if reserve() { complete() }
             case .tooLarge:
                 let limit = request?.route.bodyLimitBytes ?? 0
-                write(.fault(.tooLarge("body: over \(limit) bytes")))
+                refuse(.tooLarge("body: over \(limit) bytes"))
             case .part: hasRoomForParts = parts?.push(stream.takeBody()) ?? true
             case .malformed:
                 if let parts {
                     // The task that reads the parts sends the answer.
                     parts.finish(.init("the body isn't valid HTTP/1.1"))
                 } else {
-                    write(.fault(.badRequest("request: not valid HTTP/1.1")))
+                    refuse(.badRequest("request: not valid HTTP/1.1"))
                 }
             }
         }
@@ -179,9 +181,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         }
         switch try port.doorkeeper.admit(stream.head, port.routes, &visitor, isLastTry: isLastTry) {
         case .pass(let request):
-            if isStranger, visitor.identity != nil {
-                (isStranger, socket.isStranger) = (false, false)
-            }
+            if visitor.claimedToken == nil { welcome() }
             if request.route.needs.audit != nil { visitor.address = socket.peerAddress }
             return request
         case .pause:
@@ -192,6 +192,11 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             }
             return nil
         }
+    }
+
+    private func welcome() {
+        guard isStranger, visitor.identity != nil, case .socket(let socket) = client else { return }
+        (isStranger, socket.isStranger) = (false, false)
     }
 
     private func begin(isLastTry: Bool) {
@@ -210,7 +215,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             try request.checkBodyLength(stream.head)
             stream.collectBody(limit: route.bodyLimitBytes)
         } catch {
-            write(.fault(error))
+            refuse(error)
         }
     }
 
@@ -219,7 +224,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     private func reserve() -> Bool {
         guard request != nil, parts == nil, stream.body.count > reservedBytes else { return true }
         guard port.budget.take(stream.body.count - reservedBytes) else {
-            write(.fault(.init(.overloaded, "the bodies of all requests in flight are too large")))
+            refuse(.init(.overloaded, "the bodies of all requests in flight are too large"))
             return false
         }
         reservedBytes = stream.body.count
@@ -235,13 +240,14 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         }
         do {
             try port.doorkeeper.check(visitor, request.route, whole)
+            welcome()
             if let send = request.route.longAnswer {
                 Task { [port, whole] in await send(whole, self, port) }
             } else if try request.route.onLoop?(LoopRequest(connection: self)) != true {
                 runTask()
             }
         } catch {
-            write(.fault(HTTPFault(thrown: error)))
+            refuse(HTTPFault(thrown: error))
         }
     }
 
@@ -260,6 +266,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         let elapsed = Duration.nanoseconds(port.loop.now - min(port.loop.now, receivingSince))
         whole.deadline += max(.zero, timeout - elapsed)
         (whole.parts, whole.identity) = (parts, visitor.identity)
+        if case .socket(let socket) = client { whole.isEncrypted = socket.isEncrypted }
         return whole
     }
 
@@ -315,14 +322,20 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     func runTask() {
         guard !isClosed else { return release() }
-        Task { [port, whole, route = current.route] in
+        let task = Task { [port, whole, route = current.route] in
             let answer = await port.dispatcher.answer(whole, by: route)
             port.loop.execute { self.ended(answer) }
         }
+        guard current.route.options.contains(.endsWithClient) else { return }
+        waitingTask = task
+        if hasInputEnded { endWait() }
     }
 
+    /// Cancels the current request's task if its route wants that.
+    func endWait() { waitingTask.take()?.cancel() }
+
     func ended(_ answer: HTTPAnswer) {
-        parts = nil
+        (parts, waitingTask) = (nil, nil)
         audit(status: answer.status)
         guard !isClosed else { return release() }
         hasRoomForParts = true
@@ -347,6 +360,11 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     }
 
     // MARK: Out
+
+    private func refuse(_ fault: HTTPFault) {
+        let route = request?.route ?? port.routes.dialect(of: stream.head)
+        write(route?.answer(to: fault) ?? .fault(fault))
+    }
 
     private func write(_ answer: HTTPAnswer) {
         stream.beginAnswer(answer.status)
@@ -404,6 +422,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     func close() {
         guard !isClosed else { return }
         isClosed = true
+        endWait()
         if case .socket(let socket) = client { socket.close() }
         parts?.finish(.init("the connection has ended"))
         let then = whenDrained
@@ -448,7 +467,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     /// Whether the client has been idle for too long, or takes too long.
     func isOverdue(now: UInt64) -> Bool {
-        if parts != nil, visitor.identity?.isValid == false { return true }
+        if parts != nil || waitingTask != nil, visitor.identity?.isValid == false { return true }
         let idle = now - min(now, lastActive)
         let limit = isStranger ? AccessGate.strangerLimitNanoseconds : HTTPPort.idleLimitNanoseconds
         if queuedBytes > 0 { return idle > limit }

@@ -12,7 +12,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     static let idleLimitNanoseconds: UInt64 = 75_000_000_000
     /// While the port is full, connections that are idle for longer than this make room for new ones.
     private static let idleLimitWhenFullNanoseconds: UInt64 = 1_000_000_000
-    private static let sweepIntervalMilliseconds: UInt64 = 1_000
+    private static let sweepIntervalMilliseconds: UInt64 = 250
     /// How long sending the last answers may take when the node shuts down.
     private static let endPatienceNanoseconds: UInt64 = 1_000_000_000
 
@@ -173,6 +173,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     func stop() {
         isStopping = true
         listener?.close()
+        for connection in connections { connection?.endWait() }
         for connection in connections where connection?.isOwing == false { connection?.close() }
     }
 

@@ -23,7 +23,10 @@ final class Dispatcher: Sendable {
     /// The routes of services come first, because they are asked for most.
     var table: RouteTable {
         state.withLock {
-            RouteTable(routes: $0.services + $0.own, isIncomplete: $0.missingCount > 0)
+            RouteTable(
+                routes: $0.services.filter { $0.dialect == nil } + $0.own,
+                dialects: $0.services.filter { $0.dialect != nil },
+                isIncomplete: $0.missingCount > 0)
         }
     }
 
@@ -46,8 +49,8 @@ final class Dispatcher: Sendable {
     // MARK: Answers
 
     func answer(_ request: ServerRequest, by route: HTTPRoute) async -> HTTPAnswer {
-        await HTTPAnswer { () async throws(HTTPFault) in
-            try await passingOn(request) { try await route.answer(request) }
+        do { return try await passingOn(request) { try await route.answer(request) } } catch {
+            return route.answer(to: error)
         }
     }
 

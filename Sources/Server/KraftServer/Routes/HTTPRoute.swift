@@ -12,10 +12,30 @@ public final class HTTPRoute: Sendable {
         public static let conditions = Options(rawValue: 1)
         /// Only other nodes of the cluster may ask. Clients are told that there is no such path.
         public static let nodesOnly = Options(rawValue: 2)
+        /// The handler's task is cancelled when the client stops sending or goes, and when the server stops. For
+        /// requests that wait.
+        public static let endsWithClient = Options(rawValue: 16)
         /// It is also answered while the server stops.
         static let whileStopping = Options(rawValue: 4)
         /// The handler gets the body while it arrives, as `ServerRequest.parts`.
         static let streamedBody = Options(rawValue: 8)
+    }
+
+    /// Another protocol on the HTTP port, which is recognized by a header.
+    public struct Dialect: Sendable {
+        let header: StaticString
+        let valueStart: String
+        let answer: @Sendable (HTTPFault) -> HTTPAnswer
+
+        /// - `header`: in lower case. Requests whose value begins with `valueStart` get the route, whatever their
+        ///   path and query are.
+        /// - `answer`: says an error of the server or of the handler in this protocol's words.
+        public init(
+            header: StaticString, valueStart: String,
+            answer: @escaping @Sendable (HTTPFault) -> HTTPAnswer
+        ) {
+            (self.header, self.valueStart, self.answer) = (header, valueStart, answer)
+        }
     }
 
     typealias LongAnswer = @Sendable (ServerRequest, HTTPConnection, HTTPPort) async -> Void
@@ -28,6 +48,7 @@ public final class HTTPRoute: Sendable {
     let parameters: [String]
     let bodyLimitBytes: Int
     let options: Options
+    let dialect: Dialect?
     let onLoop: (@Sendable (LoopRequest) throws -> Bool)?
     let answer: @Sendable (ServerRequest) async throws -> HTTPAnswer
     /// Sends an answer that is too large to keep in memory, in place of `answer`.
@@ -46,36 +67,41 @@ public final class HTTPRoute: Sendable {
     ///   error 500.
     public convenience init(
         _ method: String, _ path: String, needs: Permission, parameters: [String] = [],
-        bodyLimitBytes: Int = 64 << 10, options: Options = [],
+        bodyLimitBytes: Int = 64 << 10, options: Options = [], dialect: Dialect? = nil,
         onLoop: (@Sendable (LoopRequest) throws -> Bool)? = nil,
         answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer
     ) {
-        self.init(method, path, needs, parameters, bodyLimitBytes, options, onLoop, answer, nil)
+        self.init(
+            method, path, needs, parameters, bodyLimitBytes, options, dialect, onLoop, answer, nil)
     }
 
     convenience init(
         _ method: String, _ path: String, needs: Permission, longAnswer: @escaping LongAnswer
     ) {
         self.init(
-            method, path, needs, [], 64 << 10, [], nil, { _ in throw HTTPRoute.unforwardable },
+            method, path, needs, [], 64 << 10, [], nil, nil, { _ in throw HTTPRoute.unforwardable },
             longAnswer)
     }
 
     private init(
         _ method: String, _ path: String, _ needs: Permission, _ parameters: [String],
         _ bodyLimitBytes: Int,
-        _ options: Options, _ onLoop: (@Sendable (LoopRequest) throws -> Bool)?,
+        _ options: Options, _ dialect: Dialect?,
+        _ onLoop: (@Sendable (LoopRequest) throws -> Bool)?,
         _ answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer,
         _ longAnswer: LongAnswer?
     ) {
         (self.method, pattern, self.parameters) = (method, PathPattern(path), parameters)
         commonMethod = ["GET": .get, "PUT": .put, "POST": .post, "DELETE": .delete][method]
         (self.needs, self.bodyLimitBytes, self.options) = (needs, bodyLimitBytes, options)
+        self.dialect = dialect
         (self.onLoop, self.answer, self.longAnswer) = (onLoop, answer, longAnswer)
     }
 
     /// Whether the request's body or the answer is too large to keep in memory.
     var isStreamed: Bool { longAnswer != nil || options.contains(.streamedBody) }
+
+    func answer(to fault: HTTPFault) -> HTTPAnswer { dialect?.answer(fault) ?? .fault(fault) }
 
     static let unforwardable = HTTPFault.badRequest("streams can't be forwarded")
 }

@@ -9,6 +9,10 @@ struct RequestHead: Sendable {
     let isPlain: Bool
 
     init(_ head: HTTPHead, _ table: RouteTable) throws(HTTPFault) {
+        if let route = table.dialect(of: head) {
+            (self.route, isPlain) = (route, false)
+            return
+        }
         if let route = table.route(plain: head) {
             (self.route, isPlain) = (route, true)
             return

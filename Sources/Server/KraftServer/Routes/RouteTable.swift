@@ -6,15 +6,25 @@ struct RouteTable: Sendable {
     private static let unbuilt = [
         ("/", "the admin page"),
         ("/v1/groups/{group}/explain", "explain of a group"),
-        ("/v1/queues", "the queue"), ("/v1/queues/{rest...}", "the queue"),
         ("/v1/vectors", "vector search"), ("/v1/vectors/{rest...}", "vector search"),
     ].map { (pattern: PathPattern($0.0), what: $0.1) }
 
     static let starting = HTTPFault(.unavailable, "the node's services are starting")
 
     var routes: [HTTPRoute] = []
+    /// The routes that are found by a header.
+    var dialects: [HTTPRoute] = []
     /// Services will add more routes.
     var isIncomplete = false
+
+    func dialect(of head: HTTPHead) -> HTTPRoute? {
+        dialects.first { route in
+            guard route.commonMethod == head.method, let dialect = route.dialect else {
+                return false
+            }
+            return head[dialect.header]?.hasPrefix(dialect.valueStart) == true
+        }
+    }
 
     /// Finds the most frequent requests without making any string: those whose path needs no decoding, without
     /// parameters, conditions or Kraft's own headers. Nil for all others.
@@ -57,6 +67,12 @@ struct RouteTable: Sendable {
         let methods = fitting.map(\.method).filter { $0 != "*" }
         if methods.isEmpty, let any = fitting.first { return .success(any) }
         let reserved = RouteTable.unbuilt.first { methods.isEmpty && $0.pattern.matches(path) }
+        if reserved != nil, method == "POST", path.count == 1 {
+            return .failure(
+                HTTPFault(
+                    .notImplemented, "SQS is only spoken in AWS JSON 1.0, not in its query protocol"
+                ))
+        }
         if let reserved { return .failure(.notImplemented(reserved.what)) }
         if methods.isEmpty, path.starts(with: "/v1/tokens".utf8) {
             return .failure(.notFound("this node has no tokens: see --admin-token-file"))

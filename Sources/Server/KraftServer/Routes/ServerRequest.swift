@@ -18,6 +18,8 @@ public struct ServerRequest: Sendable {
     public private(set) var isForwarded = false
     /// Whom the request's token stands for. Nil without one, and if another node has checked it.
     public internal(set) var identity: AccessIdentity?
+    /// Whether it came with TLS.
+    public internal(set) var isEncrypted = false
     /// The next node is to take the request for a client's.
     var isHandedOver = false
     /// Nil for a request that this node has made itself.
@@ -63,6 +65,17 @@ public struct ServerRequest: Sendable {
 
     /// The value of a header, by its name in lower case. The values of several are joined by commas.
     public func header(_ name: StaticString) -> String? { head?[name] }
+
+    /// All headers, in their order.
+    public var headers: [HTTPAnswer.Header] {
+        guard let head else { return [] }
+        return (0..<head.fieldCount).map {
+            .init(name: head.name(at: $0), value: head.value(at: $0))
+        }
+    }
+
+    /// The query as it was sent, without its `?`.
+    public var rawQuery: String { String((head?.target ?? "").drop { $0 != "?" }.dropFirst()) }
 
     /// What stands in the path for a name in braces, decoded. Nil if its encoding is broken.
     ///

@@ -31,6 +31,16 @@ struct MetricsText {
 
     // MARK: Parts
 
+    mutating func write(_ metric: ServiceMetric) {
+        begin(metric.name, metric.name.hasSuffix("_total") ? "counter" : "gauge", metric.help)
+        for (key, value) in metric.values {
+            let escaped = key.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing(
+                "\n", with: "\\n")
+            let number = Int64(exactly: value).map { "\($0)" } ?? "\(value)"
+            text += "\(metric.name){\(metric.label)=\"\(escaped)\"} \(number)\n"
+        }
+    }
+
     mutating func writeSecurity(_ configuration: KraftConfiguration) {
         if let source = configuration.tls?.source, let term = source.term {
             gauge(

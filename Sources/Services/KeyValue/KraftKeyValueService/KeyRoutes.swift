@@ -8,6 +8,7 @@ struct KeyRoutes: Sendable {
     let server: KraftServer
     let store: StoreKeyspace
     let loop: KeyLoop
+    var guests: [any TransactionGuest] = []
 
     private var manager: KraftMultiRaft { server.kraft }
     var sessions: SessionKeeper { loop.sessions }
@@ -17,8 +18,10 @@ struct KeyRoutes: Sendable {
         return [.range(start: scan.start, end: scan.end)]
     }
 
-    private static let transaction = Permission.write.keys(of: KeyValueService.keyspace) {
-        try TransactionBody($0.body, $0.parameters).transaction.keys.map { .one($0.bytes) }
+    private var transaction: Permission {
+        .write.requests(haveOwnRoles: false) {
+            try TransactionBody($0.body, $0.parameters, guests).accesses()
+        }
     }
 
     var routes: [HTTPRoute] {
@@ -35,12 +38,12 @@ struct KeyRoutes: Sendable {
             },
             // Text in JSON is longer than what it stands for.
             HTTPRoute(
-                "POST", "/v1/txn", needs: KeyRoutes.transaction, parameters: ["encoding"],
+                "POST", "/v1/txn", needs: transaction, parameters: ["encoding"],
                 bodyLimitBytes: 2 * Transaction.sizeLimitBytes
             ) {
                 let session = try SessionUse.read($0)
                 return try await transact(
-                    TransactionBody($0.body, $0.parameters), session, $0.timeout)
+                    TransactionBody($0.body, $0.parameters, guests), session, $0.timeout)
             },
             HTTPRoute(
                 "POST", "/v1/sessions", needs: .write.noKeys, parameters: ["ttl_ms", "brief"]
@@ -88,14 +91,11 @@ struct KeyRoutes: Sendable {
 
     private func transact(
         _ body: TransactionBody, _ session: SessionUse?, _ timeout: Duration
-    ) async throws(HTTPFault) -> HTTPAnswer {
-        let transactions = try store.get()
-        guard let session else {
-            let outcome = await transactions.carryOut(body.transaction, in: nil, timeout: timeout)
-            return try body.answer(outcome, id: .random(in: .min ... .max))
-        }
+    ) async throws -> HTTPAnswer {
+        let outcome = try await body.carryOut(
+            in: store.get(), session: session?.tag, timeout: timeout)
+        guard let session else { return try body.answer(outcome, id: .random(in: .min ... .max)) }
         let tag = session.tag
-        let outcome = await transactions.carryOut(body.transaction, in: tag, timeout: timeout)
         switch outcome {
         case .committed, .refused: sessions.used(session.token)
         // There may be no such session. Then it must not take the place of one that is kept alive.

@@ -11,6 +11,7 @@ public final class KeyValueService: KraftService {
     private let kraft: KraftMultiRaft
     private let router: Router?
     private let redis: String?
+    private let guests: [any TransactionGuest]
     private let store = StoreKeyspace()
     private let running = Mutex<(routes: KeyRoutes, redis: String?)?>(nil)
     private let started = AsyncStream<Never>.makeStream()
@@ -18,8 +19,12 @@ public final class KeyValueService: KraftService {
     /// - `router`: maps keys to groups whose state machine is a `KeyValueStore`. Nil if this node doesn't know the
     ///   routing yet: until `settle`, it asks other nodes.
     /// - `redis`: where the Redis port listens, as `host:port`; nil if there is none.
-    public init(_ kraft: KraftMultiRaft, router: Router?, redis: String? = nil) {
-        (self.kraft, self.router, self.redis) = (kraft, router, redis)
+    /// - `guests`: other services whose writes its transactions may have.
+    public init(
+        _ kraft: KraftMultiRaft, router: Router?, redis: String? = nil,
+        guests: [any TransactionGuest] = []
+    ) {
+        (self.kraft, self.router, self.redis, self.guests) = (kraft, router, redis, guests)
     }
 
     /// Whether a group holds keys of the store. Those may have any name, unless it is that of one of Kraft's own groups
@@ -49,7 +54,8 @@ public final class KeyValueService: KraftService {
         defer { started.continuation.finish() }
         if let router { try await settle(router) }
         let made = KeyRoutes(
-            server: server, store: store, loop: KeyLoop(store, SessionKeeper(server, store)))
+            server: server, store: store, loop: KeyLoop(store, SessionKeeper(server, store)),
+            guests: guests)
         var address: String?
         if let redis {
             address = try await server.listen(on: redis, named: "redis") {

@@ -118,7 +118,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
     package var isOver: Bool { stage == .over }
 
     /// The key whose group decides.
-    package var home: KeyBytes? { transaction.keys.first }
+    package var home: KeyBytes? {
+        // A caller's session is in the keyspace whose keys aren't qualified.
+        let keys = transaction.keys
+        return keys.first { !$0.isQualified } ?? keys.first
+    }
 
     // MARK: Beginning
 

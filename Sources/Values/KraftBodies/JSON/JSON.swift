@@ -8,6 +8,8 @@ public enum JSON: Sendable, Equatable {
     case string(String)
     case array([JSON])
     case object([Member])
+    /// Valid JSON that stays as it was written, with all its digits.
+    case raw(String)
 
     public struct Member: Sendable, Equatable {
         public var name: String
@@ -25,6 +27,7 @@ public enum JSON: Sendable, Equatable {
     private func write(into text: inout String) {
         switch self {
         case .null: text += "null"
+        case .raw(let json): text += json
         case .bool(let value): text += value ? "true" : "false"
         case .integer(let value): text += "\(value)"
         case .unsigned(let value): text += "\(value)"
@@ -52,6 +55,12 @@ public enum JSON: Sendable, Equatable {
 
     private static func write(_ string: String, into text: inout String) {
         text += "\""
+        defer { text += "\"" }
+        guard string.utf8.contains(where: { $0 < 0x20 || $0 == 0x22 || $0 == 0x5C || $0 >= 0x7F })
+        else {
+            text += string
+            return
+        }
         for scalar in string.unicodeScalars {
             switch scalar {
             case "\"": text += "\\\""
@@ -65,7 +74,6 @@ public enum JSON: Sendable, Equatable {
             default: text.unicodeScalars.append(scalar)
             }
         }
-        text += "\""
     }
 }
 

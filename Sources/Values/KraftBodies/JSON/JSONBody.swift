@@ -21,6 +21,10 @@ extension JSONBody {
         let json: JSON =
             bytes.isEmpty && Self.mayBeMissing
             ? .object([]) : try JSON(parsing: bytes, valueLimit: Self.valueLimit)
+        try self.init(request: json)
+    }
+
+    package init(request json: JSON) throws(KraftError) {
         self = try JSONReader(json, isSnakeCase: true, isStrict: Self.refusesOtherFields).whole()
     }
 

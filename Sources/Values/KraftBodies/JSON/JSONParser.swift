@@ -4,8 +4,11 @@ extension JSON {
     /// Reads a document in UTF-8. Throws `badRequest` if it isn't one, is nested far too deeply, or has a field twice.
     ///
     /// - `valueLimit`: throws `tooLarge` if there are more values. They need far more memory than their bytes.
-    public init(parsing bytes: [UInt8], valueLimit: Int = .max) throws(KraftError) {
-        var parser = JSONParser(rest: bytes[...], valuesLeft: valueLimit)
+    /// - `verbatim`: the values of fields with these names are only checked, and become `raw`.
+    public init(parsing bytes: [UInt8], valueLimit: Int = .max, verbatim: [String] = [])
+        throws(KraftError)
+    {
+        var parser = JSONParser(rest: bytes[...], valuesLeft: valueLimit, verbatim: verbatim)
         // Some editors begin a file with a byte order mark.
         _ = parser.skip("\u{FEFF}")
         self = try parser.value()
@@ -15,9 +18,11 @@ extension JSON {
 
 private struct JSONParser {
     private static let depthLimit = 32
+    private static let rawDepthLimit = 1_000
 
     var rest: ArraySlice<UInt8>
     var valuesLeft: Int
+    let verbatim: [String]
     /// Leads to the value that is being read: the names of fields, and places in lists.
     var path: [(name: String?, place: Int)] = []
 
@@ -34,9 +39,10 @@ private struct JSONParser {
         return rest.first.map { Unicode.Scalar($0) }
     }
 
-    mutating func skip(_ text: String) -> Bool {
-        guard rest.starts(with: text.utf8) else { return false }
-        rest.removeFirst(text.utf8.count)
+    mutating func skip(_ text: StaticString) -> Bool {
+        let bytes = UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
+        guard rest.starts(with: bytes) else { return false }
+        rest.removeFirst(bytes.count)
         return true
     }
 
@@ -81,7 +87,12 @@ private struct JSONParser {
         while try hasMore(before: "}", isFirst: members.isEmpty) {
             let name = try string()
             path.append((name, 0))
-            guard names.insert(name).inserted else {
+            // Most objects are small, and a set costs more than all else.
+            if members.count == 8 { names = Set(members.map(\.name)) }  // ordered: only for look-ups
+            guard
+                members.count < 8
+                    ? !members.contains(where: { $0.name == name }) : names.insert(name).inserted
+            else {
                 let steps = path.map { step in
                     step.name.map { ".\($0.prefix(40))" } ?? "[\(step.place)]"
                 }
@@ -89,22 +100,73 @@ private struct JSONParser {
                 throw KraftError(.badRequest, "\(field): given twice")
             }
             guard peek() == ":", skip(":") else { throw invalid }
-            members.append(.init(name: name, value: try value()))
+            members.append(.init(name: name, value: try verbatim.contains(name) ? raw() : value()))
             path.removeLast()
         }
         return .object(members)
     }
 
+    /// Unlike other values, it may have a name twice and numbers of any size, but no comma at the end of a list.
+    private mutating func raw() throws(KraftError) -> JSON {
+        _ = peek()
+        let whole = rest
+        // How each open list and object ends.
+        var ends: [Unicode.Scalar] = []
+        repeat {
+            if ends.last == "}" {
+                guard peek() == "\"", skipString(), peek() == ":", skip(":") else { throw invalid }
+            }
+            if let start = peek(), start == "[" || start == "{" {
+                guard ends.count < JSONParser.rawDepthLimit else {
+                    throw KraftError(.badRequest, "body: nested more than \(ends.count) deep")
+                }
+                rest.removeFirst()
+                ends.append(start == "[" ? "]" : "}")
+                if peek() != ends.last { continue }
+            } else {
+                guard
+                    skip("null") || skip("true") || skip("false")
+                        || (rest.first == 0x22 ? skipString() : skipNumber())
+                else { throw invalid }
+            }
+            while let end = ends.last, peek() == end {
+                rest.removeFirst()
+                ends.removeLast()
+            }
+            guard ends.isEmpty || skip(",") else { throw invalid }
+        } while !ends.isEmpty
+        guard let text = String(validating: whole[..<rest.startIndex], as: UTF8.self) else {
+            throw invalid
+        }
+        return .raw(text)
+    }
+
+    private mutating func skipString() -> Bool {
+        rest.removeFirst()
+        while true {
+            _ = takePlain()
+            if skip("\"") { return true }
+            guard skip("\\"), skip("u") ? hexDigits() != nil : escape() != nil else { return false }
+        }
+    }
+
+    /// The bytes of a string up to its end or an escape.
+    private mutating func takePlain() -> ArraySlice<UInt8> {
+        let count = rest.withUnsafeBufferPointer { bytes in
+            bytes.firstIndex { $0 < 0x20 || $0 == 0x22 || $0 == 0x5C } ?? bytes.count
+        }
+        defer { rest.removeFirst(count) }
+        return rest.prefix(count)
+    }
+
     private mutating func string() throws(KraftError) -> String {
         guard skip("\"") else { throw invalid }
-        var bytes: [UInt8] = []
+        var bytes = takePlain()
         while true {
-            let plain = rest.prefix { $0 >= 0x20 && $0 != 0x22 && $0 != 0x5C }
-            bytes += plain
-            rest.removeFirst(plain.count)
             if skip("\"") { break }
             guard skip("\\"), let scalar = escape() else { throw invalid }
             bytes += scalar.utf8
+            bytes += takePlain()
         }
         guard let text = String(validating: bytes, as: UTF8.self) else { throw invalid }
         return text
@@ -138,17 +200,20 @@ private struct JSONParser {
 
     private mutating func number() throws(KraftError) -> JSON {
         let whole = rest
-        _ = skip("-")
-        guard skip("0") || skipDigits(), !skip(".") || skipDigits() else { throw invalid }
-        if skip("e") || skip("E") {
-            _ = skip("+") || skip("-")
-            guard skipDigits() else { throw invalid }
-        }
+        guard skipNumber() else { throw invalid }
         let text = String(decoding: whole[..<rest.startIndex], as: UTF8.self)
         if let integer = Int64(text) { return .integer(integer) }
         if let unsigned = UInt64(text) { return .unsigned(unsigned) }
         guard let number = Double(text), number.isFinite else { throw invalid }
         return .number(number)
+    }
+
+    private mutating func skipNumber() -> Bool {
+        _ = skip("-")
+        guard skip("0") || skipDigits(), !skip(".") || skipDigits() else { return false }
+        guard skip("e") || skip("E") else { return true }
+        _ = skip("+") || skip("-")
+        return skipDigits()
     }
 
     private mutating func skipDigits() -> Bool {

@@ -100,6 +100,12 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         openTransactionCount = Set(locking.joined()).count  // ordered: only counted
     }
 
+    /// Lets the transactions take effect that were committed in another keyspace of the same cut.
+    package mutating func adoptDecisions<Other>(of other: BackupContents<Other>) {
+        guard files.first?.name.nonce == other.files.first?.name.nonce else { return }
+        committed.formUnion(other.committed)
+    }
+
     private func read(_ name: String) throws(KraftError) -> (BackupFile<Machine>, UInt64) {
         do {
             let next = try open(name)

@@ -1,15 +1,15 @@
 import KraftRouting
 
 /// Some keys of a part, each with the amount of data that it stands for. Tells where to divide it.
-package struct KeySample {
+public struct KeySample {
     /// About how many keys are enough.
-    package static let limit = 4_096
+    public static let limit = 4_096
 
     /// Ascending.
     private var points: [(position: [UInt8], byteCount: Int)] = []
 
     /// - `fill`: adds keys in any order. Those outside the part are ignored.
-    package init(of part: KeyPart, _ fill: (_ add: (UnsafeRawBufferPointer, Int) -> Void) -> Void) {
+    public init(of part: KeyPart, _ fill: (_ add: (UnsafeRawBufferPointer, Int) -> Void) -> Void) {
         var points = self.points
         fill { key, byteCount in
             // A key may be longer than a border.
@@ -20,7 +20,7 @@ package struct KeySample {
     }
 
     /// The median by size. Nil if everything is at one position.
-    package var middle: [UInt8]? {
+    public var middle: [UInt8]? {
         guard let first = points.first?.position else { return nil }
         let total = points.reduce(0) { $0 + $1.byteCount }
         var before = 0
@@ -33,7 +33,7 @@ package struct KeySample {
     }
 
     /// Positions with about this much data between them, ascending.
-    package func borders(every byteCount: Int) -> [[UInt8]] {
+    public func borders(every byteCount: Int) -> [[UInt8]] {
         var borders: [[UInt8]] = []
         var count = 0
         for (place, point) in points.enumerated() {

@@ -8,7 +8,15 @@ import KraftServer
 struct TransactionBody {
     private(set) var transaction = Transaction()
 
-    init(_ body: [UInt8], _ parameters: QueryParameters) throws(HTTPFault) {
+    /// For each of its steps, the place among the writes.
+    private var places: [Int] = []
+    /// The writes for other services, and their places.
+    private var visitPlaces: Set<Int> = []
+    private var visits: [(guest: any TransactionGuest, writes: [(path: String, write: JSON)])] = []
+
+    init(_ body: [UInt8], _ parameters: QueryParameters, _ guests: [any TransactionGuest] = [])
+        throws(HTTPFault)
+    {
         var isBase64 = false
         switch parameters["encoding"] {
         case nil, "text": break
@@ -31,13 +39,18 @@ struct TransactionBody {
             }
             return key
         }
-        let request = try TransactionRequest(body)
+        let request: TransactionRequest
+        do { request = try TransactionRequest(request: takeVisits(of: guests, from: body)) } catch {
+            throw HTTPFault(thrown: error)
+        }
         for (place, condition) in (request.conditions ?? []).enumerated() {
             transaction.require(
                 try key(condition.key, "conditions[\(place)]"), version: LogIndex(condition.version)
             )
         }
         for (place, write) in (request.writes ?? []).enumerated() {
+            guard !visitPlaces.contains(place) else { continue }
+            places.append(place)
             switch (write.put, write.delete, write.increment) {
             case (let put?, nil, nil):
                 let value = try bytes(put.value, "writes[\(place)].put.value")
@@ -51,7 +64,66 @@ struct TransactionBody {
             default: throw .badRequest("writes[\(place)]: must be one of put, delete and increment")
             }
         }
-        guard !transaction.isEmpty else { throw .badRequest("writes: nothing to do") }
+        guard !transaction.isEmpty || !visits.isEmpty else {
+            throw .badRequest("writes: nothing to do")
+        }
+    }
+
+    /// Returns the body with an empty object in the place of each write for a guest.
+    private mutating func takeVisits(of guests: [any TransactionGuest], from body: [UInt8])
+        throws(KraftError) -> JSON
+    {
+        let json = try JSON(
+            parsing: body, valueLimit: TransactionRequest.valueLimit,
+            verbatim: guests.flatMap(\.verbatimFields))
+        guard case .object(var members) = json,
+            let field = members.firstIndex(where: { $0.name == "writes" }),
+            case .array(var writes) = members[field].value
+        else { return json }
+        for guest in guests {
+            var own: [(path: String, write: JSON)] = []
+            for (place, write) in writes.enumerated() {
+                guard case .object(let one) = write, one.count == 1, one[0].name == guest.writeName
+                else { continue }
+                own.append(("writes[\(place)].\(guest.writeName)", one[0].value))
+                writes[place] = [:]
+                visitPlaces.insert(place)
+            }
+            if !own.isEmpty { visits.append((guest, own)) }
+        }
+        members[field].value = .array(writes)
+        return .object(members)
+    }
+
+    /// What it needs of a token.
+    func accesses() throws -> [AccessRequest] {
+        try transaction.keys.map {
+            AccessRequest(.write, .one($0.bytes), in: KeyValueService.keyspace)
+        }
+            + visits.flatMap { visit in
+                try visit.writes.map { try visit.guest.access(for: $0.write, at: $0.path) }
+            }
+    }
+
+    func carryOut(in keyspace: LoopKeyspace, session: SessionTag?, timeout: Duration) async throws
+        -> Transaction.Outcome
+    {
+        guard !visits.isEmpty else {
+            return await keyspace.carryOut(transaction, in: session, timeout: timeout)
+        }
+        guard session == nil || !transaction.isEmpty else {
+            throw HTTPFault.badRequest(
+                "Kraft-Session: the transaction must have a key, whose group remembers it")
+        }
+        let deadline = ContinuousClock.now + timeout
+        var others = SpanningTransaction(beside: keyspace)
+        var waits: [@Sendable () async -> Void] = []
+        for (guest, writes) in visits {
+            waits.append(try await guest.add(writes, to: &others, timeout: deadline - .now))
+        }
+        let outcome = await others.commit(after: transaction, in: session, timeout: deadline - .now)
+        if case .committed = outcome { for wait in waits { await wait() } }
+        return outcome
     }
 
     // MARK: Answers
@@ -71,7 +143,11 @@ struct TransactionBody {
                     : "conditions[\(place)]: the key's version is \(actual)")
             fault.version = actual
             throw fault
-        case .refused(.step(let place, let reply)):
+        case .refused(.step(let step, let reply)):
+            guard places.indices.contains(step) else {
+                throw HTTPFault(.conflict, "writes: one was refused")
+            }
+            let place = places[step]
             if case .conflict(let conflict)? = KeyValueStore.Reply(bytes: reply) {
                 throw HTTPFault(
                     .conflict, "writes[\(place)]: \(KeyRequest.words(for: conflict))")

@@ -1,8 +1,8 @@
 import COpenSSL
 
-/// What tokens need of OpenSSL.
-package enum Secrets {
-    package static func random(byteCount: Int) -> [UInt8] {
+/// What tokens and signed requests need of OpenSSL.
+public enum Cryptography {
+    public static func random(byteCount: Int) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: byteCount)
         guard RAND_bytes(&bytes, Int32(byteCount)) == 1 else {
             preconditionFailure("the system has no random numbers: \(lastOpenSSLError())")
@@ -12,9 +12,10 @@ package enum Secrets {
 
     /// Looked up once, which saves half of the time of each hash. Unsafe, but never changed.
     nonisolated(unsafe) private static let sha256 = made(EVP_MD_fetch(nil, "SHA256", nil))
+    nonisolated(unsafe) private static let md5 = EVP_MD_fetch(nil, "MD5", "-fips")
 
     /// SHA-256.
-    package static func hash(_ bytes: [UInt8]) -> [UInt8] {
+    public static func hash(_ bytes: [UInt8]) -> [UInt8] {
         var hash = [UInt8](repeating: 0, count: 32)
         guard EVP_Digest(bytes, bytes.count, &hash, nil, sha256, nil) == 1 else {
             preconditionFailure("no hash: \(lastOpenSSLError())")
@@ -22,8 +23,15 @@ package enum Secrets {
         return hash
     }
 
+    /// MD5, for protocols that have it as a checksum. Empty where the system forbids it.
+    public static func checksum(_ bytes: [UInt8]) -> [UInt8] {
+        var sum = [UInt8](repeating: 0, count: 16)
+        guard let md5, EVP_Digest(bytes, bytes.count, &sum, nil, md5, nil) == 1 else { return [] }
+        return sum
+    }
+
     /// HMAC with SHA-256.
-    package static func signature(of bytes: [UInt8], key: [UInt8]) -> [UInt8] {
+    public static func signature(of bytes: [UInt8], key: [UInt8]) -> [UInt8] {
         var code = [UInt8](repeating: 0, count: 32)
         guard HMAC(sha256, key, Int32(key.count), bytes, bytes.count, &code, nil) != nil else {
             preconditionFailure("no signature: \(lastOpenSSLError())")
@@ -32,13 +40,15 @@ package enum Secrets {
     }
 
     /// Takes the same time wherever two hashes differ.
-    package static func areEqual(_ a: [UInt8], _ b: [UInt8]) -> Bool {
+    public static func areEqual(_ a: [UInt8], _ b: [UInt8]) -> Bool {
         a.count == b.count && CRYPTO_memcmp(a, b, a.count) == 0
     }
 }
 
 extension [UInt8] {
     package var hex: String {
-        map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        let digits = Array("0123456789abcdef".utf8)
+        return String(
+            decoding: flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }, as: UTF8.self)
     }
 }

@@ -1,0 +1,234 @@
+import ArgumentParser
+import Foundation
+import KraftBodies
+import KraftHTTPClient
+
+struct QueuesCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "queue", abstract: "Enqueues, leases and inspects jobs.",
+        discussion: "Jobs and the answers to changes are printed as JSON, one a line.",
+        subcommands: [
+            List.self, Stats.self, Enqueue.self, Lease.self, Ack.self, Nack.self, Extend.self,
+            Dead.self, Redrive.self,
+            Purge.self, Delete.self, Limit.self,
+        ])
+
+    struct Target: ParsableArguments {
+        @Argument(help: "The queue's name.") var queue: String
+        @OptionGroup var options: ClientOptions
+
+        func send(
+            _ method: HTTPMethod, _ action: String, query: [(String, String)] = [],
+            _ body: JSON? = nil, wait: Int = 0
+        ) async throws -> JSON {
+            let path = "/v1/queues/\(PercentCoding.encode(queue.utf8))/\(action)"
+            var client = try options.client
+            client.extraMilliseconds = wait
+            return try await client.send(
+                method, path, query: query, body: body.map { Array($0.text.utf8) }
+            ).document
+        }
+    }
+
+    struct Receipt: ParsableArguments {
+        @Argument(help: "The job's id.") var job: String
+        @Argument(help: "The id of its lease.") var lease: String
+        @OptionGroup var options: ClientOptions
+
+        func send(_ action: String, _ more: [JSON.Member] = []) async throws {
+            let body = JSON.object(
+                [
+                    .init(name: "job_id", value: .string(job)),
+                    .init(name: "lease_id", value: .string(lease)),
+                ] + more)
+            print(
+                try await options.client.send(.post, "/v1/\(action)", body: Array(body.text.utf8))
+                    .document.text)
+        }
+    }
+
+    private static func table(of queues: [(name: String, stats: JSON)]) {
+        var table = TextTable("queue", "ready", "delayed", "in flight", "dead", "oldest (ms)")
+        for (name, stats) in queues {
+            let cells = ["ready", "delayed", "inflight", "dlq", "oldest_ms"].map {
+                stats[$0]?.text ?? "-"
+            }
+            table.add(name, cells[0], cells[1], cells[2], cells[3], cells[4])
+        }
+        for line in table.lines { print(line) }
+    }
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Lists the queues' names.")
+        @Flag(help: "Print JSON.") var json = false
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            let answer = try await options.client.send(.get, "/v1/queues").document
+            guard !json else { return print(answer.text) }
+            for case .string(let name) in answer.items("queues") { print(name) }
+        }
+    }
+
+    struct Stats: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Shows how many jobs a queue has.")
+        @OptionGroup var target: Target
+        @Flag(help: "Print JSON.") var json = false
+
+        func run() async throws {
+            let stats = try await target.send(.get, "stats")
+            if json { print(stats.text) } else { table(of: [(target.queue, stats)]) }
+        }
+    }
+
+    struct Enqueue: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Adds a job, and prints its id.")
+        @OptionGroup var target: Target
+        @Argument(help: "The payload, as JSON. By default it is read from standard input.")
+        var payload: String?
+        @Option(help: "0 to 9; 9 goes first.") var priority: Int64 = 0
+        @Option(help: "It is due after so many milliseconds.") var delayMs: Int64 = 0
+        @Option(help: "It is dead after so many deliveries.") var maxRetries: Int64 = 3
+        @Option(help: "A second job with this key isn't added.") var idempotencyKey: String?
+
+        func run() async throws {
+            let bytes =
+                try payload.map { Data($0.utf8) } ?? FileHandle.standardInput.read(
+                    upToCount: 2 << 20) ?? Data()
+            // As the only field of a body, so that it can't add others.
+            guard
+                case .object(let one)? = try? JSON(
+                    parsing: Array(#"{"payload":"#.utf8) + bytes + [0x7D], verbatim: ["payload"]),
+                one.count == 1
+            else {
+                throw ValidationError(#"payload: must be JSON; a text needs quotes: '"hello"'"#)
+            }
+            let body: JSON = [
+                "payload": one[0].value, "priority": .integer(priority),
+                "delay_ms": .integer(delayMs),
+                "max_retries": .integer(maxRetries),
+                "idempotency_key": idempotencyKey.map(JSON.string) ?? .null,
+            ]
+            if case .string(let id)? = try await target.send(.post, "enqueue", body)["job_id"] {
+                print(id)
+            }
+        }
+    }
+
+    struct Lease: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Takes due jobs.")
+        @OptionGroup var target: Target
+        @Option(help: "How many.") var maxJobs: Int64 = 1
+        @Option(help: "For how many milliseconds others don't get them.") var visibilityMs: Int64 =
+            30_000
+        @Option(help: "How many milliseconds to wait for one.") var waitMs: UInt32 = 0
+
+        func run() async throws {
+            let body: JSON = [
+                "max_jobs": .integer(maxJobs), "visibility_ms": .integer(visibilityMs),
+                "wait_ms": .integer(Int64(waitMs)),
+            ]
+            for job in try await target.send(.post, "lease", body, wait: Int(waitMs)).items("jobs")
+            { print(job.text) }
+        }
+    }
+
+    struct Ack: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Says that a job is done.")
+        @OptionGroup var receipt: Receipt
+
+        func run() async throws { try await receipt.send("ack") }
+    }
+
+    struct Nack: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Says that a try has failed.")
+        @OptionGroup var receipt: Receipt
+        @Option(help: "Why.") var reason = ""
+
+        func run() async throws {
+            try await receipt.send("nack", [.init(name: "reason", value: .string(reason))])
+        }
+    }
+
+    struct Extend: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Lets a lease end later.")
+        @OptionGroup var receipt: Receipt
+        @Option(help: "In how many milliseconds.") var visibilityMs: Int64 = 30_000
+
+        func run() async throws {
+            try await receipt.send(
+                "extend", [.init(name: "visibility_ms", value: .integer(visibilityMs))])
+        }
+    }
+
+    struct Dead: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Lists all dead jobs, with their reasons.")
+        @OptionGroup var target: Target
+
+        func run() async throws {
+            var query: [(String, String)] = []
+            while true {
+                let page = try await target.send(.get, "dead", query: query)
+                for job in page.items("jobs") { print(job.text) }
+                guard case .string(let next)? = page["next"] else { return }
+                query = [("start", next)]
+            }
+        }
+    }
+
+    struct Redrive: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Sends all dead jobs back.")
+        @OptionGroup var target: Target
+
+        func run() async throws { print(try await target.send(.post, "redrive").text) }
+    }
+
+    struct Purge: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Deletes all jobs of a queue, also leased and dead ones.")
+        @OptionGroup var target: Target
+
+        func run() async throws { print(try await target.send(.post, "purge").text) }
+    }
+
+    struct Delete: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Deletes a queue with its jobs.")
+        @OptionGroup var target: Target
+
+        func run() async throws { print(try await target.send(.delete, "").text) }
+    }
+
+    struct Limit: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "rate-limit", abstract: "Shows or sets a queue's rate limit.")
+        @OptionGroup var target: Target
+        @Option(help: "The most jobs at once.") var capacity: Int64?
+        @Option(help: "Jobs a second.") var refillRate: Double?
+        @Flag(help: "Remove the limit.") var remove = false
+
+        func run() async throws {
+            let body: JSON = [
+                "capacity": capacity.map(JSON.integer) ?? .null,
+                "refill_rate": refillRate.map(JSON.number) ?? .null,
+            ]
+            let changes = remove || capacity != nil || refillRate != nil
+            print(
+                try await target.send(changes ? .post : .get, "rate_limit", changes ? body : nil)
+                    .text)
+        }
+    }
+}
+
+extension NodeClient.Answer {
+    fileprivate var document: JSON {
+        get throws { try JSON(parsing: body, verbatim: ["payload", "headers"]) }
+    }
+}
+
+extension JSON {
+    fileprivate func items(_ name: String) -> [JSON] {
+        if case .array(let items)? = self[name] { items } else { [] }
+    }
+}

@@ -1,0 +1,3 @@
+@_exported import KraftClient
+
+@_exported import struct KraftQueueMachine.QueueShard

@@ -1,0 +1,168 @@
+import Foundation
+import KraftBodies
+import KraftQueueMachine
+
+/// A job to enqueue.
+public struct JobRequest: Hashable, Sendable {
+    /// JSON. Workers get it as it is written.
+    public private(set) var payload: String
+    /// A JSON object; nil if there are none.
+    package var headersJSON: String?
+    /// 0 to 9. Due jobs with a higher one go first.
+    public var priority = 0
+    public var delay = Duration.zero
+    /// After so many deliveries without an ack the job is dead. Up to 65,535.
+    public var maxRetries = 3
+    /// For an hour, a job with the same key isn't added again. 1 to 256 bytes.
+    public var idempotencyKey: String?
+
+    /// Throws `badRequest` if the payload can't be encoded.
+    public init(
+        _ payload: some Encodable, headers: [String: String] = [:], priority: Int = 0,
+        delay: Duration = .zero,
+        maxRetries: Int = 3, idempotencyKey: String? = nil
+    ) throws(KraftError) {
+        do {
+            self.payload = String(decoding: try JSONEncoder().encode(payload), as: UTF8.self)
+        } catch {
+            throw KraftError(.badRequest, "payload: \(error)")
+        }
+        let members = headers.sorted { $0.key < $1.key }.map {
+            JSON.Member(name: $0.key, value: .string($0.value))
+        }
+        headersJSON = members.isEmpty ? nil : JSON.object(members).text
+        (self.priority, self.delay) = (priority, delay)
+        (self.maxRetries, self.idempotencyKey) = (maxRetries, idempotencyKey)
+    }
+
+    package init(validJSON: String) { payload = validJSON }
+
+    /// Throws `badRequest` or `tooLarge`.
+    ///
+    /// - `path`: stands before the name of a field in an error.
+    package func checked(at path: @autoclosure () -> String) throws(KraftError) -> NewJob {
+        func require(_ holds: Bool, _ words: @autoclosure () -> String) throws(KraftError) {
+            guard holds else { throw KraftError(.badRequest, path() + words()) }
+        }
+        try require((0...9).contains(priority), "priority: must be from 0 to 9")
+        try require((0...65_535).contains(maxRetries), "max_retries: must be from 0 to 65535")
+        try require(
+            delay >= .zero && delay <= .milliseconds(NewJob.timeLimitMilliseconds),
+            "delay_ms: must be from 0 to ten years")
+        try require(
+            (1...256).contains(idempotencyKey?.utf8.count ?? 1),
+            "idempotency_key: must be 1 to 256 bytes")
+        let size = payload.utf8.count + (headersJSON?.utf8.count ?? 0)
+        guard size <= JobContent.sizeLimitBytes else {
+            throw KraftError(
+                .tooLarge,
+                "\(path())payload: over \(JobContent.sizeLimitBytes) bytes with its headers")
+        }
+        var job = NewJob(content: JobContent(json: payload, headers: headersJSON).bytes)
+        (job.priority, job.deliveryLimit, job.sizeBytes) = (
+            UInt8(priority), UInt16(maxRetries), UInt32(size)
+        )
+        job.delayMilliseconds = delay == .zero ? nil : delay.wholeMilliseconds
+        job.key = idempotencyKey.map(JobKey.init)
+        return job
+    }
+}
+
+/// A job that was leased, or is dead.
+public struct Job: Hashable, Sendable {
+    public let id: String
+    public let queue: String
+    /// JSON.
+    public let payload: String
+    package let headersJSON: String
+    public let priority: Int
+    /// How many of its deliveries have ended without an ack.
+    public let tries: Int
+    /// Names this delivery. Empty for a dead job.
+    public let leaseID: String
+    /// Why a dead job's last try has failed.
+    public let reason: String?
+
+    /// Those whose values are texts.
+    public var headers: [String: String] {
+        guard case .object(let members)? = try? JSON(parsing: Array(headersJSON.utf8)) else {
+            return [:]
+        }
+        return members.reduce(into: [:]) {
+            if case .string(let text) = $1.value { $0[$1.name] = text }
+        }
+    }
+
+    public func decode<Payload: Decodable>(_: Payload.Type = Payload.self) throws -> Payload {
+        try JSONDecoder().decode(Payload.self, from: Data(payload.utf8))
+    }
+}
+
+extension Job {
+    init(_ delivery: Delivery, in queue: String) {
+        let (job, content) = (delivery.job, JobContent(delivery.job.content))
+        let isLeased = job.state == .leased
+        self.init(
+            id: JobReceipt.id(of: delivery.id, in: queue), queue: queue, payload: content.json,
+            headersJSON: content.headers, priority: Int(job.priority),
+            tries: Int(job.deliveries) - (isLeased ? 1 : 0),
+            leaseID: isLeased ? String(job.lease, radix: 16) : "",
+            reason: isLeased ? nil : String(decoding: job.reason, as: UTF8.self))
+    }
+}
+
+/// A worker's word on one delivery.
+package struct JobReceipt: Sendable {
+    package var jobID: String
+    package var leaseID: String
+    package var verdict: Settlement.Verdict
+
+    package init(jobID: String, leaseID: String, _ verdict: Settlement.Verdict) {
+        (self.jobID, self.leaseID, self.verdict) = (jobID, leaseID, verdict)
+    }
+
+    /// An ack has nothing else that says where its job is.
+    static func id(of number: UInt64, in queue: String) -> String { "\(queue):\(number)" }
+
+    /// Nil if no job can have the id.
+    package static func parts(of id: String) -> (queue: String, number: UInt64)? {
+        guard let colon = id.utf8.lastIndex(of: UInt8(ascii: ":")),
+            case let queue = String(id[..<colon]),
+            QueueCommand.isName(queue), let number = UInt64(id[colon...].dropFirst())
+        else { return nil }
+        return (queue, number)
+    }
+}
+
+/// How many jobs a queue has.
+public struct QueueStats: Hashable, Sendable {
+    /// All that wait, delayed ones too.
+    public var ready: Int
+    public var delayed: Int
+    public var leased: Int
+    public var dead: Int
+    /// How long the job that has been due longest has waited.
+    public var oldest: Duration
+}
+
+extension QueueStats {
+    package init(_ status: QueueStatus) {
+        let counts = status.counts
+        self.init(
+            ready: counts[.ready] + counts[.held] + counts[.delayed], delayed: counts[.delayed],
+            leased: counts[.leased], dead: counts[.dead] + counts[.leaving],
+            oldest: .milliseconds(status.oldestMilliseconds))
+    }
+}
+
+/// A token bucket: each enqueued job takes a token.
+public struct RateLimit: Hashable, Sendable {
+    /// The most tokens, and so the largest batch.
+    public var capacity: Int
+    /// Tokens a second.
+    public var refillRate: Double
+
+    public init(capacity: Int, refillRate: Double) {
+        (self.capacity, self.refillRate) = (capacity, refillRate)
+    }
+}

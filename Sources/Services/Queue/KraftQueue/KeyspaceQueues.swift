@@ -1,0 +1,271 @@
+import KraftKeyspaces
+import KraftQueueMachine
+
+/// The queues in a keyspace. Each method that takes a timeout needs no more than that, beside a wait.
+package final class KeyspaceQueues: Sendable {
+    package let keyspace: Keyspace<QueueShard>
+    let waiters = Waiters()
+
+    package init(_ keyspace: Keyspace<QueueShard>) { self.keyspace = keyspace }
+
+    /// Throws if the command is refused, unless that is because something has `changed`.
+    @discardableResult
+    package func propose(_ action: QueueCommand.Action, to queue: String, _ timeout: Duration)
+        async throws(KraftError) -> QueueReply
+    {
+        let reply = try await keyspace.propose(QueueCommand(queue, action), timeout: timeout)
+        if case .refused(let refusal) = reply, refusal != .changed {
+            throw KraftError(refusal, queue)
+        }
+        return reply
+    }
+
+    /// Nil if there is no such queue.
+    package func status(of queue: String, _ timeout: Duration) async throws(KraftError)
+        -> QueueStatus?
+    {
+        guard case .queues(let found) = try await keyspace.read(.status(queue), timeout: timeout)
+        else { return nil }
+        return found.first
+    }
+
+    package func existing(_ queue: String, _ timeout: Duration) async throws(KraftError)
+        -> QueueStatus
+    {
+        guard let status = try await status(of: queue, timeout) else {
+            throw KraftError(.noQueue, queue)
+        }
+        return status
+    }
+
+    /// The queues from a name on, sorted, until `takes` returns false.
+    package func visit(
+        from start: String = "", _ consistency: ReadConsistency = .linearizable,
+        _ timeout: Duration,
+        _ takes: (QueueStatus) -> Bool
+    ) async throws(KraftError) {
+        let (deadline, pageSize) = (ContinuousClock.now + timeout, 1_000)
+        var start = start
+        while true {
+            let answers = try await keyspace.readAll(
+                .list(from: start, limit: pageSize, hasNotes: false), consistency,
+                timeout: deadline.timeLeft)
+            let pages = answers.map {
+                if case .queues(let found) = $0 { found } else { [QueueStatus]() }
+            }
+            // Behind the end of a full page, that group may have further ones.
+            let last = pages.filter { $0.count == pageSize }.compactMap(\.last?.name).min()
+            for status in pages.joined().sorted(by: { $0.name < $1.name })
+            where status.name <= last ?? status.name {
+                guard takes(status) else { return }
+            }
+            guard let last else { return }
+            start = last + " "
+        }
+    }
+
+    /// Changes the settings, and repeats that if others have changed them meanwhile.
+    ///
+    /// - `change`: gets nil if there is no such queue. Returns nil to change nothing.
+    package func configure(
+        _ queue: String, _ timeout: Duration, _ change: (QueueSettings?) throws -> QueueSettings?
+    ) async throws {
+        let deadline = ContinuousClock.now + timeout
+        while true {
+            let status = try await status(of: queue, deadline.timeLeft)
+            guard let settings = try change(status?.settings) else { return }
+            let action = QueueCommand.Action.configure(settings, version: status?.version ?? 0)
+            guard try await propose(action, to: queue, deadline.timeLeft) != .done else { return }
+        }
+    }
+
+    package func settle(
+        _ settlements: [Settlement], in queue: String, isAtomic: Bool, _ timeout: Duration
+    ) async throws(KraftError) -> [Settlement.Outcome] {
+        guard
+            case .settled(let outcomes) = try await propose(
+                .settle(settlements, isAtomic: isAtomic), to: queue, timeout)
+        else { throw .unexpectedReply }
+        return outcomes
+    }
+}
+
+extension KeyspaceQueues: QueueBackend {
+    func enqueue(_ jobs: [JobRequest], to queue: String, _ timeout: Duration)
+        async throws(KraftError) -> [String]
+    {
+        let new = try jobs.indices.map { place throws(KraftError) in
+            try jobs[place].checked(at: jobs.count == 1 ? "" : "jobs[\(place)].")
+        }
+        guard new.reduce(0, { $0 + Int($1.sizeBytes) }) <= JobContent.sizeLimitBytes else {
+            throw KraftError(.tooLarge, "jobs: over \(JobContent.sizeLimitBytes) bytes together")
+        }
+        guard
+            case .enqueued(let admissions) = try await propose(
+                .enqueue(new, creates: true), to: queue, timeout)
+        else { throw .unexpectedReply }
+        return try admissions.map { admission throws(KraftError) in
+            if case .id(let id) = admission { return JobReceipt.id(of: id, in: queue) }
+            throw admission == .tooLarge
+                ? KraftError(.tooLarge, "payload: over the MaximumMessageSize of \(queue)")
+                : KraftError(.badRequest, "idempotency_key: missing; \(queue) is a FIFO queue")
+        }
+    }
+
+    func lease(
+        from queue: String, count: Int, visibility: Duration, wait: Duration, _ timeout: Duration
+    ) async throws(KraftError) -> [Job] {
+        let request = LeaseRequest(
+            count: count, visibilityMilliseconds: visibility.wholeMilliseconds, nonce: 0)
+        return try await lease(request, from: queue, wait: wait, mustExist: false, timeout).map {
+            Job($0, in: queue)
+        }
+    }
+
+    func settle(_ receipts: [JobReceipt], _ timeout: Duration) async throws(KraftError) {
+        var parts: [String: [(place: Int, settlement: Settlement)]] = [:]
+        func failure(_ outcome: Settlement.Outcome, at place: Int) -> KraftError {
+            KraftError(outcome, path: receipts.count == 1 ? "" : "jobs[\(place)].")
+        }
+        for (place, receipt) in receipts.enumerated() {
+            guard let (queue, id) = JobReceipt.parts(of: receipt.jobID) else {
+                throw failure(.unknown, at: place)
+            }
+            let lease = UInt64(receipt.leaseID, radix: 16) ?? 0
+            parts[queue, default: []].append(
+                (place, Settlement(job: id, lease: lease, receipt.verdict)))
+        }
+        let deadline = ContinuousClock.now + timeout
+        func check(_ outcomes: [Settlement.Outcome], of queue: String) throws(KraftError) {
+            guard let first = outcomes.firstIndex(where: { $0 != .done }) else { return }
+            throw failure(outcomes[first], at: parts[queue]?[first].place ?? 0)
+        }
+        // Only one queue's jobs change together. So look at all first.
+        for (queue, part) in parts where parts.count > 1 {
+            let answer = try await keyspace.read(
+                .outcomes(queue, part.map(\.settlement)), timeout: deadline.timeLeft)
+            guard case .outcomes(let outcomes) = answer else { throw KraftError(.noQueue, queue) }
+            try check(outcomes, of: queue)
+        }
+        for (doneCount, (queue, part)) in parts.enumerated() {
+            do throws(KraftError) {
+                try check(
+                    try await settle(
+                        part.map(\.settlement), in: queue, isAtomic: true, deadline.timeLeft),
+                    of: queue)
+            } catch {
+                throw doneCount == 0
+                    ? error
+                    : KraftError(.outcomeUnknown, "only some jobs are done: \(error.message)")
+            }
+        }
+    }
+
+    func names(_ timeout: Duration) async throws(KraftError) -> [String] {
+        var names: [String] = []
+        try await visit(.linearizable, timeout) {
+            names.append($0.name)
+            return true
+        }
+        return names
+    }
+
+    func stats(of queue: String, _ timeout: Duration) async throws(KraftError) -> QueueStats {
+        QueueStats(try await existing(queue, timeout))
+    }
+
+    func dead(
+        in queue: String, from start: String?, limit: Int, _ timeout: Duration
+    ) async throws(KraftError) -> (jobs: [Job], next: String?) {
+        guard let first = JobReceipt.parts(of: start ?? "\(queue):0"), first.queue == queue else {
+            throw KraftError(.badRequest, "start: must be the id of a job of this queue")
+        }
+        func read(from id: UInt64, limit: Int) async throws(KraftError) -> [Delivery] {
+            let answer = try await keyspace.read(
+                .failed(queue, isLeaving: false, from: id, limit: limit), timeout: timeout / 2)
+            guard case .jobs(let jobs) = answer else { throw KraftError(.noQueue, queue) }
+            return jobs
+        }
+        let jobs = try await read(from: first.number, limit: limit)
+        guard let last = jobs.last else { return ([], nil) }
+        let next = try await read(from: last.id + 1, limit: 1).first
+        return (jobs.map { Job($0, in: queue) }, next.map { JobReceipt.id(of: $0.id, in: queue) })
+    }
+
+    func redrive(_ queue: String, _ timeout: Duration) async throws(KraftError) -> Int {
+        let (deadline, status) = (ContinuousClock.now + timeout, try await existing(queue, timeout))
+        var total = 0
+        // Jobs that die again meanwhile must not keep this going.
+        while total < status.counts[.dead] {
+            do throws(KraftError) {
+                guard
+                    case .moved(let count) = try await propose(
+                        .redrive(upTo: status.nextID), to: queue, deadline.timeLeft),
+                    count > 0
+                else { break }
+                total += count
+            } catch {
+                throw total == 0
+                    ? error
+                    : KraftError(.outcomeUnknown, "\(total) jobs are back, then: \(error.message)")
+            }
+        }
+        return total
+    }
+
+    func clear(_ queue: String, deletes: Bool, _ timeout: Duration) async throws(KraftError) {
+        try await propose(deletes ? .delete : .purge, to: queue, timeout)
+    }
+
+    func rateLimit(of queue: String, _ timeout: Duration) async throws(KraftError) -> RateLimit? {
+        try await existing(queue, timeout).settings.rateLimit.map {
+            RateLimit(capacity: Int($0.capacity), refillRate: Double($0.refillRate) / 1e6)
+        }
+    }
+
+    func setRateLimit(of queue: String, to limit: RateLimit?, _ timeout: Duration)
+        async throws(KraftError)
+    {
+        do {
+            try await configure(queue, timeout) { old in
+                var settings = old ?? QueueSettings()
+                settings.rateLimit = limit.map {
+                    .init(
+                        capacity: UInt64($0.capacity),
+                        refillRate: UInt64(($0.refillRate * 1e6).rounded(.up)))
+                }
+                return settings
+            }
+        } catch {
+            throw error as? KraftError ?? .unexpectedReply
+        }
+    }
+}
+
+extension KraftError {
+    package static let unexpectedReply = KraftError(
+        .outcomeUnknown, "the queue's reply can't be understood")
+
+    package init(_ refusal: QueueRefusal, _ queue: String) {
+        switch refusal {
+        case .noQueue: self.init(.notFound, "there is no queue \(queue)")
+        case .full: self.init(.overloaded, "the queue \(queue) is full: ack or purge its jobs")
+        case .overRate:
+            self.init(.overloaded, "the rate limit of \(queue) has too few tokens for these jobs")
+        case .tooManyQueues:
+            self.init(
+                .conflict, "the group of \(queue) has too many queues: split it, or delete some")
+        case .changed: self.init(.conflict, "the queue \(queue) has changed")
+        }
+    }
+
+    fileprivate init(_ outcome: Settlement.Outcome, path: String) {
+        switch outcome {
+        case .done, .unknown: self.init(.notFound, "\(path)job_id: there is no such job")
+        case .gone: self.init(.notFound, "\(path)job_id: the job has been acked or deleted")
+        case .otherLease:
+            self.init(.conflict, "\(path)lease_id: isn't that of the job's last delivery")
+        case .notLeased: self.init(.conflict, "\(path)lease_id: the lease has ended")
+        }
+    }
+}

@@ -1,0 +1,222 @@
+import KraftHTTPClient
+import KraftKeyspaces
+import KraftQueueMachine
+
+/// What `TaskQueues` needs of a cluster. All arguments have been checked.
+protocol QueueBackend: Sendable {
+    func enqueue(_ jobs: [JobRequest], to queue: String, _ timeout: Duration)
+        async throws(KraftError) -> [String]
+    func lease(
+        from queue: String, count: Int, visibility: Duration, wait: Duration, _ timeout: Duration
+    ) async throws(KraftError) -> [Job]
+    /// All have the same kind of verdict.
+    func settle(_ receipts: [JobReceipt], _ timeout: Duration) async throws(KraftError)
+    func names(_ timeout: Duration) async throws(KraftError) -> [String]
+    func stats(of queue: String, _ timeout: Duration) async throws(KraftError) -> QueueStats
+    func dead(
+        in queue: String, from start: String?, limit: Int, _ timeout: Duration
+    ) async throws(KraftError) -> (jobs: [Job], next: String?)
+    func redrive(_ queue: String, _ timeout: Duration) async throws(KraftError) -> Int
+    func clear(_ queue: String, deletes: Bool, _ timeout: Duration) async throws(KraftError)
+    func rateLimit(of queue: String, _ timeout: Duration) async throws(KraftError) -> RateLimit?
+    func setRateLimit(of queue: String, to limit: RateLimit?, _ timeout: Duration)
+        async throws(KraftError)
+}
+
+/// The task queues of a cluster. Each job is delivered at least once.
+///
+/// ```swift
+/// let queues = try TaskQueues(nodes: ["127.0.0.1:8001", "127.0.0.1:8002"])
+/// try await queues.enqueue(JobRequest(["to": "ada"]), to: "mail")
+/// for try await job in queues.jobs(from: "mail") {
+///     print(job.payload)
+///     try await job.ack()
+/// }
+/// ```
+///
+/// Calls about a queue that doesn't exist throw `notFound`, except those that say otherwise.
+public struct TaskQueues: Sendable {
+    /// The name of their keyspace.
+    public static let keyspace = "kraft-queues"
+    /// How that begins.
+    public static let division = KeyDivision.hash(groups: 8)
+
+    static let visibilityLimit = Duration.seconds(12 * 3_600)
+    static let waitLimit = Duration.seconds(300)
+
+    /// How long each call may take, beside the wait of a lease.
+    public var timeout: Duration
+    private let backend: any QueueBackend
+
+    /// For a program outside a cluster of `kraft-node`s. Connects to nothing yet.
+    ///
+    /// - `nodes`: their HTTP addresses, as `host:port`. It goes on to the next if one fails.
+    ///
+    /// Throws `configuration` for something that isn't an address.
+    public init(
+        nodes: [String], tls: TLSCertificates? = nil, token: String? = nil,
+        timeout: Duration = .seconds(5)
+    ) throws(KraftError) {
+        backend = HTTPQueues(nodes: try HTTPNodes(nodes, ClientCredentials(tls: tls, token: token)))
+        self.timeout = timeout
+    }
+
+    /// For a program that has opened the keyspace: on a node, or with a `KraftClient`.
+    public init(_ keyspace: Keyspace<QueueShard>, timeout: Duration = .seconds(5)) {
+        self.init(KeyspaceQueues(keyspace), timeout: timeout)
+    }
+
+    package init(_ queues: KeyspaceQueues, timeout: Duration) {
+        (backend, self.timeout) = (queues, timeout)
+    }
+
+    private func name(_ queue: String) throws(KraftError) -> String { try TaskQueues.name(queue) }
+
+    package static func name(_ queue: String) throws(KraftError) -> String {
+        guard QueueCommand.isName(queue) else {
+            throw KraftError(.badRequest, "queue: a name is 1 to 80 of A-Z a-z 0-9 _ - .")
+        }
+        return queue
+    }
+
+    private func require(_ holds: Bool, _ message: @autoclosure () -> String) throws(KraftError) {
+        guard holds else { throw KraftError(.badRequest, message()) }
+    }
+
+    // MARK: Enqueueing
+
+    /// Returns the job's id. The first job makes its queue. Throws `overloaded` if the queue is full or over its rate.
+    @discardableResult
+    public func enqueue(_ job: JobRequest, to queue: String) async throws(KraftError) -> String {
+        try await enqueue([job], to: queue)[0]
+    }
+
+    /// Enqueues all jobs or none: up to 1,000, with 1 MiB together.
+    @discardableResult
+    public func enqueue(_ jobs: [JobRequest], to queue: String) async throws(KraftError) -> [String]
+    {
+        try require(
+            (1...QueueCommand.batchLimit).contains(jobs.count),
+            "jobs: must be 1 to \(QueueCommand.batchLimit)")
+        return try await backend.enqueue(jobs, to: name(queue), timeout)
+    }
+
+    // MARK: Working
+
+    /// Takes due jobs. Others don't get them for the time of `visibility`, up to 12 hours.
+    ///
+    /// - `wait`: how long to wait for the first one, up to five minutes, also if the queue doesn't exist yet. A cancelled
+    ///   task takes none.
+    public func lease(
+        from queue: String, count: Int = 1, visibility: Duration = .seconds(30),
+        wait: Duration = .zero
+    ) async throws(KraftError) -> [Job] {
+        try require(
+            (1...QueueCommand.batchLimit).contains(count),
+            "max_jobs: must be from 1 to \(QueueCommand.batchLimit)")
+        try require(
+            wait >= .zero && wait <= TaskQueues.waitLimit, "wait_ms: must be from 0 to five minutes"
+        )
+        try TaskQueues.check(visibility: visibility)
+        return try await backend.lease(
+            from: name(queue), count: count, visibility: visibility, wait: wait, timeout)
+    }
+
+    package static func check(visibility: Duration) throws(KraftError) {
+        guard visibility >= .zero, visibility <= visibilityLimit else {
+            throw KraftError(.badRequest, "visibility_ms: must be from 0 to 12 hours")
+        }
+    }
+
+    /// The jobs are done. Throws `conflict`, and acks none, if one has been delivered again since. A second ack does no harm.
+    public func ack(_ jobs: [Job]) async throws(KraftError) { try await settle(jobs, .ack) }
+
+    /// The try has failed. Each job comes back after a backoff, or is dead.
+    public func nack(_ jobs: [Job], reason: String = "") async throws(KraftError) {
+        try await settle(jobs, TaskQueues.nack(reason))
+    }
+
+    /// A long reason is cut, since the worker has failed already.
+    package static func nack(_ reason: String) -> Settlement.Verdict {
+        .nack(reason: Array(reason.utf8.prefix(Settlement.reasonLimitBytes)))
+    }
+
+    /// The leases end so long from now.
+    public func extend(_ jobs: [Job], by visibility: Duration) async throws(KraftError) {
+        try TaskQueues.check(visibility: visibility)
+        try await settle(jobs, .extend(milliseconds: visibility.wholeMilliseconds))
+    }
+
+    private func settle(_ jobs: [Job], _ verdict: Settlement.Verdict) async throws(KraftError) {
+        guard !jobs.isEmpty else { return }
+        try await settle(jobs.map { JobReceipt(jobID: $0.id, leaseID: $0.leaseID, verdict) })
+    }
+
+    package func settle(_ receipts: [JobReceipt]) async throws(KraftError) {
+        try require(
+            (1...QueueCommand.batchLimit).contains(receipts.count),
+            "jobs: must be 1 to \(QueueCommand.batchLimit)")
+        try await backend.settle(receipts, timeout)
+    }
+
+    // MARK: Managing
+
+    /// Sorted.
+    public func names() async throws(KraftError) -> [String] { try await backend.names(timeout) }
+
+    public func stats(of queue: String) async throws(KraftError) -> QueueStats {
+        try await backend.stats(of: name(queue), timeout)
+    }
+
+    /// Dead jobs, the oldest first. To go on, pass `next` as `start`; it is nil at the end.
+    public func deadJobs(
+        in queue: String, from start: String? = nil, limit: Int = 100
+    ) async throws(KraftError) -> (jobs: [Job], next: String?) {
+        try require(
+            (1...QueueCommand.batchLimit).contains(limit),
+            "limit: must be from 1 to \(QueueCommand.batchLimit)")
+        return try await backend.dead(in: name(queue), from: start, limit: limit, timeout)
+    }
+
+    /// Sends all dead jobs back, with all their tries. Returns how many.
+    @discardableResult
+    public func redrive(_ queue: String) async throws(KraftError) -> Int {
+        try await backend.redrive(name(queue), timeout)
+    }
+
+    /// Deletes all its jobs: waiting, leased and dead ones.
+    public func purge(_ queue: String) async throws(KraftError) {
+        try await backend.clear(name(queue), deletes: false, timeout)
+    }
+
+    public func delete(_ queue: String) async throws(KraftError) {
+        try await backend.clear(name(queue), deletes: true, timeout)
+    }
+
+    public func rateLimit(of queue: String) async throws(KraftError) -> RateLimit? {
+        try await backend.rateLimit(of: name(queue), timeout)
+    }
+
+    /// Makes the queue if it doesn't exist. Nil removes the limit.
+    public func setRateLimit(of queue: String, to limit: RateLimit?) async throws(KraftError) {
+        let most = Int(QueueSettings.RateLimit.limit)
+        try require(
+            (1...most).contains(limit?.capacity ?? 1), "capacity: must be from 1 to \(most)")
+        try require(
+            (0...Double(most)).contains(limit?.refillRate ?? 0),
+            "refill_rate: must be from 0 to \(most)")
+        try await backend.setRateLimit(of: name(queue), to: limit, timeout)
+    }
+}
+
+extension SpanningTransaction {
+    /// The job exists if and only if the transaction commits; workers see it a moment later. Neither the queue's size nor
+    /// its rate limit refuses it.
+    public mutating func enqueue(
+        _ job: JobRequest, to queue: String, in keyspace: Keyspace<QueueShard>
+    ) throws(KraftError) {
+        let arrival = QueueCommand.Action.arrive(
+            .random(in: .min ... .max), [try job.checked(at: "")])
+        add(QueueCommand(try TaskQueues.name(queue), arrival), to: keyspace)
+    }
+}

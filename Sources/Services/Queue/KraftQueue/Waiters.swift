@@ -1,0 +1,98 @@
+import Synchronization
+
+/// Lines up the leases that wait for a queue. Only the first one watches the queue, and it wakes as many as there are jobs.
+final class Waiters: Sendable {
+    enum Turn {
+        /// Call `handOver` when the lease has ended.
+        case watch
+        case lease
+        /// The time is up, or the task was cancelled.
+        case none
+    }
+
+    /// `@unchecked Sendable`: `turn` is only used under the lock.
+    private final class Waiter: @unchecked Sendable {
+        let count: Int
+        let sleep: Task<Void, Never>
+        var turn: Turn?
+
+        init(count: Int, end: ContinuousClock.Instant) {
+            (self.count, sleep) = (count, Task { try? await Task.sleep(until: end) })
+        }
+
+        func wake(_ turn: Turn) {
+            self.turn = turn
+            sleep.cancel()
+        }
+    }
+
+    /// How long a queue is believed to have the jobs that a lease has left in it.
+    private static let creditTime = Duration.milliseconds(20)
+    private static let creditLimit = 1_024
+
+    /// A queue has a line, perhaps an empty one, while somebody watches it.
+    private let lines = Mutex([String: [Waiter]]())
+    private let credits = Mutex([String: (count: Int, end: ContinuousClock.Instant)]())
+
+    /// - `count`: how many jobs it wants.
+    func wait(for queue: String, count: Int, until end: ContinuousClock.Instant) async -> Turn {
+        let waiter = lines.withLock { lines -> Waiter? in
+            let waiter = lines[queue] == nil ? nil : Waiter(count: count, end: end)
+            lines[queue, default: []] += waiter.map { [$0] } ?? []
+            return waiter
+        }
+        guard let waiter else { return .watch }
+        await withTaskCancellationHandler {
+            await waiter.sleep.value
+        } onCancel: {
+            waiter.sleep.cancel()
+        }
+        return lines.withLock { lines in
+            if waiter.turn == nil { lines[queue]?.removeAll { $0 === waiter } }
+            return waiter.turn ?? .none
+        }
+    }
+
+    func wake(_ queue: String, jobCount: Int) {
+        lines.withLock { lines in
+            var (rest, woken) = (jobCount, 0)
+            for waiter in lines[queue] ?? [] {
+                guard rest > 0 else { break }
+                waiter.wake(.lease)
+                (rest, woken) = (rest - waiter.count, woken + 1)
+            }
+            lines[queue]?.removeFirst(woken)
+        }
+    }
+
+    func handOver(_ queue: String) {
+        lines.withLock { lines in
+            guard lines[queue]?.isEmpty == false else {
+                lines[queue] = nil
+                return
+            }
+            lines[queue]?.removeFirst().wake(.watch)
+        }
+    }
+
+    // MARK: Busy queues
+
+    /// A lease has left so many jobs.
+    func setCredit(of queue: String, to count: Int) {
+        credits.withLock { credits in
+            if credits.count >= Waiters.creditLimit { credits = [:] }
+            credits[queue] = count > 0 ? (count, .now + Waiters.creditTime) : nil
+        }
+    }
+
+    /// Whether a lease will probably find a job, so that it needn't look first.
+    func takeCredit(of queue: String, count: Int) -> Bool {
+        credits.withLock { credits in
+            guard let credit = credits.removeValue(forKey: queue), credit.end > .now else {
+                return false
+            }
+            if credit.count > count { credits[queue] = (credit.count - count, credit.end) }
+            return true
+        }
+    }
+}

@@ -1,0 +1,116 @@
+/// The jobs of a queue by their ids, and the orders in which they are needed. Each order follows from the jobs alone.
+struct JobTable: Sendable {
+    private typealias Order = Pages<Pair<UInt64, UInt64>, Void>
+
+    private static let priorityShift: UInt64 = 56
+
+    private(set) var jobs = Pages<UInt64, StoredJob>()
+    /// Each order ends with the id. Ready jobs by priority and due time; delayed and leased ones by the end of that.
+    private var ready = Order()
+    private var timers = Order()
+    /// By group: those that are held, and those that hold them.
+    private var held = Order()
+    private var holding = Order()
+    /// By state.
+    private var failed = Order()
+    private(set) var counts = JobCounts()
+    private(set) var sizeBytes = 0
+    private(set) var digest: UInt64 = 0
+
+    // MARK: Finding
+
+    var nextReady: UInt64? { ready.first?.key.second }
+    var nextTimer: (end: UInt64, id: UInt64)? { timers.first.map { ($0.key.first, $0.key.second) } }
+
+    func nextHeld(in group: UInt64) -> UInt64? {
+        held.first(from: Pair(group, 0)).flatMap { $0.key.first == group ? $0.key.second : nil }
+    }
+
+    /// Whether a job of the group is ready, delayed or leased.
+    func isBlocked(_ group: UInt64) -> Bool {
+        holding.first(from: Pair(group, 0))?.key.first == group
+    }
+
+    /// The earliest due time of all ready jobs.
+    var earliestDue: UInt64? {
+        (0...UInt64(NewJob.highestPriority)).compactMap { lane in
+            ready.first(from: Pair(lane << JobTable.priorityShift, 0)).map {
+                $0.key.first & (1 << JobTable.priorityShift - 1)
+            }
+        }.min()
+    }
+
+    /// The ids of dead or of leaving jobs, ascending.
+    func ids(in state: StoredJob.State, from start: UInt64 = 0, limit: Int) -> [UInt64] {
+        let mark = UInt64(state.rawValue)
+        return failed.entries(from: Pair(mark, start)).prefix(limit).filter { $0.key.first == mark }
+            .map(\.key.second)
+    }
+
+    // MARK: Changing
+
+    mutating func insert(_ job: StoredJob, as id: UInt64) {
+        jobs.insert(job, for: id)
+        note(job, id, isAdded: true)
+        digest &+= mix(id, job.content.stableHash)
+    }
+
+    @discardableResult
+    mutating func remove(_ id: UInt64) -> StoredJob? {
+        guard let job = jobs.remove(id) else { return nil }
+        note(job, id, isAdded: false)
+        digest &-= mix(id, job.content.stableHash)
+        return job
+    }
+
+    /// Returns the changed job, which must exist. Its content must stay.
+    @discardableResult
+    mutating func change(_ id: UInt64, _ body: (inout StoredJob) -> Void) -> StoredJob {
+        let both = jobs.change(id) { job in
+            let old = job
+            body(&job)
+            return (old, job)
+        }
+        guard let (old, new) = both else {
+            preconditionFailure("job \(id) is in an order, but not in its queue")
+        }
+        note(old, id, isAdded: false)
+        note(new, id, isAdded: true)
+        return new
+    }
+
+    private mutating func note(_ job: StoredJob, _ id: UInt64, isAdded: Bool) {
+        func list(_ order: inout Order, _ rank: UInt64) {
+            if isAdded {
+                order.insert((), for: Pair(rank, id))
+            } else {
+                order.remove(Pair(rank, id))
+            }
+        }
+        let sign = isAdded ? 1 : -1
+        counts[job.state] += sign
+        sizeBytes += sign * job.sizeBytes
+        digest &+= job.stateHash(id) &* UInt64(truncatingIfNeeded: sign)
+        switch job.state {
+        case .ready:
+            let lane = UInt64(NewJob.highestPriority - job.priority)
+            list(&ready, lane << JobTable.priorityShift | job.due)
+        case .delayed, .leased: list(&timers, job.due)
+        case .held: return list(&held, job.group)
+        case .dead, .leaving: return list(&failed, UInt64(job.state.rawValue))
+        }
+        if job.group != 0 { list(&holding, job.group) }
+    }
+}
+
+/// How many jobs a queue has in each state.
+public struct JobCounts: Hashable, Codable, Sendable {
+    private var counts = StoredJob.State.allCases.map { _ in 0 }
+
+    public init() {}
+
+    public subscript(state: StoredJob.State) -> Int {
+        get { counts.indices.contains(Int(state.rawValue)) ? counts[Int(state.rawValue)] : 0 }
+        set { counts[Int(state.rawValue)] = newValue }
+    }
+}

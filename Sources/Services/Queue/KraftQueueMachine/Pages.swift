@@ -1,0 +1,121 @@
+/// Values in the order of their keys, stored in place. A copy costs nothing; each page is copied when it is first written.
+///
+/// Unlike `Records`, it needs no object for each entry, and doesn't encode a value when it changes.
+struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
+    typealias Entry = (key: Key, value: Value)
+
+    private static var limit: Int { 128 }
+
+    /// Ascending; none is empty. Equal entries may be divided differently, so no result may depend on that.
+    private var pages: [[Entry]] = []
+    private(set) var count = 0
+
+    var first: Entry? { pages.first?[0] }
+
+    /// Where a key is, or would be inserted.
+    private func spot(of key: Key) -> (page: Int, place: Int, isThere: Bool) {
+        var (page, end) = (0, pages.count)
+        while page < end {
+            let middle = (page + end) / 2
+            if pages[middle][pages[middle].count - 1].key < key {
+                page = middle + 1
+            } else {
+                end = middle
+            }
+        }
+        guard page < pages.count else { return (page, 0, false) }
+        return pages[page].withUnsafeBufferPointer { entries in
+            var (place, end) = (0, entries.count)
+            while place < end {
+                let middle = (place + end) / 2
+                if entries[middle].key < key { place = middle + 1 } else { end = middle }
+            }
+            return (page, place, entries[place].key == key)
+        }
+    }
+
+    subscript(key: Key) -> Value? {
+        let (page, place, isThere) = spot(of: key)
+        return isThere ? pages[page][place].value : nil
+    }
+
+    /// The first entry from this key on.
+    func first(from key: Key) -> Entry? {
+        let (page, place, _) = spot(of: key)
+        return page < pages.count ? pages[page][place] : nil
+    }
+
+    /// The entries from a key on; all for nil.
+    func entries(from key: Key? = nil) -> some Sequence<Entry> {
+        let (page, place, _) = key.map(spot) ?? (0, 0, false)
+        return pages[page...].joined().dropFirst(place)
+    }
+
+    /// Changes a value in place. Nil if there is none.
+    mutating func change<Result>(_ key: Key, _ body: (inout Value) -> Result) -> Result? {
+        let (page, place, isThere) = spot(of: key)
+        return isThere ? body(&pages[page][place].value) : nil
+    }
+
+    /// The key must not be there.
+    mutating func insert(_ value: Value, for key: Key) {
+        let (page, place, isThere) = spot(of: key)
+        precondition(!isThere, "a key is inserted twice")
+        count += 1
+        // Most entries come behind the last one of their kind. They fill their pages.
+        if place == 0, page > 0, pages[page - 1].count < Self.limit {
+            return pages[page - 1].append((key, value))
+        }
+        if page == pages.count || place == 0 && pages[page].count == Self.limit {
+            return pages.insert([(key, value)], at: page)
+        }
+        if pages[page].count == Self.limit {
+            pages.insert(Array(pages[page][place...]), at: page + 1)
+            pages[page].removeSubrange(place...)
+            join(at: page + 2)
+        }
+        pages[page].insert((key, value), at: place)
+    }
+
+    @discardableResult
+    mutating func remove(_ key: Key) -> Value? {
+        let (page, place, isThere) = spot(of: key)
+        guard isThere else { return nil }
+        count -= 1
+        let value = pages[page].remove(at: place).value
+        if pages[page].isEmpty { pages.remove(at: page) } else { join(at: page + 1) }
+        join(at: page)
+        return value
+    }
+
+    /// Joins a page to the one before it if together they fill half a page at most.
+    private mutating func join(at page: Int) {
+        guard page > 0, page < pages.count,
+            pages[page - 1].count + pages[page].count <= Self.limit / 2
+        else { return }
+        let upper = pages.remove(at: page)
+        pages[page - 1] += upper
+    }
+}
+
+/// A key of two parts, of which the first counts more.
+struct Pair<First: Comparable & Sendable, Second: Comparable & Sendable>: Comparable, Sendable {
+    let first: First
+    let second: Second
+
+    init(_ first: First, _ second: Second) { (self.first, self.second) = (first, second) }
+
+    static func < (a: Pair, b: Pair) -> Bool {
+        a.first == b.first ? a.second < b.second : a.first < b.first
+    }
+}
+
+/// A hash of some numbers, for digests and lease ids. Each step is that of SplitMix64.
+func mix(_ numbers: UInt64...) -> UInt64 {
+    numbers.reduce(0) { sum, number in
+        var bits = (sum ^ number) &+ 0x9E37_79B9_7F4A_7C15
+        bits = (bits ^ bits >> 30) &* 0xBF58_476D_1CE4_E5B9
+        bits = (bits ^ bits >> 27) &* 0x94D0_49BB_1331_11EB
+        return bits ^ bits >> 31
+    }
+}

@@ -1,0 +1,331 @@
+import KraftMachines
+
+/// One queue, and the rules of its jobs. Times are milliseconds on the group's clock.
+struct Queue: Sendable {
+    /// All but its jobs and keys.
+    struct Head: Codable, BinaryCodable, Sendable {
+        var name: String
+        var settings: QueueSettings
+        /// Rises with each change of the settings.
+        var version: UInt64 = 1
+        var createdAt: UInt64
+        var modifiedAt: UInt64
+        /// The ids that it has given out.
+        var firstID: UInt64
+        var nextID: UInt64
+        /// In billionths of a job, at `refilledAt`.
+        var tokens: UInt64 = 0
+        var refilledAt: UInt64 = 0
+        var ackedCount: UInt64 = 0
+    }
+
+    private static let token: UInt64 = 1_000_000_000
+    private static let backoffMilliseconds: ClosedRange<UInt64> = 100...60_000
+    /// How many jobs one command sets aside, or brings back.
+    static let stepLimit = 1_000
+    /// How large the jobs of a lease are together. Replies must fit into a message between nodes.
+    static let replyLimitBytes = 4 << 20
+
+    private(set) var head: Head
+    var table = JobTable()
+    var keys = RecentKeys()
+    private var settingsHash: UInt64
+
+    init(_ head: Head) { (self.head, settingsHash) = (head, Queue.hash(of: head)) }
+
+    /// Its ids begin at the time, so that those of a deleted queue with this name aren't used again.
+    init(_ name: String, _ settings: QueueSettings, at now: UInt64) {
+        let first = now * 4_096 + 1
+        self.init(
+            Head(
+                name: name, settings: settings, createdAt: now, modifiedAt: now, firstID: first,
+                nextID: first))
+        fillBucket(at: now)
+    }
+
+    private static func hash(of head: Head) -> UInt64 {
+        var hash = StableHash()
+        hash.combine(head.name)
+        hash.combine(head.settings)
+        return hash.value
+    }
+
+    var sizeBytes: Int { 512 + table.sizeBytes + keys.sizeBytes }
+
+    var digest: UInt64 {
+        mix(
+            settingsHash, head.version, head.createdAt, head.modifiedAt, head.nextID, head.tokens,
+            head.refilledAt, head.ackedCount, table.digest, keys.digest)
+    }
+
+    mutating func configure(_ settings: QueueSettings, at now: UInt64) {
+        let hasOtherRate = settings.rateLimit != head.settings.rateLimit
+        (head.settings, head.version, head.modifiedAt) = (settings, head.version + 1, now)
+        settingsHash = Queue.hash(of: head)
+        if hasOtherRate { fillBucket(at: now) }
+    }
+
+    // MARK: Enqueueing
+
+    private mutating func fillBucket(at now: UInt64) {
+        (head.tokens, head.refilledAt) = (
+            (head.settings.rateLimit?.capacity ?? 0) * Queue.token, now
+        )
+    }
+
+    private func tokens(at now: UInt64, _ limit: QueueSettings.RateLimit) -> UInt64 {
+        let elapsed = now - min(now, head.refilledAt)
+        let (added, isHuge) = limit.refillRate.multipliedReportingOverflow(by: elapsed)
+        let room = limit.capacity * Queue.token - head.tokens
+        return head.tokens + (isHuge ? room : min(room, added))
+    }
+
+    private func key(of job: NewJob) -> JobKey? {
+        let key = job.key ?? (head.settings.hasContentKeys ? job.contentKey : nil)
+        guard let key, head.settings.hasKeysByGroup else { return key }
+        return JobKey(high: mix(key.high, job.group), low: key.low)
+    }
+
+    /// Why there is no room for so many more jobs of this total size; nil if there is.
+    func refusal(ofCount count: Int, sizeBytes size: Int, at now: UInt64) -> QueueRefusal? {
+        guard count > 0 else { return nil }
+        guard UInt64(sizeBytes + size) <= head.settings.sizeLimitBytes else { return .full }
+        guard let limit = head.settings.rateLimit else { return nil }
+        return tokens(at: now, limit) / Queue.token >= count ? nil : .overRate
+    }
+
+    /// Takes all jobs or none, except that each may be a duplicate or unfit.
+    ///
+    /// - `isAtomic`: one that is unfit keeps all out. Then it is the only one in the reply.
+    mutating func enqueue(_ jobs: [NewJob], isAtomic: Bool, at now: UInt64) -> QueueReply {
+        if isAtomic, let flaw = jobs.compactMap({ flaw(of: $0) }).first { return .enqueued([flaw]) }
+        // The answer to a retry doesn't depend on the room that is left.
+        var (count, size) = (0, 0)
+        for job in jobs where key(of: job).flatMap({ keys.job(for: $0, at: now) }) == nil {
+            (count, size) = (count + 1, size + job.content.count + StoredJob.overheadBytes)
+        }
+        if let refusal = refusal(ofCount: count, sizeBytes: size, at: now) {
+            return .refused(refusal)
+        }
+        return .enqueued(jobs.map { flaw(of: $0) ?? .id(add($0, at: now)) })
+    }
+
+    private func flaw(of job: NewJob) -> QueueReply.Admission? {
+        guard job.sizeBytes <= head.settings.jobSizeLimitBytes else { return .tooLarge }
+        return head.settings.isFIFO && key(of: job) == nil ? .needsKey : nil
+    }
+
+    /// Adds a job whatever the limits, unless it is a duplicate. Returns its id.
+    @discardableResult
+    mutating func add(_ new: NewJob, at now: UInt64) -> UInt64 {
+        let (id, key) = (head.nextID, key(of: new))
+        if let key {
+            if let first = keys.job(for: key, at: now) { return first }
+            keys.add(key, (id, now + head.settings.keyMilliseconds))
+        }
+        if let limit = head.settings.rateLimit {
+            let tokens = tokens(at: now, limit)
+            (head.tokens, head.refilledAt) = (
+                tokens - min(tokens, Queue.token), max(now, head.refilledAt)
+            )
+        }
+        head.nextID += 1
+        var job = StoredJob(new, at: now, defaultDelay: head.settings.delayMilliseconds)
+        if !head.settings.isFIFO { job.group = 0 }
+        Queue.wait(&job, until: job.due, at: now, followsSQS: head.settings.followsSQS)
+        table.insert(job, as: id)
+        unblock(job.group, at: now)
+        return id
+    }
+
+    // MARK: Waiting
+
+    private static func wait(
+        _ job: inout StoredJob, until due: UInt64, at now: UInt64, followsSQS: Bool
+    ) {
+        job.due = due
+        if job.group == 0 {
+            start(&job, at: now, followsSQS: followsSQS)
+        } else {
+            job.state = .held
+        }
+    }
+
+    /// Nothing but its time is in the job's way.
+    private static func start(_ job: inout StoredJob, at now: UInt64, followsSQS: Bool) {
+        job.state = job.due > now ? .delayed : .ready
+        if job.state == .ready, followsSQS { job.due = job.enqueuedAt }
+    }
+
+    /// Lets the first job of a group go, unless another one of it is under way.
+    private mutating func unblock(_ group: UInt64, at now: UInt64) {
+        guard group != 0, !table.isBlocked(group), let id = table.nextHeld(in: group) else {
+            return
+        }
+        let followsSQS = head.settings.followsSQS
+        table.change(id) { Queue.start(&$0, at: now, followsSQS: followsSQS) }
+    }
+
+    private mutating func change(_ id: UInt64, at now: UInt64, _ body: (inout StoredJob) -> Void) {
+        unblock(table.change(id, body).group, at: now)
+    }
+
+    private mutating func remove(_ id: UInt64, at now: UInt64) {
+        if let job = table.remove(id) { unblock(job.group, at: now) }
+    }
+
+    // MARK: Leases
+
+    mutating func lease(_ request: LeaseRequest, at now: UInt64) -> QueueReply {
+        let end = now + (request.visibilityMilliseconds ?? head.settings.visibilityMilliseconds)
+        let limit = head.settings.redrive?.deliveryLimit ?? .max
+        var (leased, size, setAside) = ([Delivery](), 0, 0)
+        while leased.count < request.count, setAside < Queue.stepLimit {
+            // A worker gets the jobs of a group together.
+            let follower = leased.last.flatMap {
+                $0.job.group == 0 ? nil : table.nextHeld(in: $0.job.group)
+            }
+            let due = follower.flatMap { id in table.jobs[id].flatMap { $0.due <= now ? id : nil } }
+            guard let id = due ?? table.nextReady, let job = table.jobs[id] else { break }
+            guard job.deliveries < limit else {
+                change(id, at: now) { $0.state = .leaving }
+                setAside += 1
+                continue
+            }
+            size += job.sizeBytes
+            guard size <= Queue.replyLimitBytes || leased.isEmpty else { break }
+            let delivered = table.change(id) { job in
+                (job.state, job.due, job.lease) = (.leased, end, mix(request.nonce, id) | 1)
+                job.deliveries += 1
+                if job.firstLeasedAt == 0 { job.firstLeasedAt = now }
+            }
+            leased.append(Delivery(id: id, job: delivered))
+        }
+        return .leased(leased, glance)
+    }
+
+    var glance: QueueGlance {
+        QueueGlance(
+            readyCount: table.counts[.ready], leavingCount: table.counts[.leaving],
+            waitMilliseconds: head.settings.waitMilliseconds)
+    }
+
+    /// What a worker's word on a job would do.
+    func outcome(of settlement: Settlement) -> Settlement.Outcome {
+        guard let job = table.jobs[settlement.job] else {
+            guard (head.firstID..<head.nextID).contains(settlement.job) else { return .unknown }
+            return settlement.verdict == .ack ? .done : .gone
+        }
+        guard job.lease == settlement.lease, job.lease != 0 else { return .otherLease }
+        switch (settlement.verdict, job.state) {
+        case (_, .leased), (.nack, _), (.release, _): return .done
+        // It may be in the dead-letter queue already.
+        case (.ack, let state): return state == .leaving ? .gone : .done
+        case (.extend, .ready), (.extend, .delayed):
+            return head.settings.followsSQS ? .notLeased : .done
+        case (.extend, _): return .notLeased
+        }
+    }
+
+    mutating func settle(_ settlement: Settlement, at now: UInt64) -> Settlement.Outcome {
+        let (id, outcome) = (settlement.job, outcome(of: settlement))
+        guard outcome == .done, let isLeased = table.jobs[id].map({ $0.state == .leased }) else {
+            return outcome
+        }
+        let followsSQS = head.settings.followsSQS
+        switch settlement.verdict {
+        case .ack:
+            remove(id, at: now)
+            head.ackedCount += 1
+        case .nack(let reason): if isLeased { fail(id, because: reason, at: now) }
+        case .extend(0): if isLeased { fail(id, because: [], at: now) }
+        case .extend(let span): table.change(id) { ($0.state, $0.due) = (.leased, now + span) }
+        case .release where isLeased:
+            change(id, at: now) { job in
+                job.deliveries -= 1
+                job.lease = 0
+                Queue.wait(&job, until: job.enqueuedAt, at: now, followsSQS: followsSQS)
+            }
+        case .release: break
+        }
+        return outcome
+    }
+
+    /// A try has ended without an ack.
+    private mutating func fail(_ id: UInt64, because reason: [UInt8], at now: UInt64) {
+        let followsSQS = head.settings.followsSQS
+        change(id, at: now) { job in
+            guard !followsSQS else {
+                return Queue.wait(&job, until: now, at: now, followsSQS: true)
+            }
+            job.reason = reason
+            guard job.deliveries < job.deliveryLimit else {
+                job.state = .dead
+                return
+            }
+            let range = Queue.backoffMilliseconds
+            let backoff = min(range.upperBound, range.lowerBound << min(job.deliveries - 1, 20))
+            Queue.wait(&job, until: now + backoff, at: now, followsSQS: false)
+        }
+    }
+
+    // MARK: Dead jobs
+
+    /// Gives dead jobs up to an id all their tries again. Returns their ids.
+    mutating func redrive(upTo last: UInt64, at now: UInt64) -> [UInt64] {
+        let (ids, followsSQS) = (
+            table.ids(in: .dead, limit: Queue.stepLimit).filter { $0 <= last },
+            head.settings.followsSQS
+        )
+        for id in ids {
+            change(id, at: now) { job in
+                (job.deliveries, job.lease, job.reason) = (0, 0, [])
+                Queue.wait(&job, until: now, at: now, followsSQS: followsSQS)
+            }
+        }
+        return ids
+    }
+
+    // MARK: Time
+
+    var deadline: UInt64? {
+        let ends = [table.nextTimer?.end, retentionEnd?.end, keys.deadline]
+        return ends.reduce(nil) { first, end in end.map { min($0, first ?? .max) } ?? first }
+    }
+
+    private var retentionEnd: (end: UInt64, id: UInt64)? {
+        guard let span = head.settings.retentionMilliseconds, let first = table.jobs.first else {
+            return nil
+        }
+        return (first.value.enqueuedAt + span, first.key)
+    }
+
+    /// Does one thing that is due. False if nothing is.
+    mutating func step(at now: UInt64) -> Bool {
+        if let (end, id) = retentionEnd, end <= now {
+            remove(id, at: now)
+        } else if let (end, id) = table.nextTimer, end <= now {
+            let followsSQS = head.settings.followsSQS
+            if table.jobs[id]?.state == .leased {
+                fail(id, because: Array("its lease ran out".utf8), at: end)
+            } else {
+                table.change(id) { Queue.start(&$0, at: now, followsSQS: followsSQS) }
+            }
+        } else {
+            return keys.forgetOne(at: now)
+        }
+        return true
+    }
+
+    func postponed(by span: UInt64) -> Queue {
+        var later = Queue(head)
+        later.head.refilledAt += span
+        for (id, var job) in table.jobs.entries() {
+            job.due += span
+            job.enqueuedAt += span
+            later.table.insert(job, as: id)
+        }
+        for (key, use) in keys.uses.entries() { later.keys.add(key, (use.job, use.end + span)) }
+        return later
+    }
+}

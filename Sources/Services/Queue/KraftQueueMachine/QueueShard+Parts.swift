@@ -1,0 +1,114 @@
+import KraftMachines
+import KraftRouting
+
+/// What a transaction changes of a queue. It has a key of its own, so the transaction neither copies nor locks the queue.
+enum Parcel: Sendable {
+    /// These jobs are added when the transaction commits.
+    case arriving(queue: String, [NewJob], at: UInt64)
+    case leaving(queue: String, Delivery)
+}
+
+extension QueueShard: PostponableStateMachine {
+    public mutating func split(off part: KeyPart) -> QueueShard {
+        var other = QueueShard()
+        for name in queues.entries().map(\.key) where part.contains(Array(name.utf8)) {
+            if let queue = remove(name) { other.insert(queue) }
+        }
+        return other
+    }
+
+    /// Only the keys of parcels. A whole queue stays: jobs arrive and time passes in it while a key is locked.
+    public mutating func split(off keys: [[UInt8]]) -> QueueShard {
+        var taken = Pages<String, Parcel>()
+        for key in keys.map({ String(decoding: $0, as: UTF8.self) }) {
+            if let parcel = parcels?.remove(key) ?? takeLeaving(key) {
+                taken.insert(parcel, for: key)
+            }
+        }
+        var other = QueueShard()
+        other.parcels = taken
+        return other
+    }
+
+    private mutating func takeLeaving(_ key: String) -> Parcel? {
+        guard let (name, id) = QueueCommand.leavingJob(in: key) else { return nil }
+        let job = change(name) { $0.table.jobs[id]?.state == .leaving ? $0.table.remove(id) : nil }
+        return job?.map { .leaving(queue: name, Delivery(id: id, job: $0)) }
+    }
+
+    public mutating func absorb(_ part: QueueShard) {
+        for (_, queue) in part.queues.entries() { insert(queue) }
+        for (key, parcel) in (part.parcels ?? Pages()).entries() { put(parcel, for: key) }
+    }
+
+    private mutating func put(_ parcel: Parcel, for key: String) {
+        guard parcels == nil else {
+            parcels?.remove(key)
+            parcels?.insert(parcel, for: key)
+            return
+        }
+        switch parcel {
+        case .arriving(let name, let jobs, let now):
+            if queues[name] == nil { insert(Queue(name, QueueSettings(), at: now)) }
+            change(name) { queue in for job in jobs { queue.add(job, at: now) } }
+        case .leaving(let name, let delivery):
+            change(name) { $0.table.insert(delivery.job, as: delivery.id) }
+        }
+    }
+
+    mutating func applyToParcel(_ command: QueueCommand, at now: UInt64) -> QueueReply {
+        switch command.action {
+        case .arrive(_, let jobs):
+            // Each arrival of a transaction needs a key of its own.
+            guard parcels?[command.key] == nil else { return .refused(.changed) }
+            put(.arriving(queue: command.queue, jobs, at: now), for: command.key)
+        case .depart: guard parcels?.remove(command.key) != nil else { return .refused(.changed) }
+        case .stay(let id):
+            guard queues[command.queue]?.table.jobs[id]?.state == .leaving else {
+                return .refused(.changed)
+            }
+            change(command.queue) { queue in
+                queue.table.change(id) {
+                    ($0.state, $0.reason) = (
+                        .dead, Array("its dead-letter queue doesn't exist".utf8)
+                    )
+                }
+            }
+        default: preconditionFailure("the command is about a whole queue")
+        }
+        return .done
+    }
+
+    public mutating func applyInTransaction(_ command: QueueCommand, at context: ApplyContext)
+        -> QueueReply?
+    {
+        switch command.action {
+        case .arrive, .depart: apply(command, at: context)
+        default: nil
+        }
+    }
+
+    public mutating func postpone(by span: Duration) {
+        let span = (GroupTime.zero + span).milliseconds
+        for name in queues.entries().map(\.key) { change(name) { $0 = $0.postponed(by: span) } }
+        for case (let key, .arriving(let name, let jobs, let time)) in (parcels ?? Pages())
+            .entries()
+        {
+            put(.arriving(queue: name, jobs, at: time + span), for: key)
+        }
+    }
+
+    public func middle(of part: KeyPart) -> [UInt8]? { sample(of: part).middle }
+
+    public func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
+        sample(of: part).borders(every: byteCount)
+    }
+
+    private func sample(of part: KeyPart) -> KeySample {
+        KeySample(of: part) { add in
+            for (name, queue) in queues.entries() {
+                Array(name.utf8).withUnsafeBytes { add($0, queue.sizeBytes) }
+            }
+        }
+    }
+}

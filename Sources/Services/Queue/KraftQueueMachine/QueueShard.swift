@@ -1,0 +1,191 @@
+import KraftMachines
+
+/// The queues of one group. Each queue is one key, its name, so its keyspace must place keys by their hashes.
+public struct QueueShard: KeyedStateMachine, Sendable {
+    /// Further queues in one group are refused.
+    static let queueLimit = 100_000
+    private static let listLimit = 2_000
+
+    private(set) var queues = Pages<String, Queue>()
+    private var deadlines = Pages<Pair<UInt64, String>, Void>()
+    private var sum: (digest: UInt64, size: StateSize) = (0, StateSize(keyCount: 0, byteCount: 0))
+    /// Nil unless this is a part that a transaction works on. Then it has no queues.
+    var parcels: Pages<String, Parcel>?
+
+    public init() {}
+
+    // MARK: Queues
+
+    mutating func insert(_ queue: Queue) {
+        queues.insert(queue, for: queue.head.name)
+        note(Summary(queue), queue.head.name, sign: 1)
+    }
+
+    mutating func remove(_ name: String) -> Queue? {
+        guard let queue = queues.remove(name) else { return nil }
+        note(Summary(queue), name, sign: -1)
+        return queue
+    }
+
+    /// Nil if there is no such queue.
+    @discardableResult
+    mutating func change<Result>(_ name: String, _ body: (inout Queue) -> Result) -> Result? {
+        guard
+            let (old, result, new) = queues.change(name, { (Summary($0), body(&$0), Summary($0)) })
+        else { return nil }
+        note(old, name, sign: -1)
+        note(new, name, sign: 1)
+        return result
+    }
+
+    private struct Summary {
+        let digest: UInt64
+        let sizeBytes: Int
+        let deadline: UInt64?
+
+        init(_ queue: Queue) {
+            (digest, sizeBytes, deadline) = (queue.digest, queue.sizeBytes, queue.deadline)
+        }
+    }
+
+    private mutating func note(_ summary: Summary, _ name: String, sign: Int) {
+        sum.digest &+= summary.digest &* UInt64(truncatingIfNeeded: sign)
+        sum.size.keyCount += sign
+        sum.size.byteCount += sign * summary.sizeBytes
+        guard let key = summary.deadline.map({ Pair($0, name) }) else { return }
+        if sign > 0 { deadlines.insert((), for: key) } else { deadlines.remove(key) }
+    }
+
+    // MARK: Commands
+
+    public mutating func apply(_ command: QueueCommand, at context: ApplyContext) -> QueueReply {
+        let (name, now) = (command.queue, context.time.milliseconds)
+        var reply: QueueReply?
+        switch command.action {
+        case .enqueue(let jobs, let creates):
+            reply = change(name) { $0.enqueue(jobs, isAtomic: creates, at: now) }
+            guard reply == nil, creates else { break }
+            guard queues.count < QueueShard.queueLimit else { return .refused(.tooManyQueues) }
+            var queue = Queue(name, QueueSettings(), at: now)
+            reply = queue.enqueue(jobs, isAtomic: true, at: now)
+            insert(queue)
+        case .lease(let request): reply = change(name) { $0.lease(request, at: now) }
+        case .settle(let settlements, let isAtomic):
+            reply = change(name) { queue in
+                if isAtomic, case let outcomes = settlements.map(queue.outcome),
+                    outcomes.contains(where: { $0 != .done })
+                {
+                    return .settled(outcomes)
+                }
+                return .settled(settlements.map { queue.settle($0, at: now) })
+            }
+        case .configure(let settings, let version):
+            return configure(name, settings, version, at: now)
+        case .purge: reply = change(name) { $0.table = JobTable() }.map { .done }
+        case .delete: reply = remove(name).map { _ in .done }
+        case .redrive(let last):
+            reply = change(name) { .moved($0.redrive(upTo: last, at: now).count) }
+        case .arrive, .depart, .stay: return applyToParcel(command, at: now)
+        }
+        return reply ?? .refused(.noQueue)
+    }
+
+    private mutating func configure(
+        _ name: String, _ settings: QueueSettings, _ version: UInt64, at now: UInt64
+    ) -> QueueReply {
+        guard queues[name]?.head.version ?? 0 == version else { return .refused(.changed) }
+        if change(name, { $0.configure(settings, at: now) }) != nil { return .done }
+        guard queues.count < QueueShard.queueLimit else { return .refused(.tooManyQueues) }
+        insert(Queue(name, settings, at: now))
+        return .done
+    }
+
+    public static func isRefusal(_ reply: QueueReply) -> Bool {
+        if case .refused = reply { true } else { false }
+    }
+
+    public var nextDeadline: GroupTime? {
+        deadlines.first.map { GroupTime(milliseconds: $0.key.first) }
+    }
+
+    public mutating func advance(at context: ApplyContext) {
+        let now = context.time.milliseconds
+        var budget = Queue.stepLimit
+        while budget > 0, let next = deadlines.first?.key, next.first <= now {
+            change(next.second) { queue in
+                repeat { budget -= 1 } while queue.step(at: now) && budget > 0
+            }
+        }
+    }
+
+    // MARK: Queries
+
+    public func answer(_ query: QueueQuery) -> QueueAnswer { answer(query, at: .zero) }
+
+    public func answer(_ query: QueueQuery, at now: GroupTime) -> QueueAnswer {
+        var answer: QueueAnswer?
+        switch query {
+        case .glance(let name, _, _): answer = queues[name].map { .glance($0.glance) }
+        case .status(let name):
+            answer = queues[name].map { .queues([QueueStatus($0, at: now.milliseconds)]) }
+        case .list(let start, let limit, let hasNotes):
+            let found = queues.entries(from: start).prefix(max(0, min(limit, QueueShard.listLimit)))
+            return .queues(
+                found.map { QueueStatus($0.value, at: now.milliseconds, hasNotes: hasNotes) })
+        case .failed(let name, let isLeaving, let start, let limit):
+            answer = queues[name].map { queue in
+                let ids = queue.table.ids(
+                    in: isLeaving ? .leaving : .dead, from: start,
+                    limit: max(0, min(limit, Queue.stepLimit)))
+                var size = 0
+                let jobs = ids.lazy.compactMap { id in
+                    queue.table.jobs[id].map { Delivery(id: id, job: $0) }
+                }
+                return .jobs(
+                    Array(jobs).prefix { delivery in
+                        defer { size += delivery.job.sizeBytes }
+                        return size < Queue.replyLimitBytes
+                    })
+            }
+        case .outcomes(let name, let settlements):
+            answer = queues[name].map { .outcomes(settlements.map($0.outcome)) }
+        case .room(let name, let count, let size):
+            let (count, size) = (Int(count), Int(size))
+            let refusal = queues[name].map {
+                $0.refusal(ofCount: count, sizeBytes: size, at: now.milliseconds)
+            }
+            return .refusal(
+                refusal ?? (queues.count < QueueShard.queueLimit ? nil : .tooManyQueues))
+        case .arrival: return .refusal(nil)
+        }
+        return answer ?? .refusal(.noQueue)
+    }
+
+    public func patience(for query: QueueQuery) -> Duration? {
+        guard case .glance(let name, let wait, let mustExist) = query, wait > 0,
+            queues[name].map({ $0.table.counts[.ready] == 0 }) ?? !mustExist
+        else { return nil }
+        return .milliseconds(wait)
+    }
+
+    /// All of a queue, to compare it with a model: its jobs, and the keys that still count with the ids of theirs.
+    package func contents(
+        of name: String, at now: UInt64
+    ) -> (status: QueueStatus, jobs: [Delivery], keys: [(JobKey, UInt64)])? {
+        guard let queue = queues[name] else { return nil }
+        let keys = queue.keys.uses.entries().filter { $0.value.end > now }.map {
+            ($0.key, $0.value.job)
+        }
+        let jobs = queue.table.jobs.entries().map { Delivery(id: $0.key, job: $0.value) }
+        return (QueueStatus(queue, at: now), jobs, keys)
+    }
+
+    // MARK: Keys and sums
+
+    public static func key(of command: QueueCommand) -> [UInt8] { Array(command.key.utf8) }
+    public static func key(of query: QueueQuery) -> [UInt8]? { query.key.map { Array($0.utf8) } }
+
+    public static var isDigestCheap: Bool { true }
+    public func digest() -> UInt64 { sum.digest }
+    public var stateSize: StateSize? { sum.size }
+}

@@ -1,0 +1,126 @@
+import KraftMachines
+
+/// The state of a `QueueShard`, as records that each begin with their kind. Jobs and keys follow their queue's head.
+public struct QueueSnapshot: StateSnapshot {
+    fileprivate enum Kind: UInt8 {
+        case head = 1
+        case job, key
+        /// The state is a part for a transaction. Its parcels follow.
+        case part, arriving, leaving
+    }
+
+    private static let pieceSizeBytes = 256 << 10
+
+    /// What is written is removed.
+    private var queues: Pages<String, Queue>
+    private var parcels: Pages<String, Parcel>?
+    /// The queue whose head is written, and its next job and key.
+    private var current: (queue: Queue, job: UInt64, key: JobKey?)?
+
+    fileprivate init(_ shard: QueueShard) { (queues, parcels) = (shard.queues, shard.parcels) }
+
+    public mutating func writePiece(into writer: inout ByteWriter) -> Bool {
+        let (start, end) = (writer.count, writer.count + QueueSnapshot.pieceSizeBytes)
+        if let parcels = parcels.take() { write(parcels, into: &writer) }
+        while writer.count < end {
+            if current != nil {
+                writeContents(into: &writer, upTo: end)
+            } else if let (name, queue) = queues.first {
+                queues.remove(name)
+                writer.write(Kind.head.rawValue)
+                queue.head.encode(into: &writer)
+                current = (queue, 0, nil)
+            } else {
+                break
+            }
+        }
+        return writer.count > start
+    }
+
+    private mutating func writeContents(into writer: inout ByteWriter, upTo end: Int) {
+        guard let (queue, nextJob, nextKey) = current else { return }
+        for (id, job) in queue.table.jobs.entries(from: nextJob) {
+            guard writer.count < end else {
+                current = (queue, id, nil)
+                return
+            }
+            writer.write(Kind.job.rawValue)
+            Delivery(id: id, job: job).encode(into: &writer)
+        }
+        for (key, use) in queue.keys.uses.entries(from: nextKey) {
+            guard writer.count < end else {
+                current = (queue, .max, key)
+                return
+            }
+            writer.write(Kind.key.rawValue)
+            for number in [key.high, key.low, use.job, use.end] { writer.write(number) }
+        }
+        current = nil
+    }
+
+    private func write(_ parcels: Pages<String, Parcel>, into writer: inout ByteWriter) {
+        writer.write(Kind.part.rawValue)
+        for (key, parcel) in parcels.entries() {
+            switch parcel {
+            case .arriving(let name, let jobs, let time):
+                writer.write(Kind.arriving.rawValue)
+                for text in [key, name] { writer.writeString(text) }
+                writer.write(list: jobs)
+                writer.write(time)
+            case .leaving(let name, let delivery):
+                writer.write(Kind.leaving.rawValue)
+                for text in [key, name] { writer.writeString(text) }
+                delivery.encode(into: &writer)
+            }
+        }
+    }
+}
+
+extension QueueShard {
+    public func snapshot() -> QueueSnapshot { QueueSnapshot(self) }
+
+    public mutating func restore(from pieces: inout SnapshotPieces) throws {
+        self = QueueShard()
+        var queue: Queue?
+        while let piece = try pieces.next() {
+            var reader = ByteReader(piece)
+            while reader.remaining > 0 { try readRecord(&reader, &queue) }
+        }
+        if let queue { insert(queue) }
+    }
+
+    /// - `queue`: the one whose head was read last.
+    private mutating func readRecord(_ reader: inout ByteReader, _ queue: inout Queue?)
+        throws(ByteReader.Malformed)
+    {
+        func require(_ holds: Bool) throws(ByteReader.Malformed) {
+            guard holds else { throw ByteReader.Malformed() }
+        }
+        switch QueueSnapshot.Kind(rawValue: try reader.read()) {
+        case .head?:
+            if let whole = queue { insert(whole) }
+            let head = try Queue.Head(from: &reader)
+            try require(
+                queues[head.name] == nil && head.settings.isSound && head.firstID <= head.nextID)
+            queue = Queue(head)
+        case .job?:
+            let delivery = try Delivery(from: &reader)
+            try require(queue != nil && queue?.table.jobs[delivery.id] == nil)
+            queue?.table.insert(delivery.job, as: delivery.id)
+        case .key?:
+            try require(queue != nil)
+            let key = JobKey(high: try reader.read(), low: try reader.read())
+            queue?.keys.add(key, (try reader.read(), try reader.read()))
+        case .part?: parcels = Pages()
+        case let kind?:
+            let (key, name) = (try reader.readString(limit: 256), try reader.readString(limit: 256))
+            let parcel: Parcel =
+                kind == .arriving
+                ? .arriving(queue: name, try reader.readList(), at: try reader.read())
+                : .leaving(queue: name, try Delivery(from: &reader))
+            try require(parcels != nil && parcels?[key] == nil)
+            parcels?.insert(parcel, for: key)
+        case nil: throw ByteReader.Malformed()
+        }
+    }
+}

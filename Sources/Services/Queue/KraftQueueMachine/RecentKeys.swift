@@ -1,0 +1,44 @@
+/// The idempotency keys of a queue's recent jobs.
+struct RecentKeys: Sendable {
+    typealias Use = (job: UInt64, end: UInt64)
+
+    /// Ended keys are forgotten together, so that each doesn't cost an entry in the log.
+    private static let stepMilliseconds: UInt64 = 60_000
+    private static let entrySizeBytes = 64
+
+    private(set) var uses = Pages<JobKey, Use>()
+    private var ends = Pages<Pair<UInt64, JobKey>, Void>()
+    private(set) var digest: UInt64 = 0
+
+    var sizeBytes: Int { uses.count * RecentKeys.entrySizeBytes }
+
+    var deadline: UInt64? {
+        ends.first.map {
+            ($0.key.first / RecentKeys.stepMilliseconds + 1) * RecentKeys.stepMilliseconds
+        }
+    }
+
+    func job(for key: JobKey, at now: UInt64) -> UInt64? {
+        uses[key].flatMap { $0.end > now ? $0.job : nil }
+    }
+
+    mutating func add(_ key: JobKey, _ use: Use) {
+        remove(key)
+        uses.insert(use, for: key)
+        ends.insert((), for: Pair(use.end, key))
+        digest &+= mix(key.high, key.low, use.job, use.end)
+    }
+
+    /// Forgets one key that has ended. False if there is none.
+    mutating func forgetOne(at now: UInt64) -> Bool {
+        guard let first = ends.first?.key, first.first <= now else { return false }
+        remove(first.second)
+        return true
+    }
+
+    private mutating func remove(_ key: JobKey) {
+        guard let use = uses.remove(key) else { return }
+        ends.remove(Pair(use.end, key))
+        digest &-= mix(key.high, key.low, use.job, use.end)
+    }
+}

@@ -1,0 +1,117 @@
+import KraftMachines
+
+/// A job on its way into a queue.
+public struct NewJob: Hashable, Sendable {
+    public static let highestPriority: UInt8 = 9
+    /// The longest delay or lease: ten years.
+    public static let timeLimitMilliseconds: UInt64 = 3_650 * 86_400_000
+
+    public var content: [UInt8]
+    public var priority: UInt8 = 0
+    /// Nil means the queue's.
+    public var delayMilliseconds: UInt64?
+    /// After so many deliveries without an ack it is dead.
+    public var deliveryLimit: UInt16 = 3
+    /// A second job with this key isn't added.
+    public var key: JobKey?
+    public var contentKey: JobKey?
+    public var group: UInt64 = 0
+    /// Its size as its dialect counts it.
+    public var sizeBytes: UInt32 = 0
+    // For a job that comes from another queue:
+    public var enqueuedAt: UInt64?
+    public var deliveries: UInt32 = 0
+
+    public init(content: [UInt8]) { self.content = content }
+}
+
+/// 128 bits of a text's hash.
+public struct JobKey: Hashable, Comparable, Sendable {
+    let high: UInt64
+    let low: UInt64
+
+    init(high: UInt64, low: UInt64) { (self.high, self.low) = (high, low) }
+
+    public init(_ text: String) {
+        var hashes = (StableHash(seed: 1), StableHash(seed: 2))
+        Array(text.utf8).withUnsafeBytes { bytes in
+            hashes.0.combine(bytes: bytes)
+            hashes.1.combine(bytes: bytes)
+        }
+        (high, low) = (hashes.0.value, hashes.1.value)
+    }
+
+    /// For `NewJob.group`. If two texts had the same, their jobs would only wait for each other.
+    public var group: UInt64 { low | 1 }
+
+    public static func < (a: JobKey, b: JobKey) -> Bool { (a.high, a.low) < (b.high, b.low) }
+}
+
+/// Its rarer fields are only written if they are set.
+extension NewJob: BinaryCodable {
+    public func encode(into writer: inout ByteWriter) {
+        writer.writeBlob(content)
+        writer.write(priority)
+        writer.write(deliveryLimit)
+        writer.write(sizeBytes)
+        writer.write(maybe: delayMilliseconds)
+        for key in [key, contentKey] {
+            writer.write(maybe: key?.high)
+            if let key { writer.write(key.low) }
+        }
+        writer.write(maybe: group == 0 ? nil : group)
+        writer.write(maybe: enqueuedAt)
+        writer.write(deliveries)
+    }
+
+    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        func readKey() throws(ByteReader.Malformed) -> JobKey? {
+            guard let high = try reader.readMaybe() else { return nil }
+            return JobKey(high: high, low: try reader.read())
+        }
+        content = Array(try reader.readBlob())
+        (priority, deliveryLimit, sizeBytes) = (
+            try reader.read(), try reader.read(), try reader.read()
+        )
+        delayMilliseconds = try reader.readTime()
+        (key, contentKey) = (try readKey(), try readKey())
+        (group, enqueuedAt, deliveries) = (
+            try reader.readMaybe() ?? 0, try reader.readMaybe(), try reader.read()
+        )
+        guard priority <= NewJob.highestPriority else { throw ByteReader.Malformed() }
+    }
+}
+
+extension ByteWriter {
+    mutating func write(maybe number: UInt64?) {
+        write(UInt8(number == nil ? 0 : 1))
+        if let number { write(number) }
+    }
+
+    mutating func write(list: [some BinaryCodable]) {
+        write(UInt32(list.count))
+        for item in list { item.encode(into: &self) }
+    }
+}
+
+extension ByteReader {
+    mutating func readMaybe() throws(Malformed) -> UInt64? {
+        try read(UInt8.self) == 0 ? nil : try read()
+    }
+
+    /// A span that can be added to the time.
+    mutating func readTime() throws(Malformed) -> UInt64? {
+        let span = try readMaybe()
+        guard span ?? 0 <= NewJob.timeLimitMilliseconds else { throw Malformed() }
+        return span
+    }
+
+    mutating func readList<Item: BinaryCodable>() throws(Malformed) -> [Item] {
+        let count = Int(try read(UInt32.self))
+        guard count <= QueueCommand.batchLimit else { throw Malformed() }
+        var items: [Item] = []
+        items.reserveCapacity(count)
+        for _ in 0..<count { items.append(try Item(from: &self)) }
+        return items
+    }
+}

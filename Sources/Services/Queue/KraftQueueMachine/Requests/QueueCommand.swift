@@ -1,0 +1,202 @@
+import KraftMachines
+
+/// A change of one queue.
+public struct QueueCommand: Hashable, Sendable {
+    /// The most jobs in a command or a reply.
+    public static let batchLimit = 1_000
+
+    public enum Action: Hashable, Sendable {
+        /// - `creates`: a missing queue is made, and an unfit job keeps all out.
+        case enqueue([NewJob], creates: Bool)
+        case lease(LeaseRequest)
+        /// - `isAtomic`: nothing is done unless each outcome is `done`.
+        case settle([Settlement], isAtomic: Bool)
+        /// Only if the settings have this version. 0 makes the queue.
+        case configure(QueueSettings, version: UInt64)
+        /// Deletes all jobs.
+        case purge
+        case delete
+        /// Brings up to 1,000 dead jobs back, and none after this id.
+        case redrive(upTo: UInt64)
+
+        /// For transactions: adds jobs whatever the queue's limits. No other arrival under way may have this number.
+        case arrive(UInt64, [NewJob])
+        /// For transactions: removes a job that is `leaving`.
+        case depart(job: UInt64)
+        /// A job that is `leaving` has nowhere to go, so it is dead.
+        case stay(job: UInt64)
+    }
+
+    public var queue: String
+    public var action: Action
+
+    public init(_ queue: String, _ action: Action) { (self.queue, self.action) = (queue, action) }
+
+    /// Whether a queue can have this name: 1 to 80 of `A-Z a-z 0-9 _ - .`.
+    public static func isName(_ text: String) -> Bool {
+        (1...80).contains(text.utf8.count)
+            && text.utf8.allSatisfy { byte in
+                (97...122).contains(byte | 0x20) || (48...57).contains(byte)
+                    || "_-.".utf8.contains(byte)
+            }
+    }
+
+    /// The keys of parcels begin with the queue's name, for tokens, and have it as their tag, for the router.
+    var key: String {
+        switch action {
+        case .arrive(let number, _): QueueCommand.arrivalKey(queue, number)
+        case .depart(let job), .stay(let job): "\(queue){\(queue)}-\(job)"
+        default: queue
+        }
+    }
+
+    static func arrivalKey(_ queue: String, _ number: UInt64) -> String {
+        "\(queue){\(queue)}+\(number)"
+    }
+
+    static func leavingJob(in key: String) -> (queue: String, id: UInt64)? {
+        let queue = String(key.prefix { $0 != "{" })
+        let start = "\(queue){\(queue)}-"
+        guard key.hasPrefix(start), let id = UInt64(key.dropFirst(start.count)) else { return nil }
+        return (queue, id)
+    }
+}
+
+public struct LeaseRequest: Hashable, Sendable {
+    public var count: Int
+    /// Nil means the queue's.
+    public var visibilityMilliseconds: UInt64?
+    /// Random. The ids of the leases are made from it.
+    public var nonce: UInt64
+
+    public init(count: Int, visibilityMilliseconds: UInt64?, nonce: UInt64) {
+        (self.count, self.visibilityMilliseconds, self.nonce) = (
+            count, visibilityMilliseconds, nonce
+        )
+    }
+}
+
+/// A worker's word on a job that it has leased.
+public struct Settlement: Hashable, Codable, Sendable {
+    public static let reasonLimitBytes = 1_024
+
+    public enum Verdict: Hashable, Codable, Sendable {
+        case ack
+        case nack(reason: [UInt8])
+        /// The lease ends so long from now.
+        case extend(milliseconds: UInt64)
+        /// The worker never got it, so the delivery doesn't count.
+        case release
+    }
+
+    public enum Outcome: UInt8, Codable, Sendable {
+        /// Also for an ack of a job that is gone.
+        case done
+        /// The queue never had this job, or has it no more.
+        case unknown, gone
+        case otherLease
+        /// The lease has ended, and can't be extended.
+        case notLeased
+    }
+
+    public var job: UInt64
+    public var lease: UInt64
+    public var verdict: Verdict
+
+    public init(job: UInt64, lease: UInt64, _ verdict: Verdict) {
+        (self.job, self.lease, self.verdict) = (job, lease, verdict)
+    }
+}
+
+// MARK: Bytes
+
+extension Settlement: BinaryCodable {
+    public func encode(into writer: inout ByteWriter) {
+        writer.write(job)
+        writer.write(lease)
+        switch verdict {
+        case .ack: writer.write(UInt8(0))
+        case .nack(let reason):
+            writer.write(UInt8(1))
+            writer.writeBlob(reason)
+        case .extend(let span):
+            writer.write(UInt8(2))
+            writer.write(maybe: span)
+        case .release: writer.write(UInt8(3))
+        }
+    }
+
+    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        (job, lease) = (try reader.read(), try reader.read())
+        switch try reader.read(UInt8.self) {
+        case 0: verdict = .ack
+        case 1:
+            verdict = .nack(reason: Array(try reader.readBlob(limit: Settlement.reasonLimitBytes)))
+        case 2: verdict = .extend(milliseconds: try reader.readTime() ?? 0)
+        case 3: verdict = .release
+        default: throw ByteReader.Malformed()
+        }
+    }
+}
+
+extension QueueCommand: BinaryCodable {
+    public func encode(into writer: inout ByteWriter) {
+        func begin(_ kind: UInt8, _ number: UInt64? = nil) {
+            writer.write(kind)
+            writer.writeString(queue)
+            if let number { writer.write(number) }
+        }
+        switch action {
+        case .enqueue(let jobs, let creates):
+            begin(creates ? 1 : 2)
+            writer.write(list: jobs)
+        case .lease(let request):
+            begin(3, request.nonce)
+            writer.write(UInt16(clamping: request.count))
+            writer.write(maybe: request.visibilityMilliseconds)
+        case .settle(let settlements, let isAtomic):
+            begin(isAtomic ? 4 : 5)
+            writer.write(list: settlements)
+        case .configure(let settings, let version):
+            begin(6, version)
+            settings.encode(into: &writer)
+        case .purge: begin(7)
+        case .delete: begin(8)
+        case .redrive(let last): begin(9, last)
+        case .arrive(let number, let jobs):
+            begin(10, number)
+            writer.write(list: jobs)
+        case .depart(let job): begin(11, job)
+        case .stay(let job): begin(12, job)
+        }
+    }
+
+    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        let kind = try reader.read(UInt8.self)
+        queue = try reader.readString(limit: 80)
+        guard QueueCommand.isName(queue) else { throw ByteReader.Malformed() }
+        switch kind {
+        case 1, 2: action = .enqueue(try reader.readList(), creates: kind == 1)
+        case 3:
+            let (nonce, count) = (try reader.read(UInt64.self), Int(try reader.read(UInt16.self)))
+            guard count <= QueueCommand.batchLimit else { throw ByteReader.Malformed() }
+            action = .lease(
+                LeaseRequest(
+                    count: count, visibilityMilliseconds: try reader.readTime(), nonce: nonce))
+        case 4, 5: action = .settle(try reader.readList(), isAtomic: kind == 4)
+        case 6:
+            let (version, settings) = (
+                try reader.read(UInt64.self), try QueueSettings(from: &reader)
+            )
+            guard settings.isSound else { throw ByteReader.Malformed() }
+            action = .configure(settings, version: version)
+        case 7: action = .purge
+        case 8: action = .delete
+        case 9: action = .redrive(upTo: try reader.read())
+        case 10: action = .arrive(try reader.read(), try reader.readList())
+        case 11: action = .depart(job: try reader.read())
+        case 12: action = .stay(job: try reader.read())
+        default: throw ByteReader.Malformed()
+        }
+    }
+}

@@ -1,0 +1,100 @@
+import KraftMachines
+
+public enum QueueQuery: Hashable, Codable, BinaryCodable, Sendable {
+    /// Its answer waits up to so long for a job to be ready.
+    ///
+    /// - `mustExist`: it doesn't wait for the queue to be made.
+    case glance(String, waitMilliseconds: UInt32, mustExist: Bool)
+    case status(String)
+    /// A group's queues from this name on.
+    case list(from: String, limit: Int, hasNotes: Bool)
+    /// Dead or leaving jobs from this id on: up to 1,000, and about 4 MiB.
+    case failed(String, isLeaving: Bool, from: UInt64, limit: Int)
+    /// What `settle` would reply.
+    case outcomes(String, [Settlement])
+    /// Whether `enqueue` would take so many jobs of this total size.
+    case room(String, count: UInt32, sizeBytes: UInt32)
+    /// Is answered when the transaction of this arrival has reached the queue.
+    case arrival(String, UInt64)
+
+    var key: String? {
+        switch self {
+        case .glance(let name, _, _), .status(let name), .failed(let name, _, _, _),
+            .outcomes(let name, _),
+            .room(let name, _, _):
+            name
+        case .arrival(let name, let number): QueueCommand.arrivalKey(name, number)
+        case .list: nil
+        }
+    }
+}
+
+public enum QueueAnswer: Hashable, Sendable {
+    case glance(QueueGlance)
+    case queues([QueueStatus])
+    case jobs([Delivery])
+    case outcomes([Settlement.Outcome])
+    case refusal(QueueRefusal?)
+}
+
+/// All about a queue but its jobs. Times are milliseconds since 1970.
+public struct QueueStatus: Hashable, Codable, BinaryCodable, Sendable {
+    public var name: String
+    public var settings: QueueSettings
+    public var version: UInt64
+    public var createdAt: UInt64
+    public var modifiedAt: UInt64
+    public var counts: JobCounts
+    public var sizeBytes: Int
+    /// How long the job that has been due longest has waited.
+    public var oldestMilliseconds: UInt64
+    /// The id that its next job gets.
+    public var nextID: UInt64
+    public var enqueuedCount: UInt64
+    public var ackedCount: UInt64
+
+    init(_ queue: Queue, at now: UInt64, hasNotes: Bool = true) {
+        let head = queue.head
+        (name, settings, version) = (head.name, head.settings, head.version)
+        (createdAt, modifiedAt, nextID) = (head.createdAt, head.modifiedAt, head.nextID)
+        (counts, sizeBytes) = (queue.table.counts, queue.sizeBytes)
+        oldestMilliseconds = now - min(now, queue.table.earliestDue ?? now)
+        (enqueuedCount, ackedCount) = (head.nextID - head.firstID, head.ackedCount)
+        if !hasNotes { settings.notes = [] }
+    }
+}
+
+/// Most of its kinds are written as replies are.
+extension QueueAnswer: BinaryCodable {
+    public func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .glance(let glance): QueueReply.leased([], glance).encode(into: &writer)
+        case .outcomes(let outcomes): QueueReply.settled(outcomes).encode(into: &writer)
+        case .refusal(let refusal): (refusal.map(QueueReply.refused) ?? .done).encode(into: &writer)
+        case .queues(let queues):
+            writer.write(UInt8(100))
+            queues.encode(into: &writer)
+        case .jobs(let jobs):
+            writer.write(UInt8(101))
+            writer.write(list: jobs)
+        }
+    }
+
+    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        var rest = reader
+        switch try rest.read(UInt8.self) {
+        case 100: self = .queues(try [QueueStatus](from: &rest))
+        case 101: self = .jobs(try rest.readList())
+        default:
+            rest = reader
+            switch try QueueReply(from: &rest) {
+            case .leased(_, let glance): self = .glance(glance)
+            case .settled(let outcomes): self = .outcomes(outcomes)
+            case .refused(let refusal): self = .refusal(refusal)
+            case .done: self = .refusal(nil)
+            case .enqueued, .moved: throw ByteReader.Malformed()
+            }
+        }
+        reader = rest
+    }
+}

@@ -1,0 +1,125 @@
+import KraftMachines
+
+public enum QueueReply: Hashable, Sendable {
+    public enum Admission: Hashable, Sendable {
+        /// For a duplicate, that of the first job.
+        case id(UInt64)
+        case tooLarge, needsKey
+    }
+
+    case done
+    case enqueued([Admission])
+    /// The jobs, and what is left.
+    case leased([Delivery], QueueGlance)
+    case settled([Settlement.Outcome])
+    case moved(Int)
+    /// Nothing has changed.
+    case refused(QueueRefusal)
+}
+
+public enum QueueRefusal: UInt8, Codable, Sendable {
+    case noQueue, full, overRate, tooManyQueues
+    /// The settings have another version, or the job isn't leaving any more.
+    case changed
+}
+
+/// A job with its id.
+public struct Delivery: Hashable, Sendable {
+    public var id: UInt64
+    public var job: StoredJob
+
+    public init(id: UInt64, job: StoredJob) { (self.id, self.job) = (id, job) }
+}
+
+/// What a worker must know before it asks for a lease.
+public struct QueueGlance: Hashable, Codable, Sendable {
+    /// More than 0 if a lease would find a job.
+    public var readyCount: Int
+    public var leavingCount: Int
+    /// The queue's default.
+    public var waitMilliseconds: UInt64
+
+    public init(readyCount: Int, leavingCount: Int, waitMilliseconds: UInt64) {
+        (self.readyCount, self.leavingCount, self.waitMilliseconds) = (
+            readyCount, leavingCount, waitMilliseconds
+        )
+    }
+}
+
+// MARK: Bytes
+
+extension Delivery: BinaryCodable {
+    public func encode(into writer: inout ByteWriter) {
+        writer.write(id)
+        job.encode(into: &writer)
+    }
+
+    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        (id, job) = (try reader.read(), try StoredJob(from: &reader))
+    }
+}
+
+/// No id is 0 or the largest number.
+extension QueueReply.Admission: BinaryCodable {
+    public func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .id(let id): writer.write(id)
+        case .tooLarge: writer.write(UInt64.min)
+        case .needsKey: writer.write(UInt64.max)
+        }
+    }
+
+    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        let id = try reader.read(UInt64.self)
+        self = id == .min ? .tooLarge : id == .max ? .needsKey : .id(id)
+    }
+}
+
+extension QueueReply: BinaryCodable {
+    public func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .done: writer.write(UInt8(0))
+        case .enqueued(let admissions):
+            writer.write(UInt8(1))
+            writer.write(list: admissions)
+        case .leased(let jobs, let rest):
+            writer.write(UInt8(2))
+            writer.write(list: jobs)
+            for count in [rest.readyCount, rest.leavingCount] {
+                writer.write(UInt32(clamping: count))
+            }
+            writer.write(rest.waitMilliseconds)
+        case .settled(let outcomes):
+            writer.write(UInt8(3))
+            writer.writeBlob(outcomes.map(\.rawValue))
+        case .moved(let count):
+            writer.write(UInt8(4))
+            writer.write(UInt32(count))
+        case .refused(let refusal): writer.write(raw: [5, refusal.rawValue])
+        }
+    }
+
+    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        func count() throws(ByteReader.Malformed) -> Int { Int(try reader.read(UInt32.self)) }
+        switch try reader.read(UInt8.self) {
+        case 0: self = .done
+        case 1: self = .enqueued(try reader.readList())
+        case 2:
+            self = .leased(
+                try reader.readList(),
+                QueueGlance(
+                    readyCount: try count(), leavingCount: try count(),
+                    waitMilliseconds: try reader.read()))
+        case 3:
+            self = .settled(
+                try reader.readBlob().map { Settlement.Outcome(rawValue: $0) ?? .unknown })
+        case 4: self = .moved(try count())
+        case 5:
+            guard let refusal = QueueRefusal(rawValue: try reader.read()) else {
+                throw ByteReader.Malformed()
+            }
+            self = .refused(refusal)
+        default: throw ByteReader.Malformed()
+        }
+    }
+}

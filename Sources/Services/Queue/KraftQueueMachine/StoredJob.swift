@@ -1,0 +1,85 @@
+import KraftMachines
+
+/// A job in its queue. Times are milliseconds on the group's clock.
+public struct StoredJob: Hashable, Sendable {
+    public enum State: UInt8, CaseIterable, Sendable {
+        case ready, delayed, leased
+        /// Earlier jobs of its group come first.
+        case held
+        case dead
+        /// It has been received too often, and a transaction will take it to the dead-letter queue.
+        case leaving
+    }
+
+    /// About the memory that a job takes beside its content.
+    public static let overheadBytes = 128
+
+    /// What the queue doesn't look at.
+    public var content: [UInt8]
+    /// Why its last try has failed, in UTF-8.
+    public var reason: [UInt8] = []
+    /// When its delay or its lease ends. Ready jobs of one priority go out in this order.
+    public var due: UInt64
+    public var enqueuedAt: UInt64
+    /// 0 if it was never delivered, like `lease`.
+    public var firstLeasedAt: UInt64 = 0
+    /// The id of its last delivery.
+    public var lease: UInt64 = 0
+    /// Jobs of one group go out in order, and to one worker at a time. 0 for none.
+    public var group: UInt64 = 0
+    public var deliveries: UInt32 = 0
+    public var deliveryLimit: UInt16
+    /// 0 to 9; 9 goes first.
+    public var priority: UInt8
+    public var state = State.ready
+
+    public init(_ job: NewJob, at now: UInt64, defaultDelay: UInt64) {
+        (content, group, priority) = (job.content, job.group, job.priority)
+        (deliveries, deliveryLimit) = (job.deliveries, job.deliveryLimit)
+        enqueuedAt = min(job.enqueuedAt ?? now, now)
+        due = now + (job.delayMilliseconds ?? defaultDelay)
+    }
+
+    /// What it counts for in its queue's size.
+    var sizeBytes: Int { content.count + reason.count + StoredJob.overheadBytes }
+
+    /// Without the content, which never changes and may be long.
+    func stateHash(_ id: UInt64) -> UInt64 {
+        let small = UInt64(deliveries) << 32 | UInt64(deliveryLimit) << 16 | UInt64(priority) << 8
+        return mix(
+            id, due, enqueuedAt, firstLeasedAt, lease, group, small | UInt64(state.rawValue),
+            reason.isEmpty ? 0 : reason.stableHash)
+    }
+}
+
+extension StoredJob: BinaryCodable {
+    public func encode(into writer: inout ByteWriter) {
+        writer.writeBlob(content)
+        writer.writeBlob(reason)
+        for number in [due, enqueuedAt, firstLeasedAt, lease, group] { writer.write(number) }
+        writer.write(deliveries)
+        writer.write(deliveryLimit)
+        writer.write(priority)
+        writer.write(state.rawValue)
+    }
+
+    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        (content, reason) = (Array(try reader.readBlob()), Array(try reader.readBlob()))
+        (due, enqueuedAt, firstLeasedAt) = (try reader.read(), try reader.read(), try reader.read())
+        (lease, group, deliveries) = (try reader.read(), try reader.read(), try reader.read())
+        (deliveryLimit, priority) = (try reader.read(), try reader.read())
+        guard let state = State(rawValue: try reader.read()), priority <= NewJob.highestPriority
+        else {
+            throw ByteReader.Malformed()
+        }
+        self.state = state
+    }
+}
+
+extension [UInt8] {
+    var stableHash: UInt64 {
+        var hash = StableHash()
+        withUnsafeBytes { hash.combine(bytes: $0) }
+        return hash.value
+    }
+}

@@ -1,0 +1,165 @@
+import KraftMultiRaft
+import KraftQueueMachine
+import KraftServer
+
+/// The routes under `/v1/queues`, and those that end a lease.
+struct QueueRoutes: Sendable {
+    private typealias Handler = @Sendable (ServerRequest, TaskQueues) async throws -> JSON
+
+    /// A batch has 1 MiB of payloads, and its fields and white space.
+    private static let bodyLimitBytes = 2 << 20
+    private static let valueLimit = 8 * QueueCommand.batchLimit
+    private static let reading = Permission.read.pathKey(of: TaskQueues.keyspace)
+    private static let writing = Permission.write.pathKey(of: TaskQueues.keyspace)
+
+    let service: QueueService
+    let server: KraftServer
+
+    var routes: [HTTPRoute] {
+        [workRoutes, settlingRoutes, managingRoutes].flatMap { $0.joined() }
+    }
+
+    /// With and without a slash at its end.
+    private func route(
+        _ method: String, _ path: String, needs: Permission, parameters: [String] = [],
+        options: HTTPRoute.Options = [], _ answer: @escaping Handler
+    ) -> [HTTPRoute] {
+        [path, path + "/"].map { path in
+            HTTPRoute(
+                method, path, needs: needs, parameters: parameters,
+                bodyLimitBytes: QueueRoutes.bodyLimitBytes,
+                options: options
+            ) { request in
+                guard method == "GET" || request.header("kraft-session") == nil else {
+                    throw HTTPFault.badRequest(
+                        "Kraft-Session: queues have no sessions; give a job an idempotency_key")
+                }
+                let queues = try await service.queues(request.timeout)
+                return .json(
+                    try await answer(request, TaskQueues(queues, timeout: request.timeout)))
+            }
+        }
+    }
+
+    private static func body(of request: ServerRequest) throws(KraftError) -> JSON {
+        request.body.isEmpty
+            ? [:]
+            : try JSON(parsing: request.body, valueLimit: valueLimit, verbatim: JobRequest.verbatim)
+    }
+
+    /// The items of `{"jobs": […]}`, or the body as the only one.
+    private static func items(of body: JSON, known: [String]) throws(KraftError) -> [JSONFields] {
+        guard body["jobs"] != nil else { return [try JSONFields(body, known: known)] }
+        let items = try JSONFields(body, known: ["jobs"]).list("jobs") ?? []
+        return try items.indices.map { place throws(KraftError) in
+            try JSONFields(items[place], known: known, at: "jobs[\(place)].")
+        }
+    }
+
+    private var workRoutes: [[HTTPRoute]] {
+        [
+            route("POST", "/v1/queues/{name}/enqueue", needs: QueueRoutes.writing) {
+                request, queues in
+                let body = try QueueRoutes.body(of: request)
+                let jobs = try QueueRoutes.items(of: body, known: JobRequest.fields).map(
+                    JobRequest.init)
+                let ids = try await queues.enqueue(jobs, to: request.text(at: 0)).map(JSON.string)
+                return body["jobs"] == nil ? ["job_id": ids[0]] : ["job_ids": .array(ids)]
+            },
+            route(
+                "POST", "/v1/queues/{name}/lease", needs: QueueRoutes.writing,
+                options: .endsWithClient
+            ) { request, queues in
+                let fields = try JSONFields(
+                    QueueRoutes.body(of: request), known: ["max_jobs", "visibility_ms", "wait_ms"])
+                let jobs = try await queues.lease(
+                    from: request.text(at: 0), count: fields.integer("max_jobs") ?? 1,
+                    visibility: .milliseconds(fields.integer("visibility_ms") ?? 30_000),
+                    wait: .milliseconds(fields.integer("wait_ms") ?? 0))
+                return ["jobs": .array(jobs.map(\.json))]
+            },
+        ]
+    }
+
+    private var settlingRoutes: [[HTTPRoute]] {
+        ["ack", "nack", "extend"].map { action in
+            let needs = Permission.write.keys(of: TaskQueues.keyspace) { request in
+                try QueueRoutes.receipts(action, request).map {
+                    .one(JobReceipt.parts(of: $0.jobID)?.queue ?? $0.jobID)
+                }
+            }
+            return route("POST", "/v1/\(action)", needs: needs) { request, queues in
+                try await queues.settle(QueueRoutes.receipts(action, request))
+                return ["success": true]
+            }
+        }
+    }
+
+    private static func receipts(_ action: String, _ request: ServerRequest) throws(KraftError)
+        -> [JobReceipt]
+    {
+        let extra = ["nack": ["reason"], "extend": ["visibility_ms"]][action] ?? []
+        return try items(of: body(of: request), known: ["job_id", "lease_id"] + extra).map {
+            fields throws(KraftError) in
+            var verdict = Settlement.Verdict.ack
+            if action == "nack" { verdict = TaskQueues.nack(try fields.text("reason") ?? "") }
+            if action == "extend" {
+                guard let span = try fields.integer("visibility_ms") else {
+                    throw fields.refusal("visibility_ms", "missing")
+                }
+                try TaskQueues.check(visibility: .milliseconds(span))
+                verdict = .extend(milliseconds: UInt64(span))
+            }
+            return JobReceipt(
+                jobID: try fields.required("job_id"), leaseID: try fields.required("lease_id"),
+                verdict)
+        }
+    }
+
+    private var managingRoutes: [[HTTPRoute]] {
+        let (reading, writing) = (QueueRoutes.reading, QueueRoutes.writing)
+        return [
+            route("GET", "/v1/queues", needs: .read.noKeys) { request, queues in
+                let names = try await queues.names().filter {
+                    server.allows(
+                        AccessRequest(.read, .one($0), in: TaskQueues.keyspace), for: request)
+                }
+                return ["queues": .array(names.map(JSON.string))]
+            },
+            route("GET", "/v1/queues/{name}/stats", needs: reading) {
+                try await $1.stats(of: $0.text(at: 0)).json
+            },
+            route("GET", "/v1/queues/{name}/dead", needs: reading, parameters: ["start", "limit"]) {
+                request, queues in
+                let page = try await queues.deadJobs(
+                    in: request.text(at: 0), from: request.parameters["start"],
+                    limit: Int(clamping: request.parameters.unsigned("limit") ?? 100))
+                return [
+                    "jobs": .array(page.jobs.map(\.json)),
+                    "next": page.next.map(JSON.string) ?? .null,
+                ]
+            },
+            route("POST", "/v1/queues/{name}/redrive", needs: writing) { request, queues in
+                _ = try JSONFields(QueueRoutes.body(of: request), known: [])
+                return ["moved": .integer(Int64(try await queues.redrive(request.text(at: 0))))]
+            },
+            route("POST", "/v1/queues/{name}/purge", needs: writing) { request, queues in
+                _ = try JSONFields(QueueRoutes.body(of: request), known: [])
+                try await queues.purge(request.text(at: 0))
+                return ["success": true]
+            },
+            route("DELETE", "/v1/queues/{name}", needs: writing) { request, queues in
+                try await queues.delete(request.text(at: 0))
+                return ["success": true]
+            },
+            route("GET", "/v1/queues/{name}/rate_limit", needs: reading) {
+                RateLimit.json(try await $1.rateLimit(of: $0.text(at: 0)))
+            },
+            route("POST", "/v1/queues/{name}/rate_limit", needs: writing) { request, queues in
+                let limit = try RateLimit.reading(QueueRoutes.body(of: request))
+                try await queues.setRateLimit(of: request.text(at: 0), to: limit)
+                return RateLimit.json(limit)
+            },
+        ]
+    }
+}

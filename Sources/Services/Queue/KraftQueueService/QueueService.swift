@@ -1,0 +1,133 @@
+import KraftMultiRaft
+@_exported import KraftQueue
+import KraftQueueMachine
+import KraftServer
+import KraftTokens
+import Synchronization
+
+/// Task queues for a server: the routes under `/v1/queues`, and SQS. It has no groups until its first request.
+public final class QueueService: KraftService {
+    /// So that thousands of queues don't overload a scraper.
+    private static let metricsLimit = 1_000
+
+    public let keyspaces = [TaskQueues.keyspace]
+    private let tokens: AccessTokens?
+    private let opened = AtomicLazyReference<OnDemandKeyspace<QueueShard>>()
+    private let begun = AtomicLazyReference<KeyspaceQueues>()
+
+    /// - `tokens`: with whose secrets clients of SQS sign their requests, if the node has a gate.
+    public init(tokens: AccessTokens? = nil) { self.tokens = tokens }
+
+    public func start(on server: KraftServer) async throws -> [HTTPRoute] {
+        _ = opened.storeIfNil(
+            try await server.kraft.keyspace(onDemand: TaskQueues.keyspace, TaskQueues.division) {
+                QueueShard()
+            })
+        return QueueRoutes(service: self, server: server).routes + [
+            SQSRoute(service: self, server: server, tokens: tokens).route
+        ]
+    }
+
+    /// The keyspace, for `TaskQueues` and transactions in the server's own process. Throws `unavailable` before `start`.
+    public func keyspace(timeout: Duration = .seconds(5)) async throws(KraftError) -> Keyspace<
+        QueueShard
+    > {
+        try await queues(timeout).keyspace
+    }
+
+    func queues(_ timeout: Duration) async throws(KraftError) -> KeyspaceQueues {
+        if let queues = begun.load() { return queues }
+        guard let opened = opened.load() else {
+            throw KraftError(.unavailable, "the queue is starting")
+        }
+        return begun.storeIfNil(KeyspaceQueues(try await opened.get(timeout: timeout)))
+    }
+
+    public func metrics() async -> [ServiceMetric] {
+        guard opened.load()?.current != nil else { return [] }
+        var all: [QueueStatus] = []
+        // Without asking the leaders, so that groups at rest stay so.
+        try? await queues(.zero).visit(.local, .seconds(1)) {
+            all.append($0)
+            return all.count < QueueService.metricsLimit
+        }
+        func metric(_ name: String, _ help: String, _ value: (QueueStatus) -> Double)
+            -> ServiceMetric
+        {
+            ServiceMetric(
+                "kraft_queue_\(name)", help: help, label: "queue",
+                values: all.map { ($0.name, value($0)) })
+        }
+        return [
+            metric("ready_jobs", "Jobs that wait, delayed ones too.") {
+                Double(QueueStats($0).ready)
+            },
+            metric("delayed_jobs", "Jobs that aren't due yet.") { Double(QueueStats($0).delayed) },
+            metric("inflight_jobs", "Jobs that are leased.") { Double(QueueStats($0).leased) },
+            metric("dead_jobs", "Jobs that have used up their tries.") {
+                Double(QueueStats($0).dead)
+            },
+            metric("oldest_seconds", "How long the job that has been due longest has waited.") {
+                Double($0.oldestMilliseconds) / 1_000
+            },
+            metric("size_bytes", "What counts towards the queue's limit.") { Double($0.sizeBytes) },
+            metric("enqueued_total", "Jobs that were added.") { Double($0.enqueuedCount) },
+            metric("acked_total", "Jobs that are done.") { Double($0.ackedCount) },
+        ]
+    }
+}
+
+/// The write `{"enqueue": {"queue", "payload", …}}`.
+extension QueueService: TransactionGuest {
+    public var writeName: String { "enqueue" }
+    public var verbatimFields: [String] { JobRequest.verbatim }
+
+    private func fields(of write: JSON, at path: String) throws(KraftError) -> (
+        queue: String, JSONFields
+    ) {
+        let fields = try JSONFields(write, known: ["queue"] + JobRequest.fields, at: "\(path).")
+        let queue = try fields.required("queue")
+        do { return (try TaskQueues.name(queue), fields) } catch {
+            throw KraftError(.badRequest, "\(path).\(error.message)")
+        }
+    }
+
+    public func access(for write: JSON, at path: String) throws -> AccessRequest {
+        AccessRequest(.write, .one(try fields(of: write, at: path).queue), in: TaskQueues.keyspace)
+    }
+
+    public func add(
+        _ writes: [(path: String, write: JSON)], to transaction: inout SpanningTransaction,
+        timeout: Duration
+    ) async throws -> @Sendable () async -> Void {
+        var arrivals: [String: [NewJob]] = [:]
+        for (path, write) in writes {
+            let (queue, fields) = try fields(of: write, at: path)
+            arrivals[queue, default: []].append(try JobRequest(fields).checked(at: "\(path)."))
+        }
+        let (deadline, keyspace) = (
+            ContinuousClock.now + timeout, try await keyspace(timeout: timeout)
+        )
+        let number = UInt64.random(in: .min ... .max)
+        for (queue, jobs) in arrivals.sorted(by: { $0.key < $1.key }) {
+            guard jobs.count <= QueueCommand.batchLimit else {
+                throw HTTPFault.tooLarge(
+                    "writes: over \(QueueCommand.batchLimit) jobs for one queue")
+            }
+            // A committed transaction can't be refused any more, so the limits are looked at now.
+            let size = jobs.reduce(0) { $0 + $1.content.count + StoredJob.overheadBytes }
+            let room = QueueQuery.room(
+                queue, count: UInt32(jobs.count), sizeBytes: UInt32(clamping: size))
+            if case .refusal(let refusal?) = try await keyspace.read(room, timeout: deadline - .now)
+            {
+                throw KraftError(refusal, queue)
+            }
+            transaction.add(QueueCommand(queue, .arrive(number, jobs)), to: keyspace)
+        }
+        return { [names = Array(arrivals.keys)] in
+            for name in names {
+                _ = try? await keyspace.read(.arrival(name, number), timeout: deadline - .now)
+            }
+        }
+    }
+}

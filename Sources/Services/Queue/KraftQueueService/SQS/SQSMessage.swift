@@ -1,0 +1,231 @@
+import Foundation
+import KraftQueueMachine
+import KraftServer
+import KraftTLS
+
+/// A message that a client sends.
+struct SQSMessage {
+    static let fields = [
+        "MessageBody", "DelaySeconds", "MessageAttributes", "MessageSystemAttributes",
+        "MessageDeduplicationId",
+        "MessageGroupId",
+    ]
+    private static let traceName = "AWSTraceHeader"
+
+    private(set) var job: NewJob
+    private let body: String
+    private let attributes: [MessageAttribute]
+    private let system: [MessageAttribute]
+
+    init(_ fields: JSONFields, isFIFO: Bool) throws {
+        body = try fields.required("MessageBody")
+        guard !body.isEmpty else { throw SQSError.missing("MessageBody") }
+        guard body.isOfXML else {
+            throw SQSError(
+                "InvalidMessageContents", "MessageBody: has a character that XML doesn't allow")
+        }
+        attributes = try fields.members("MessageAttributes").map(MessageAttribute.init)
+        guard attributes.count <= 10 else {
+            throw SQSError.invalid("MessageAttributes: there may be 10 at most")
+        }
+        system = try fields.members("MessageSystemAttributes").map(MessageAttribute.init)
+        guard
+            system.allSatisfy({
+                $0.name == SQSMessage.traceName && $0.type == "String" && $0.value.count <= 4_096
+            })
+        else {
+            throw SQSError.invalid(
+                "MessageSystemAttributes: there is only \(SQSMessage.traceName), a String")
+        }
+        let (group, given) = (
+            try SQSMessage.id("MessageGroupId", fields),
+            try SQSMessage.id("MessageDeduplicationId", fields)
+        )
+        let delay = try fields.integer("DelaySeconds", in: 0...900)
+        guard !isFIFO || group != nil else { throw SQSError.missing("MessageGroupId") }
+        guard isFIFO || given == nil else {
+            throw SQSError.invalid("MessageDeduplicationId: only for FIFO queues")
+        }
+        guard !isFIFO || delay ?? 0 == 0 else {
+            throw SQSError.invalid("DelaySeconds: a FIFO queue has one delay for all")
+        }
+        let key = given ?? (isFIFO ? Cryptography.hash(Array(body.utf8)).hex : nil)
+        let notes = [
+            ("group", group.map { Array($0.utf8) }), ("key", key.map { Array($0.utf8) }),
+            ("trace", system.first?.value),
+        ]
+        let all =
+            attributes.map { ("\($0.name) \($0.type)", $0.value) }
+            + notes.compactMap { name, value in value.map { (name, $0) } }
+        job = NewJob(content: JobContent(text: body, notes: all).bytes)
+        job.sizeBytes = UInt32(
+            clamping: attributes.reduce(body.utf8.count) {
+                $0 + $1.name.utf8.count + $1.type.utf8.count + $1.value.count
+            })
+        (job.key, job.contentKey) = (
+            given.map(JobKey.init), given == nil ? key.map(JobKey.init) : nil
+        )
+        job.group = group.map { JobKey($0).group } ?? 0
+        job.delayMilliseconds = isFIFO ? nil : delay.map { UInt64($0) * 1_000 }
+    }
+
+    private static func id(_ name: String, _ fields: JSONFields) throws -> String? {
+        guard let text = try fields.text(name) else { return nil }
+        guard (1...128).contains(text.utf8.count), text.utf8.allSatisfy({ $0 > 32 && $0 < 127 })
+        else {
+            throw SQSError.invalid(
+                "\(name): must be 1 to 128 letters, digits and punctuation marks")
+        }
+        return text
+    }
+
+    /// What its sender is told.
+    func receipt(_ id: UInt64, in queue: String, isFIFO: Bool) -> JSON {
+        .sparse([
+            "MessageId": SQSMessage.id(id, in: queue),
+            "MD5OfMessageBody": .string(Cryptography.checksum(Array(body.utf8)).hex),
+            "MD5OfMessageAttributes": attributes.checksum,
+            "MD5OfMessageSystemAttributes": system.checksum,
+            "SequenceNumber": isFIFO ? .string("\(id)") : nil,
+        ])
+    }
+
+    private static func id(_ id: UInt64, in queue: String) -> JSON {
+        .string(uuid(JobKey(queue).group, id))
+    }
+
+    /// Shows received messages, with the attributes that the client has asked for.
+    struct View {
+        let call: SQSCall
+        let system: [String]
+        let patterns: [String]
+
+        func json(_ delivery: Delivery) -> JSON {
+            let (job, content) = (delivery.job, JobContent(delivery.job.content))
+            let (body, notes) = (content.text, content.namedNotes)
+            func note(_ name: String) -> String? {
+                notes.first { $0.name == name }.map { String(decoding: $0.value, as: UTF8.self) }
+            }
+            let facts: [(String, String?)] = [
+                ("SenderId", SQSCall.account), ("SentTimestamp", "\(job.enqueuedAt)"),
+                ("ApproximateReceiveCount", "\(job.deliveries)"),
+                ("ApproximateFirstReceiveTimestamp", "\(job.firstLeasedAt)"),
+                ("SequenceNumber", job.group == 0 ? nil : "\(delivery.id)"),
+                ("MessageDeduplicationId", note("key")),
+                ("MessageGroupId", note("group")), (traceName, note("trace")),
+                ("DeadLetterQueueSourceArn", note("source").map(call.arn)),
+            ]
+            let shown = facts.compactMap { name, value in
+                system.contains("All") || system.contains(name)
+                    ? value.map { (name: name, value: $0) } : nil
+            }
+            let attributes = notes.compactMap(MessageAttribute.init).filter { isWanted($0.name) }
+            // In a dead-letter queue it keeps its id.
+            let first = note("id").flatMap(JobReceipt.parts) ?? (call.queue, delivery.id)
+            return .sparse([
+                "MessageId": SQSMessage.id(first.number, in: first.queue),
+                "ReceiptHandle": .string(
+                    "\(call.queue):\(delivery.id):\(String(job.lease, radix: 16))"),
+                "MD5OfBody": .string(Cryptography.checksum(Array(body.utf8)).hex),
+                "Body": .string(body),
+                "Attributes": .texts(shown), "MD5OfMessageAttributes": attributes.checksum,
+                "MessageAttributes": .object(attributes.map(\.member)),
+            ])
+        }
+
+        private func isWanted(_ name: String) -> Bool {
+            patterns.contains {
+                ["All", "*", name].contains($0)
+                    || $0.hasSuffix(".*") && name.hasPrefix($0.dropLast(2))
+            }
+        }
+    }
+}
+
+struct MessageAttribute {
+    let name: String
+    let type: String
+    let value: [UInt8]
+
+    private var isBinary: Bool { type.hasPrefix("Binary") }
+
+    /// Nil if the note isn't an attribute.
+    init?(note: (name: String, value: [UInt8])) {
+        let words = note.name.split(separator: " ", maxSplits: 1)
+        guard words.count == 2 else { return nil }
+        (name, type, value) = (String(words[0]), String(words[1]), note.value)
+    }
+
+    init(_ member: JSON.Member) throws {
+        name = member.name
+        let path = "MessageAttributes.\(name.prefix(64))"
+        guard (1...256).contains(name.utf8.count),
+            name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "_-.".contains($0)) }),
+            !".\(name).".contains(".."),
+            !["aws.", "amazon."].contains(where: name.lowercased().hasPrefix)
+        else { throw SQSError.invalid("\(path): isn't a name that an attribute can have") }
+        let fields = try JSONFields(
+            member.value,
+            known: [
+                "DataType", "StringValue", "BinaryValue", "StringListValues", "BinaryListValues",
+            ], at: "\(path).")
+        for list in ["StringListValues", "BinaryListValues"] where fields[list] ?? [] != [] {
+            throw SQSError.unsupported(list)
+        }
+        type = try fields.text("DataType") ?? ""
+        let kind = type.prefix { $0 != "." }
+        guard ["String", "Number", "Binary"].contains(kind), type.utf8.count <= 256, type.isOfXML
+        else {
+            throw SQSError.invalid(
+                "\(path).DataType: must be String, Number or Binary, perhaps with a suffix after a dot"
+            )
+        }
+        let text = try fields.text(kind == "Binary" ? "BinaryValue" : "StringValue") ?? ""
+        value = kind == "Binary" ? Array(Data(base64Encoded: text) ?? Data()) : Array(text.utf8)
+        guard !value.isEmpty, text.isOfXML, kind != "Number" || Double(text)?.isFinite == true
+        else {
+            throw SQSError.invalid("\(path): needs a value of the type \(kind)")
+        }
+    }
+
+    var member: JSON.Member {
+        let value: JSON =
+            isBinary
+            ? [
+                "DataType": .string(type),
+                "BinaryValue": .string(Data(value).base64EncodedString()),
+            ]
+            : [
+                "DataType": .string(type),
+                "StringValue": .string(String(decoding: value, as: UTF8.self)),
+            ]
+        return .init(name: name, value: value)
+    }
+
+    /// Name, type and value, each after its size in four big-endian bytes. Before the value, 1 says text and 2 binary.
+    fileprivate var summed: [UInt8] {
+        func sized(_ bytes: [UInt8]) -> [UInt8] {
+            withUnsafeBytes(of: UInt32(bytes.count).bigEndian) { Array($0) } + bytes
+        }
+        return sized(Array(name.utf8)) + sized(Array(type.utf8)) + [isBinary ? 2 : 1] + sized(value)
+    }
+}
+
+extension [MessageAttribute] {
+    /// Nil if there are none.
+    var checksum: JSON? {
+        isEmpty
+            ? nil
+            : .string(Cryptography.checksum(sorted { $0.name < $1.name }.flatMap(\.summed)).hex)
+    }
+}
+
+extension String {
+    /// Whether XML allows all its characters, which is the rule of SQS.
+    fileprivate var isOfXML: Bool {
+        unicodeScalars.allSatisfy {
+            $0 >= " "
+                ? $0.value != 0xFFFE && $0.value != 0xFFFF : $0 == "\t" || $0 == "\n" || $0 == "\r"
+        }
+    }
+}

@@ -1,0 +1,146 @@
+import KraftQueueMachine
+import KraftServer
+
+/// The actions of SQS on messages.
+struct SQSMessages {
+    typealias Outcome = Result<JSON, SQSError>
+
+    private static let batchLimit = 10
+    private static let visibilitySeconds = 0...43_200
+
+    let call: SQSCall
+    let queues: KeyspaceQueues
+
+    /// Carries out the entries of a batch. Each succeeds or fails on its own.
+    func batch(_ known: [String], _ carryOut: ([JSONFields]) async throws -> [Outcome]) async throws
+        -> JSON
+    {
+        let entries = try (call.fields.list("Entries") ?? []).map {
+            try JSONFields($0, known: ["Id"] + known)
+        }
+        guard !entries.isEmpty else {
+            throw SQSError("EmptyBatchRequest", "Entries: there must be one at least")
+        }
+        guard entries.count <= SQSMessages.batchLimit else {
+            throw SQSError(
+                "TooManyEntriesInBatchRequest",
+                "Entries: there may be \(SQSMessages.batchLimit) at most")
+        }
+        let ids = try entries.map { try $0.required("Id") }
+        guard ids.allSatisfy({ QueueCommand.isName($0) && !$0.contains(".") }) else {
+            throw SQSError("InvalidBatchEntryId", "Id: must be 1 to 80 of A-Z a-z 0-9 _ -")
+        }
+        guard Set(ids).count == ids.count else {
+            throw SQSError("BatchEntryIdsNotDistinct", "Id: one is given twice")
+        }
+        var (successful, failed) = ([JSON](), [JSON]())
+        for (id, outcome) in zip(ids, try await carryOut(entries)) {
+            switch outcome {
+            case .success(let json):
+                guard case .object(let members) = json else { continue }
+                successful.append(.object([.init(name: "Id", value: .string(id))] + members))
+            case .failure(let error):
+                failed.append([
+                    "Id": .string(id), "SenderFault": true, "Code": .string(error.code),
+                    "Message": .string(error.message),
+                ])
+            }
+        }
+        // Both are required fields.
+        return ["Successful": .array(successful), "Failed": .array(failed)]
+    }
+
+    /// Reads each entry, and carries out those that can be read with one command.
+    private func carryOut<Item>(
+        _ entries: [JSONFields], read: (JSONFields) throws -> Item,
+        _ propose: ([Item]) async throws -> [Outcome]
+    ) async throws -> [Outcome] {
+        let items = entries.map { fields in Result { try read(fields) }.mapError(SQSError.init) }
+        var outcomes = try await propose(items.compactMap { try? $0.get() })[...]
+        return items.map {
+            $0.flatMap { _ in outcomes.popFirst() ?? .failure(SQSError(KraftError.unexpectedReply))
+            }
+        }
+    }
+
+    func send(_ entries: [JSONFields]) async throws -> [Outcome] {
+        let isFIFO = call.queue.hasSuffix(".fifo")
+        let read = { try SQSMessage($0, isFIFO: isFIFO) }
+        return try await carryOut(entries, read: read) {
+            messages in
+            guard messages.reduce(0, { $0 + Int($1.job.sizeBytes) }) <= JobContent.sizeLimitBytes
+            else {
+                throw SQSError(
+                    entries.count > 1 ? "BatchRequestTooLong" : "InvalidParameterValue",
+                    "the messages have over 1 MiB")
+            }
+            let reply = try await queues.propose(
+                .enqueue(messages.map(\.job), creates: false), to: call.queue, call.timeout)
+            guard case .enqueued(let admissions) = reply else { throw KraftError.unexpectedReply }
+            return zip(messages, admissions).map { message, admission in
+                switch admission {
+                case .id(let id): .success(message.receipt(id, in: call.queue, isFIFO: isFIFO))
+                case .tooLarge:
+                    .failure(.invalid("the message is over the queue's MaximumMessageSize"))
+                case .needsKey:
+                    .failure(
+                        .invalid(
+                            "MessageDeduplicationId: needed, because the queue has no ContentBasedDeduplication"
+                        ))
+                }
+            }
+        }
+    }
+
+    func receive() async throws -> JSON {
+        let fields = call.fields
+        guard fields["ReceiveRequestAttemptId"] == nil else {
+            throw SQSError.unsupported("ReceiveRequestAttemptId")
+        }
+        let request = LeaseRequest(
+            count: try fields.integer("MaxNumberOfMessages", in: 1...SQSMessages.batchLimit) ?? 1,
+            visibilityMilliseconds: try fields.integer(
+                "VisibilityTimeout", in: SQSMessages.visibilitySeconds
+            ).map { UInt64($0) * 1_000 },
+            nonce: 0)
+        let wait = try fields.integer("WaitTimeSeconds", in: 0...20).map { Duration.seconds($0) }
+        let view = SQSMessage.View(
+            call: call,
+            system: try fields.texts("AttributeNames")
+                + fields.texts("MessageSystemAttributeNames"),
+            patterns: try fields.texts("MessageAttributeNames"))
+        let deliveries = try await queues.lease(
+            request, from: call.queue, wait: wait, mustExist: true, call.timeout)
+        return .sparse(["Messages": .array(deliveries.map(view.json))])
+    }
+
+    /// Deletes messages, or changes their visibility.
+    func settle(_ entries: [JSONFields]) async throws -> [Outcome] {
+        let deletes = call.action == .deleteMessage || call.action == .deleteMessageBatch
+        let invalid = SQSError("ReceiptHandleIsInvalid", "ReceiptHandle: isn't one of this queue")
+        func read(_ fields: JSONFields) throws -> Settlement {
+            let seconds = try fields.integer("VisibilityTimeout", in: SQSMessages.visibilitySeconds)
+            guard deletes || seconds != nil else { throw SQSError.missing("VisibilityTimeout") }
+            let parts = try fields.required("ReceiptHandle").split(separator: ":")
+            guard parts.count == 3, parts[0] == call.queue, let id = UInt64(parts[1]),
+                let lease = UInt64(parts[2], radix: 16)
+            else { throw invalid }
+            return Settlement(
+                job: id, lease: lease,
+                seconds.map { .extend(milliseconds: UInt64($0) * 1_000) } ?? .ack)
+        }
+        return try await carryOut(entries, read: read) { settlements in
+            try await queues.settle(settlements, in: call.queue, isAtomic: false, call.timeout).map
+            { outcome in
+                switch outcome {
+                case .unknown: .failure(invalid)
+                // SQS takes an old handle without an error, and may leave the message.
+                case _ where outcome == .done || deletes: .success([:])
+                case .gone, .otherLease:
+                    .failure(.invalid("ReceiptHandle: the message was deleted, or received again"))
+                default: .failure(SQSError("MessageNotInflight", "the message isn't in flight"))
+                }
+            }
+        }
+    }
+}

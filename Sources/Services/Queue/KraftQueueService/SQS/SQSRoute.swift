@@ -1,0 +1,223 @@
+import KraftMultiRaft
+import KraftQueueMachine
+import KraftServer
+import KraftTokens
+
+/// The actions of SQS that are supported.
+enum SQSAction: String, CaseIterable {
+    case createQueue = "CreateQueue"
+    case deleteQueue = "DeleteQueue"
+    case purgeQueue = "PurgeQueue"
+    case getQueueUrl = "GetQueueUrl"
+    case listQueues = "ListQueues"
+    case listDeadLetterSourceQueues = "ListDeadLetterSourceQueues"
+    case getQueueAttributes = "GetQueueAttributes"
+    case setQueueAttributes = "SetQueueAttributes"
+    case listQueueTags = "ListQueueTags"
+    case tagQueue = "TagQueue"
+    case untagQueue = "UntagQueue"
+    case sendMessage = "SendMessage"
+    case sendMessageBatch = "SendMessageBatch"
+    case receiveMessage = "ReceiveMessage"
+    case deleteMessage = "DeleteMessage"
+    case deleteMessageBatch = "DeleteMessageBatch"
+    case changeMessageVisibility = "ChangeMessageVisibility"
+    case changeMessageVisibilityBatch = "ChangeMessageVisibilityBatch"
+
+    /// What its token needs, and the fields that it has beside `QueueUrl`.
+    var form: (role: AccessRole, fields: [String]) {
+        switch self {
+        case .createQueue: (.write, ["QueueName", "Attributes", "tags"])
+        case .deleteQueue, .purgeQueue: (.write, [])
+        case .getQueueUrl: (.read, ["QueueName", "QueueOwnerAWSAccountId"])
+        case .listQueues: (.read, ["QueueNamePrefix", "NextToken", "MaxResults"])
+        case .listDeadLetterSourceQueues: (.read, ["NextToken", "MaxResults"])
+        case .getQueueAttributes: (.read, ["AttributeNames"])
+        case .setQueueAttributes: (.write, ["Attributes"])
+        case .listQueueTags: (.read, [])
+        case .tagQueue: (.write, ["Tags"])
+        case .untagQueue: (.write, ["TagKeys"])
+        case .sendMessage: (.write, SQSMessage.fields)
+        case .sendMessageBatch, .deleteMessageBatch, .changeMessageVisibilityBatch:
+            (.write, ["Entries"])
+        case .receiveMessage:
+            (
+                .write,
+                [
+                    "AttributeNames", "MessageSystemAttributeNames", "MessageAttributeNames",
+                    "MaxNumberOfMessages",
+                    "VisibilityTimeout", "WaitTimeSeconds", "ReceiveRequestAttemptId",
+                ]
+            )
+        case .deleteMessage: (.write, ["ReceiptHandle"])
+        case .changeMessageVisibility: (.write, ["ReceiptHandle", "VisibilityTimeout"])
+        }
+    }
+}
+
+/// A request of SQS, as far as all actions have it in common.
+struct SQSCall {
+    static let targetStart = "AmazonSQS."
+    /// In URLs and ARNs, which need one.
+    static let account = "000000000000"
+
+    let request: ServerRequest
+    let action: SQSAction
+    let fields: JSONFields
+    /// Empty for `ListQueues`.
+    let queue: String
+
+    init(_ request: ServerRequest) throws {
+        let name = (request.header("x-amz-target") ?? "").dropFirst(SQSCall.targetStart.count)
+        guard let action = SQSAction(rawValue: String(name)) else {
+            throw SQSError.unsupported(String(name.prefix(64)))
+        }
+        (self.request, self.action) = (request, action)
+        let body = request.body.isEmpty ? [:] : try JSON(parsing: request.body, valueLimit: 10_000)
+        fields = try JSONFields(body, known: ["QueueUrl"] + action.form.fields)
+        switch action {
+        case .listQueues: queue = ""
+        case .createQueue, .getQueueUrl: queue = try fields.required("QueueName")
+        default: queue = String(try fields.required("QueueUrl").split(separator: "/").last ?? "")
+        }
+        guard action == .listQueues || action == .createQueue || QueueCommand.isName(queue) else {
+            throw KraftError(.noQueue, String(queue.prefix(100)))
+        }
+    }
+
+    var timeout: Duration { request.timeout }
+
+    /// With the address that the client has used.
+    func url(of queue: String) -> String {
+        let isSecure = request.isEncrypted || request.header("x-forwarded-proto") == "https"
+        return
+            "\(isSecure ? "https" : "http")://\(request.header("host") ?? "localhost")/\(SQSCall.account)/\(queue)"
+    }
+
+    /// With the region that the client has used.
+    func arn(of queue: String) -> String {
+        "arn:aws:sqs:\(SignatureV4(request)?.region ?? "us-east-1"):\(SQSCall.account):\(queue)"
+    }
+}
+
+extension JSONFields {
+    func integer(_ name: String, in range: ClosedRange<Int>) throws -> Int? {
+        guard let number = try integer(name) else { return nil }
+        guard range.contains(number) else {
+            throw refusal(name, "must be from \(range.lowerBound) to \(range.upperBound)")
+        }
+        return number
+    }
+
+    func texts(_ name: String) throws -> [String] {
+        try (list(name) ?? []).map { item in
+            guard case .string(let text) = item else {
+                throw refusal(name, "must be a list of texts")
+            }
+            return text
+        }
+    }
+
+    func members(_ name: String) throws -> [JSON.Member] {
+        guard case .object(let members) = self[name] ?? [:] else {
+            throw refusal(name, "must be an object")
+        }
+        return members
+    }
+
+    func namedTexts(_ name: String) throws -> [(name: String, value: String)] {
+        try members(name).map { member in
+            guard case .string(let text) = member.value else {
+                throw refusal(name, "must have texts as values")
+            }
+            return (member.name, text)
+        }
+    }
+}
+
+/// The route of all requests with `X-Amz-Target: AmazonSQS.…`.
+struct SQSRoute: Sendable {
+    /// JSON may write each byte of a message of 1 MiB as six.
+    private static let bodyLimitBytes = 7 << 20
+
+    let service: QueueService
+    let server: KraftServer
+    let tokens: AccessTokens?
+
+    var route: HTTPRoute {
+        let dialect = HTTPRoute.Dialect(header: "x-amz-target", valueStart: SQSCall.targetStart) {
+            SQSError($0).answer
+        }
+        return HTTPRoute(
+            "POST", "/{rest...}", needs: permission, bodyLimitBytes: SQSRoute.bodyLimitBytes,
+            options: .endsWithClient,
+            dialect: dialect
+        ) { request in
+            do { return .sqs(try await answer(SQSCall(request))) } catch {
+                return SQSError(error).answer
+            }
+        }
+    }
+
+    private var permission: Permission {
+        let signature = Permission.Signature { request in
+            SignatureV4(request).map { signature in
+                tokens?.secret(of: signature.keyID).map {
+                    AccessTokens.token(id: signature.keyID, secret: $0)
+                } ?? ""
+            }
+        } verify: { request, _ in
+            guard let signature = SignatureV4(request),
+                let secret = tokens?.secret(of: signature.keyID)
+            else {
+                throw KraftError(.unauthenticated, "the access key is unknown")
+            }
+            try signature.verify(request, secret: secret)
+        }
+        return Permission.read.accepting(signature).requests { request in
+            // The handler refuses it in the same way, and does nothing.
+            guard let call = try? SQSCall(request) else { return [] }
+            let attributes = (try? call.fields.namedTexts("Attributes")) ?? []
+            let targets = attributes.compactMap {
+                $0.name == "RedrivePolicy" ? try? QueueAttributes.redrive($0.value)?.queue : nil
+            }
+            return ([call.queue] + targets).filter { !$0.isEmpty }.map {
+                AccessRequest(call.action.form.role, .one($0), in: TaskQueues.keyspace)
+            }
+        }
+    }
+
+    private func answer(_ call: SQSCall) async throws -> JSON {
+        let queues = try await service.queues(call.timeout)
+        let messages = SQSMessages(call: call, queues: queues)
+        let admin = SQSQueues(call: call, queues: queues) {
+            server.allows(
+                AccessRequest(.read, .one($0), in: TaskQueues.keyspace), for: call.request)
+        }
+        switch call.action {
+        case .createQueue: return try await admin.create()
+        case .deleteQueue: try await queues.propose(.delete, to: call.queue, call.timeout)
+        case .purgeQueue: try await queues.propose(.purge, to: call.queue, call.timeout)
+        case .getQueueUrl: return ["QueueUrl": .string(call.url(of: try await admin.status().name))]
+        case .listQueues, .listDeadLetterSourceQueues: return try await admin.list()
+        case .getQueueAttributes: return try await admin.attributes()
+        case .setQueueAttributes: try await admin.setAttributes()
+        case .listQueueTags:
+            return .sparse([
+                "Tags": .texts(try await admin.status().settings.notes.map { ($0.name, $0.value) })
+            ])
+        case .tagQueue, .untagQueue: try await admin.changeTags()
+        case .sendMessage: return try await messages.send([call.fields])[0].get()
+        case .receiveMessage: return try await messages.receive()
+        case .deleteMessage, .changeMessageVisibility:
+            return try await messages.settle([call.fields])[0].get()
+        case .sendMessageBatch: return try await messages.batch(SQSMessage.fields, messages.send)
+        case .deleteMessageBatch:
+            return try await messages.batch(["ReceiptHandle"], messages.settle)
+        case .changeMessageVisibilityBatch:
+            return try await messages.batch(
+                ["ReceiptHandle", "VisibilityTimeout"], messages.settle)
+        }
+        return [:]
+    }
+}

@@ -1,0 +1,275 @@
+import Foundation
+import KraftClient
+import KraftHTTPClient
+import KraftQueue
+import Synchronization
+import Testing
+
+extension TestCluster {
+    fileprivate func post(_ path: String, _ body: String, to id: Int = 1) async throws -> Answer {
+        try await send(.post, "/v1/\(path)?timeout_ms=20000", to: id, body: Array(body.utf8))
+    }
+
+    fileprivate func queues(_ ids: Int...) throws -> TaskQueues {
+        try TaskQueues(nodes: ids.map { "127.0.0.1:\(try httpPort($0))" }, timeout: .seconds(20))
+    }
+
+    /// Their names, leaders and commit indexes, as a node sees them.
+    func queueGroups(on id: Int = 1) async throws -> [[String: Any]] {
+        let all = try await JSONSerialization.jsonObject(
+            with: Data(send(.get, "/v1/groups", to: id).body))
+        return (all as? [[String: Any]] ?? []).filter {
+            "\($0["name"] ?? "")".hasPrefix(TaskQueues.keyspace)
+        }
+    }
+
+    /// The group that has had the most commands.
+    func busiestQueueGroup() async throws -> String {
+        let busiest = try await queueGroups().max {
+            $0["commit_index"] as? Int ?? 0 < $1["commit_index"] as? Int ?? 0
+        }
+        return try #require(busiest?["name"] as? String)
+    }
+}
+
+private final class Numbers: Sendable {
+    let all = Mutex(Set<Int>())
+}
+
+extension ProcessTests {
+    @Suite struct Queues {
+        @Test func `the routes do what they say, and refuse the rest by name`() async throws {
+            try await TestCluster.with(nodes: 1, groups: 2) { cluster in
+                #expect(try await cluster.queueGroups().isEmpty)
+                let payload = #"{"n":12345678901234567890123,"x":1.10,"t":"\u00e9<"}"#
+                let id = try await cluster.post(
+                    "queues/q/enqueue/", #"{"payload":\#(payload),"max_retries":1}"#)["job_id"]
+                let queues = try cluster.queues(1)
+                let job = try #require(try await queues.lease(from: "q").first)
+                #expect(job.id == id && job.payload == payload && job.tries == 0)
+                #expect(
+                    try await cluster.post("ack", #"{"job_id":"\#(job.id)","lease_id":"7"}"#).status
+                        == 409)
+                try await queues.nack([job], reason: "a \"bad\" day")
+                #expect(try await queues.deadJobs(in: "q").jobs.map(\.reason) == ["a \"bad\" day"])
+                #expect(
+                    try await cluster.send(.get, "/metrics", to: 1).text.contains(
+                        #"kraft_queue_dead_jobs{queue="q"} 1"#))
+                try await queues.setRateLimit(of: "slow", to: RateLimit(capacity: 1, refillRate: 0))
+                let large = String(repeating: "x", count: 1 << 20)
+                for (path, body, status, words) in [
+                    ("queues/q/enqueue", "{}", 400, "payload: missing"),
+                    (
+                        "queues/q/enqueue",
+                        #"{"jobs":[{"payload":1},{"payload":1,"priority":10}]}"#, 400,
+                        "jobs[1].priority"
+                    ),
+                    ("queues/q/enqueue", #"{"payload":1,"delay":5}"#, 400, "delay: no such field"),
+                    ("queues/q/enqueue", #"{"payload":1,"delay_ms":1e30}"#, 400, "delay_ms"),
+                    ("queues/q/enqueue", #"{"payload":"\#(large)"}"#, 413, "payload"),
+                    ("queues/a%20b/enqueue", #"{"payload":1}"#, 400, "a name is"),
+                    ("queues/q/lease", #"{"max_jobs":0}"#, 400, "max_jobs"),
+                    (
+                        "queues/slow/enqueue", #"{"jobs":[{"payload":1},{"payload":2}]}"#, 429,
+                        "rate limit"
+                    ),
+                    ("ack", #"{"job_id":"q:1","lease_id":"1"}"#, 404, "no such job"),
+                    (
+                        "txn", #"{"writes":[{"enqueue":{"queue":"q"}}]}"#, 400,
+                        "writes[0].enqueue.payload"
+                    ),
+                ] {
+                    let answer = try await cluster.post(path, body)
+                    #expect(
+                        answer.status == status && answer.text.contains(words),
+                        "\(path): \(answer.text)")
+                }
+                let transaction = #"""
+                    {"conditions":[{"key":"order","version":0}],
+                     "writes":[{"enqueue":{"queue":"q","payload":2}},{"put":{"key":"order","value":"1"}}]}
+                    """#
+                for status in [200, 409] {
+                    #expect(try await cluster.post("txn", transaction).status == status)
+                }
+                let stats = try await queues.stats(of: "q")
+                #expect(stats.ready == 1 && stats.leased == 0 && stats.dead == 1)
+                let told = try await TestCluster.command([
+                    "queue", "redrive", "q", "--url", cluster.url(1),
+                ])
+                #expect(told.output == "{\"moved\":1}\n")
+                #expect(
+                    try await queues.lease(from: "q", count: 5).map(\.payload) == ["2", payload])
+            }
+        }
+
+        @Test func `a backup under load has the job of each key, and no other`() async throws {
+            try await TestCluster.with(nodes: 1, groups: 2) { cluster in
+                let (folder, done) = ("\(cluster.directory)/backup", Numbers())
+                try await withThrowingTaskGroup { tasks in
+                    for first in 0..<16 {
+                        tasks.addTask {
+                            for number in stride(from: first, to: 1_000, by: 16)
+                            where !Task.isCancelled {
+                                let writes =
+                                    #"{"put":{"key":"\#(number)","value":""}},{"enqueue":{"queue":"q","payload":\#(number)}}"#
+                                _ = try? await cluster.post("txn", #"{"writes":[\#(writes)]}"#)
+                                _ = done.all.withLock { $0.insert(number) }
+                            }
+                        }
+                    }
+                    try await waitFor("some transactions") { done.all.withLock { $0.count > 20 } }
+                    #expect(
+                        try await TestCluster.command([
+                            "backup", "--node", cluster.url(1), "--to", folder,
+                        ]).status == 0)
+                    tasks.cancelAll()
+                }
+                try await TestCluster.with(
+                    nodes: 1, groups: 2, flags: ["--placement", "automatic"]
+                ) { other in
+                    let restore = try await TestCluster.command([
+                        "restore", "--node", other.url(1), "--from", folder,
+                    ])
+                    #expect(restore.status == 0, "\(restore.errors)")
+                    let jobs = try await other.queues(1).lease(from: "q", count: 1_000).map(
+                        \.payload)
+                    let keys = try await other.send(.get, "/v1/kv?limit=1000", to: 1).text.matches(
+                        of: /"key":"([0-9]+)"/)
+                    #expect(jobs.count > 20 && jobs.sorted() == keys.map { String($0.1) })
+                }
+            }
+        }
+
+        @Test func `a waiting lease wakes through any node, and waiting writes nothing`()
+            async throws
+        {
+            try await TestCluster.with(groups: 1) { cluster in
+                let producer = try cluster.queues(1)
+                for _ in 0..<10 { try await producer.enqueue(JobRequest(0), to: "q") }
+                try await producer.purge("q")
+                func waiting(on id: Int, visibility: Duration = .seconds(600)) -> Task<
+                    [Job], any Error
+                > {
+                    Task {
+                        try await cluster.queues(id).lease(
+                            from: "q", visibility: visibility, wait: .seconds(60))
+                    }
+                }
+                func pause() async throws { try await Task.sleep(for: .milliseconds(200)) }
+                let group = try await cluster.busiestQueueGroup()
+                let leader = try await cluster.leader(of: group, seenFrom: 1)
+                let before = try await cluster.group(group, on: leader)["commit_index"]
+                for id in 1...3 {
+                    #expect(
+                        try await cluster.queues(id).lease(from: "q", wait: .milliseconds(50))
+                            .isEmpty)
+                }
+                #expect(try await cluster.group(group, on: leader)["commit_index"] == before)
+
+                let body = #"{"wait_ms":60000}"#
+                let request =
+                    "POST /v1/queues/q/lease HTTP/1.1\r\nHost: a\r\nContent-Length: \(body.count)\r\n\r\n\(body)"
+                _ = try await shell(
+                    "printf '\(request)' | curl -s -m 0.3 --noproxy '*' telnet://127.0.0.1:\(try cluster.httpPort(2))"
+                )
+                try await pause()
+                for id in 1...3 {
+                    let worker = waiting(on: id)
+                    try await pause()
+                    try await producer.enqueue(JobRequest(id), to: "q")
+                    // The client that has gone was first in line.
+                    #expect(
+                        try await worker.value.map { [$0.payload, "\($0.tries)"] } == [
+                            ["\(id)", "0"]
+                        ])
+                }
+                try await producer.enqueue(JobRequest(4, delay: .milliseconds(300)), to: "q")
+                #expect(
+                    try await waiting(on: 2, visibility: .milliseconds(300)).value.map(\.tries) == [
+                        0
+                    ])
+                #expect(try await waiting(on: 3).value.map(\.tries) == [1])
+
+                let other = leader % 3 + 1
+                let worker = waiting(on: other)
+                try await pause()
+                try cluster.kill9(leader)
+                try await cluster.queues(other).enqueue(JobRequest(5, idempotencyKey: "5"), to: "q")
+                #expect(try await worker.value.map(\.payload) == ["5"])
+            }
+        }
+
+        @Test func `under kills each job is in one place, and an ancient one doesn't pin the log`()
+            async throws
+        {
+            let flags = ["--placement", "automatic", "--snapshot-entries", "100"]
+            try await TestCluster.with(groups: 1, flags: flags) { cluster in
+                let count = 240
+                try await cluster.queues(1).enqueue(
+                    JobRequest(-1, delay: .seconds(86_400)), to: "q")
+                let acked = Numbers()
+                for round in 0..<3 {
+                    let queues = try cluster.queues(1, 2, 3)
+                    try await withThrowingTaskGroup { tasks in
+                        for _ in 0..<4 {
+                            tasks.addTask {
+                                for try await job in queues.jobs(from: "q", visibility: .seconds(1))
+                                {
+                                    let number: Int = try job.decode()
+                                    #expect(!acked.all.withLock { $0.contains(number) })
+                                    if number % 10 == 0 {
+                                        try? await job.nack()
+                                    } else if (try? await job.ack()) != nil {
+                                        _ = acked.all.withLock { $0.insert(number) }
+                                    }
+                                }
+                            }
+                        }
+                        var victim = 0
+                        for number in round * count / 3..<(round + 1) * count / 3 {
+                            let limit = number % 10 == 0 ? 2 : 100
+                            try await queues.enqueue(
+                                JobRequest(number, maxRetries: limit, idempotencyKey: "\(number)"),
+                                to: "q")
+                            guard number % (count / 3) == 40 else { continue }
+                            victim = try await cluster.leader(
+                                of: cluster.busiestQueueGroup(), seenFrom: 1)
+                            try cluster.kill9(victim)
+                        }
+                        try await waitFor("the workers") {
+                            let stats = try await queues.stats(of: "q")
+                            return stats.ready + stats.leased == 1
+                        }
+                        tasks.cancelAll()
+                        try await tasks.waitForAll()
+                        try await cluster.start(all: [victim])
+                    }
+                }
+                for id in 1...3 { try cluster.kill9(id) }
+                try await cluster.start(all: [1, 2, 3])
+                let queues = try cluster.queues(1, 2, 3)
+                #expect(try await queues.lease(from: "q").isEmpty)
+                let dead = try await queues.deadJobs(in: "q").jobs.map { try $0.decode(Int.self) }
+                #expect(dead == Array(stride(from: 0, to: count, by: 10)))
+                #expect(acked.all.withLock { $0.count } == count - dead.count)
+                #expect(try await queues.stats(of: "q").delayed == 1)
+                let group = try await cluster.group(cluster.busiestQueueGroup(), on: 1)
+                #expect(Int(group["first_index"] ?? "") ?? 0 > count, "\(group.text)")
+            }
+        }
+
+        @Test func `a lease lasts while its worker works`() async throws {
+            try await TestCluster.with(nodes: 1, groups: 1) { cluster in
+                let queues = try cluster.queues(1)
+                try await queues.enqueue(JobRequest("slow", headers: ["a": "b"]), to: "q")
+                for try await job in queues.jobs(from: "q", visibility: .milliseconds(900)) {
+                    #expect(try await queues.lease(from: "q", wait: .seconds(2)).isEmpty)
+                    #expect(job.headers == ["a": "b"])
+                    try await job.ack()
+                    break
+                }
+                #expect(try await queues.stats(of: "q").leased == 0)
+            }
+        }
+    }
+}
