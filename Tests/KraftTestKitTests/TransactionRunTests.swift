@@ -7,7 +7,7 @@ import Testing
     @Test func `a bank keeps its total while groups change and coordinators are lost`() {
         var counts = Counts()
         for seed in 1...TransactionRunTests.count {
-            let report = TransactionRun(seed: seed).run()
+            let report = SeedReport.ofTransactions(seed: seed)
             counts += report.counts
             guard let violation = report.violations.first else { continue }
             Issue.record("seed \(seed): \(violation). Reproduce: kraft-sim --transactions \(seed)")
@@ -26,8 +26,20 @@ import Testing
         #expect(counts["backups"] > 0 && counts["pieces restored"] > 0)
     }
 
+    @Test func `queues follow their model, and each job is in one place`() {
+        var counts = Counts()
+        for seed in 1...TransactionRunTests.count / 2 {
+            let report = SeedReport.ofQueues(seed: seed)
+            counts += report.counts
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --queues \(seed)")
+        }
+        for name in ["enqueued in transactions", "refused to workers", "dead letters", "splits"] {
+            #expect(counts[name] > 0, "\(name)")
+        }
+    }
+
     @Test func `the same seed gives the same run`() {
-        let hashes = (0..<2).map { _ in TransactionRun(seed: 7).run().traceHash }
+        let hashes = (0..<2).map { _ in SeedReport.ofTransactions(seed: 7).traceHash }
         #expect(hashes[0] == hashes[1])
     }
 }

@@ -27,3 +27,13 @@ struct LedgerStore: PostponableStateMachine, Sendable {
     mutating func absorb(_ part: LedgerStore) { store.absorb(part.store) }
     mutating func postpone(by span: Duration) { store.postpone(by: span) }
 }
+
+extension LedgerStore: StagedMachine {
+    static func command(_ command: TransactionCommand) -> TransactionCommand { command }
+    static func reply(_ reply: TransactionReply) -> TransactionReply? { reply }
+    var latestTime: GroupTime { store.latestTime }
+
+    func leftovers(limit: Int) -> [TransactionLeftover] {
+        store.leftovers(at: .never, olderThan: .zero, limit: limit)
+    }
+}

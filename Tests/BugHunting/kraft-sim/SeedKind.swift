@@ -7,6 +7,7 @@ enum SeedKind: String {
     case keyspaces = "--keyspace"
     case plans = "--plans"
     case transactions = "--transactions"
+    case queues = "--queues"
 
     /// After so many failures it stops.
     private static let failureLimit = 5
@@ -18,7 +19,8 @@ enum SeedKind: String {
         return switch self {
         case .keyspaces: SeedReport(KeyspaceRun(seed: seed, log: log).run())
         case .plans: PlanRun(seed: seed, log: log).run()
-        case .transactions: TransactionRun(seed: seed, log: log).run()
+        case .transactions: .ofTransactions(seed: seed, log: log)
+        case .queues: .ofQueues(seed: seed, log: log)
         }
     }
 

@@ -20,6 +20,8 @@ let usage = """
                                    leader is killed at each step of a plan
       kraft-sim --transactions FROM [COUNT]
                                    the same for transactions over groups that are split and merged
+      kraft-sim --queues FROM [COUNT]
+                                   the same for task queues, beside a naive model
       kraft-sim --hash SEED        only the hash of all that happens
       kraft-sim check FILE.jsonl   is this history of clients linearizable?
       kraft-sim --keys-move check FILE.jsonl
@@ -59,7 +61,7 @@ case "--worker":
 case "--judge":
     guard let plan = Plan(text: text) else { fail() }
     Worker.judge(plan)
-case "--keyspace", "--plans", "--transactions":
+case "--keyspace", "--plans", "--transactions", "--queues":
     guard let first = numbers.first, let kind = SeedKind(rawValue: command ?? "") else { fail() }
     exit(numbers.count == 1 ? kind.show(first) : kind.run(from: first, count: numbers[1]))
 case "--hash":
