@@ -48,7 +48,7 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
 	chaos-bank chaos-placement soak mutants dialogues check clean \
-	example-cluster releases add-release upgrade
+	example-cluster clients releases add-release upgrade
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -62,6 +62,7 @@ setup-guard: setup
 setup-tests: setup-guard
 	@scripts/setup jq python3-h11 curl openssl
 	@scripts/setup-peers redis-server
+	@scripts/setup-python Tests/Clients/requirements.txt .build/clients
 
 build: setup ## builds everything, tests and benchmarks too
 	swift build $(CONFIG) --build-tests
@@ -111,6 +112,10 @@ format: ## formats the Swift sources in place
 	@swift format -i --parallel --recursive Package.swift Sources Tests/*Tests Tests/BugHunting \
 		Benchmarks $(wildcard Examples/*/*.swift Examples/*/Sources Examples/*/Tests)
 
+clients: build ## Celery and boto3 while leaders are killed, and random calls beside moto
+	@scripts/setup-python Tests/Clients/all-requirements.txt .build/all-clients
+	KRAFT_ALL_CLIENTS=1 swift test $(CONFIG) --skip-build --filter ClientPrograms
+
 releases: build ## checks that the programs and data of earlier releases still work
 	@scripts/setup jq python3
 	@scripts/check-releases $(BIN)
@@ -145,11 +150,12 @@ bench-guard: setup-guard ## compares the hot paths' instruction counts with thei
 	swift build $(CONFIG) --product kraft-bench
 	@scripts/bench-guard $(BIN)
 
-bench-peers: setup ## ours beside libraft, etcd and Redis: ROUNDS=5 PEERS_ARGS="--seconds 3"
+bench-peers: setup ## ours beside libraft, etcd, Redis, RabbitMQ: ROUNDS=5 PEERS_ARGS="--seconds 3"
 	swift build $(CONFIG) --product kraft-bench
 	swift build $(CONFIG) --product kraft-node
 	@scripts/setup-peers
-	-@$(MAKE) --no-print-directory --keep-going $(PEERS)/libraft-node $(PEERS)/etcd-load
+	-@$(MAKE) --no-print-directory --keep-going $(PEERS)/libraft-node $(PEERS)/etcd-load \
+		$(PEERS)/queue-load
 	@Benchmarks/Peers/run --kraft-bench $(BIN)/kraft-bench --kraft-node $(BIN)/kraft-node \
 		--programs $(PEERS) --rounds $(ROUNDS) $(PEERS_ARGS)
 
@@ -160,6 +166,10 @@ $(PEERS)/libraft-node: $(wildcard Benchmarks/Peers/common/*.[ch] Benchmarks/Peer
 $(PEERS)/etcd-load: $(wildcard Benchmarks/Peers/common/*.[ch] Benchmarks/Peers/etcd/*.[ch])
 	@mkdir -p $(@D)
 	@$(PEERS_CC) $(filter %.c,$^) $$(pkg-config --cflags --libs libuv) -o $@
+
+$(PEERS)/queue-load: $(wildcard Benchmarks/Peers/common/*.[ch] Benchmarks/Peers/queue/*.[ch])
+	@mkdir -p $(@D)
+	@$(PEERS_CC) $(filter %.c,$^) $$(pkg-config --cflags --libs librabbitmq libuv) -o $@
 
 sim: setup ## replays one seed of the simulator and logs its events: SEED=…
 	@test -n "$(SEED)" || { echo "make sim: SEED=… is missing" >&2; exit 64; }

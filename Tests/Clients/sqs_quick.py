@@ -1,0 +1,67 @@
+"""boto3 against a node with tokens: URL KEY SECRET. The token is for names that begin with "in"."""
+
+import hashlib
+import json
+import sys
+
+from sqs_common import client, outcome
+
+url, key, secret = sys.argv[1:]
+sqs = client(url, key, secret)
+
+
+def create(name, **attributes):
+    return sqs.create_queue(QueueName=name, Attributes=attributes)["QueueUrl"]
+
+
+def receive(queue, **more):
+    return sqs.receive_message(QueueUrl=queue, MaxNumberOfMessages=10, **more).get("Messages", [])
+
+
+assert outcome(client(url, key, "wrong").list_queues) == "SignatureDoesNotMatch"
+assert outcome(client(url, "7", secret).list_queues) == "InvalidClientTokenId"
+assert outcome(sqs.create_queue, QueueName="out") == "AccessDenied"
+assert outcome(sqs.list_queues) == {}
+try:
+    sqs.get_queue_url(QueueName="in")
+    raise AssertionError("there is no queue yet")
+except sqs.exceptions.QueueDoesNotExist as error:
+    assert error.response["Error"]["Code"] == "AWS.SimpleQueueService.NonExistentQueue"
+
+dead = create("in-dead")
+assert dead == f"{url}/000000000000/in-dead"
+arn = sqs.get_queue_attributes(QueueUrl=dead, AttributeNames=["All"])["Attributes"]["QueueArn"]
+queue = create("in", RedrivePolicy=json.dumps({"deadLetterTargetArn": arn, "maxReceiveCount": 2}))
+body = "\u00e9\U0001f600 <&>\n"
+attributes = {"content-encoding": {"DataType": "String", "StringValue": "lz4"}}
+sent = sqs.send_message(
+    QueueUrl="https://elsewhere.invalid/1/in", MessageBody=body, MessageAttributes=attributes)
+assert sent["MD5OfMessageBody"] == hashlib.md5(body.encode()).hexdigest()
+assert sent["MD5OfMessageAttributes"] == "d5b1c8868f6406a7a6a8f4cebc4fcc94"
+for count in "12":
+    message, = receive(queue, AttributeNames=["All"], MessageAttributeNames=["All"])
+    assert (message["Body"], message["MessageAttributes"]) == (body, attributes)
+    assert message["Attributes"]["ApproximateReceiveCount"] == count
+    sqs.change_message_visibility(
+        QueueUrl=queue, ReceiptHandle=message["ReceiptHandle"], VisibilityTimeout=0)
+assert outcome(sqs.receive_message, QueueUrl=queue) == {}
+message, = receive(dead, WaitTimeSeconds=20)
+assert (message["MessageId"], message["Body"]) == (sent["MessageId"], body)
+
+large = "x" * 2**20
+sqs.send_message(QueueUrl=queue, MessageBody=large)
+assert [message["Body"] for message in receive(queue)] == [large]
+assert outcome(sqs.send_message, QueueUrl=queue, MessageBody=large + "x") == "InvalidParameterValue"
+refused = outcome(sqs.set_queue_attributes, QueueUrl=queue, Attributes={"KmsMasterKeyId": "k"})
+assert refused == "AWS.SimpleQueueService.UnsupportedOperation"
+
+fifo = create("in.fifo", FifoQueue="true", ContentBasedDeduplication="true")
+sqs.send_message_batch(QueueUrl=fifo, Entries=[
+    {"Id": str(place), "MessageBody": text, "MessageGroupId": text[0]}
+    for place, text in enumerate(["a1", "b1", "a1", "a2"])])
+first, = sqs.receive_message(QueueUrl=fifo)["Messages"]
+assert [message["Body"] for message in [first, *receive(fifo)]] == ["a1", "b1"]
+deleted = sqs.delete_message_batch(QueueUrl=fifo, Entries=[
+    {"Id": "good", "ReceiptHandle": first["ReceiptHandle"]}, {"Id": "bad", "ReceiptHandle": "x"}])
+assert [deleted[kind][0]["Id"] for kind in ("Successful", "Failed")] == ["good", "bad"]
+assert [message["Body"] for message in receive(fifo)] == ["a2"]

@@ -1,0 +1,68 @@
+import Foundation
+import Testing
+
+/// Runs the programs in `Tests/Clients` with the packages that `make` has installed for them.
+private enum Python {
+    static let root = URL(filePath: #filePath + "/../../../..").standardized.path
+    /// `make clients` sets it, and installs more.
+    static let isThorough = ProcessInfo.processInfo.environment["KRAFT_ALL_CLIENTS"] != nil
+    static let program = "\(root)/.build/\(isThorough ? "all-clients" : "clients")/bin/python"
+
+    static func start(_ script: String, _ arguments: [String]) throws -> NodeProcess {
+        try #require(FileManager.default.fileExists(atPath: program), "run: make setup-tests")
+        return try NodeProcess(["-B", "\(root)/Tests/Clients/\(script)"] + arguments, of: program)
+    }
+
+    static func finish(_ process: NodeProcess) async throws {
+        defer { process.destroy() }
+        #expect(
+            try await process.waitForExit(.seconds(280)) == 0,
+            "\(process.output)\(process.errors.suffix(4_000))")
+        print(process.output, terminator: "")
+    }
+}
+
+extension ProcessTests {
+    @Suite struct ClientPrograms {
+        @Test func `boto3 works with a token's signature`() async throws {
+            try await SecuredNode.with { node in
+                let token = try await node.tokens.create(
+                    "sqs", role: .write, prefixes: ["in"], timeout: .seconds(30))
+                try await Python.finish(
+                    Python.start("sqs_quick.py", ["http://\(node.http)", token.id, token.secret]))
+            }
+        }
+
+        @Test(.enabled(if: Python.isThorough))
+        func `random calls of SQS get the answers of moto`() async throws {
+            try await TestCluster.with(groups: 1) { cluster in
+                try await Python.finish(Python.start("sqs_beside_moto.py", [cluster.url(1)]))
+            }
+        }
+
+        @Test(.enabled(if: Python.isThorough))
+        func `boto3 and Celery run each task while leaders are killed`() async throws {
+            let cluster = TestCluster(
+                "test", nodes: 3, groups: 1, flags: [], fixesPorts: true, errors: .memory,
+                try Remains("kraft-test"))
+            defer { cluster.remains.end() }
+            try await cluster.start(all: [1, 2, 3])
+            let script = try Python.start(
+                "sqs_workers.py", [cluster.directory] + (1...3).map(cluster.url))
+            defer { script.destroy() }
+            _ = try await script.line(startingWith: "working", .seconds(60))
+            var killCount = 0
+            while script.exitStatus == nil, killCount < 8 {
+                try await Task.sleep(for: .seconds(2))
+                let leader = try await cluster.leader(of: cluster.busiestQueueGroup(), seenFrom: 1)
+                try cluster.kill9(leader)
+                killCount += 1
+                try await Task.sleep(for: .seconds(2))
+                try await cluster.start(all: [leader])
+            }
+            try await Python.finish(script)
+            print("summary: \(killCount) leaders were killed meanwhile")
+            #expect(killCount >= 3)
+        }
+    }
+}
