@@ -198,6 +198,15 @@ private struct Group {
         #expect(copy.lease(1_000) == group.lease(1_000))
     }
 
+    @Test func `no command gets around the limits of a queue or of a token`() {
+        var (group, settings) = (Group { $0.jobSizeLimitBytes = 5 }, QueueSettings())
+        #expect(group.apply(.arrive(1, [NewJob(content: [])])) == .refused(.changed))
+        let room = QueueQuery.room("q", count: 1, sizeBytes: 6, largestBytes: 6, allHaveKeys: true)
+        #expect(group.shard.answer(room) == .refusal(.unfit))
+        settings.redrive = .init(queue: "abd", deliveryLimit: 1)
+        #expect(QueueCommand("abc", .configure(settings, version: 0)).key == "ab{abc}")
+    }
+
     @Test func `damaged commands are refused or harmless`() {
         var (random, group) = (SeededRandom(seed: 1, stream: 0), Group())
         let actions: [QueueCommand.Action] = [

@@ -23,7 +23,7 @@ FEW, MANY = 1_000, 1_000_000
 IDLE_QUEUES = 10_000
 FOR_AN_HOUR = {"visibility_ms": 3_600_000}
 NOTES = [
-    (f"Three durable nodes each, one queue, jobs of {JOB_BYTES} B; its leader is asked. A job counts"
+    (f"Three durable nodes, one queue, jobs of {JOB_BYTES} B; its leader is asked. A job counts"
      " when it is acked. CPU: that of all servers."),
     ("One at a time: the latencies are from the enqueue to a waiting worker, and a pause follows"
      " each job."),

@@ -258,6 +258,28 @@ extension ProcessTests {
             }
         }
 
+        @Test func `queues begin with a majority of the founders, whatever their peers are now`()
+            async throws
+        {
+            try await TestCluster.with(groups: 1) { cluster in
+                for id in 1...3 { try cluster.kill9(id) }
+                try await cluster.start(
+                    1, arguments: cluster.base(1) + ["--peers", "1=\(cluster.peerAddress(1))"])
+                let early = try await cluster.send(
+                    .post, "/v1/queues/q/enqueue?timeout_ms=500", to: 1,
+                    body: Array(#"{"payload":0}"#.utf8))
+                #expect(early.status == 503 && early.text.contains("founders"), "\(early.text)")
+                try cluster.kill9(1)
+                try await cluster.start(all: [1, 2])
+                try await cluster.queues(1).enqueue(JobRequest(1), to: "q")
+                try await cluster.start(all: [3])
+                try await waitFor("node 3 to report the queue") {
+                    try await cluster.send(.get, "/metrics", to: 3).text.contains(
+                        #"kraft_queue_ready_jobs{queue="q"} 1"#)
+                }
+            }
+        }
+
         @Test func `a lease lasts while its worker works`() async throws {
             try await TestCluster.with(nodes: 1, groups: 1) { cluster in
                 let queues = try cluster.queues(1)

@@ -78,8 +78,7 @@ struct RestoreCommand: AsyncParsableCommand {
                 keys.contents, into: HTTPBackupNodes(cluster), only: only,
                 timeout: .milliseconds(options.timeout))
             let jobs = try await queues?.checked(options, isDryRun: dryRun)
-            try await carryOut(restore, cluster)
-            if let jobs { try await queues?.carryOut(jobs, isDryRun: dryRun) }
+            try await carryOut(restore, cluster, beside: jobs)
         } catch let error as KraftError {
             complain(error.message)
             throw BackupCommand.exit(error)
@@ -117,7 +116,8 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     private func carryOut(
-        _ restore: ClusterRestore<KeyValueStore>, _ cluster: ClusterClient
+        _ restore: ClusterRestore<KeyValueStore>, _ cluster: ClusterClient,
+        beside jobs: QueueRestore.Restore?
     ) async throws {
         let groups = try await restore.check(mayCancel: !dryRun)
         let members = try await members(of: groups, cluster)
@@ -134,7 +134,11 @@ struct RestoreCommand: AsyncParsableCommand {
         }
         // Empty groups are cheap to move.
         try await RestoredMembers.carryOut(Array(members.values), in: cluster)
-        try await restore.run()
+        for phase in jobs == nil ? [.opening] : RestorePhase.allCases {
+            try await jobs?.run(upTo: phase)
+            try await restore.run(upTo: phase)
+        }
+        if jobs != nil { print("the queues are restored") }
         for group in groups { print("\(group.mark.name): restored") }
     }
 

@@ -1,3 +1,5 @@
+package enum RestorePhase: CaseIterable { case closing, loading, opening }
+
 /// Restores a backup into the groups of a cluster. Carries out the steps of a `RestorePlan`.
 package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalState & Sendable>:
     Sendable
@@ -38,12 +40,15 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     }
 
     /// Returns when all groups serve the backup.
-    package func run() async throws(KraftError) {
+    package func run() async throws(KraftError) { try await run(upTo: .opening) }
+
+    /// Several keyspaces of one backup take each phase together.
+    package func run(upTo phase: RestorePhase) async throws(KraftError) {
         var restore = self
-        try await restore.carryOut()
+        try await restore.carryOut(upTo: phase)
     }
 
-    private mutating func carryOut() async throws(KraftError) {
+    private mutating func carryOut(upTo phase: RestorePhase) async throws(KraftError) {
         var wait = GrowingPause()
         var deadline: ContinuousClock.Instant?
         var mostWhole = 0
@@ -59,6 +64,8 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
                     try await order(marks, groups) { [plan] in
                         .close(group: $0, backup: plan.backup, attempt: plan.attempt)
                     }
+                case .load where phase == .closing: return
+                case .open where phase != .opening: return
                 case .load(let marks): try await load(ClusterRestore.those(marks, of: groups))
                 case .open(let marks):
                     isOpening = true

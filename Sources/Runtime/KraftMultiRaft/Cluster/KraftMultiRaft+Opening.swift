@@ -48,18 +48,26 @@ extension KraftMultiRaft {
         let table = try KeyspaceTable(name, division)
         let wanted = NewKeyspace(
             try GroupName(checking: name), first: table.first, settings: KeyspaceSettings())
-        let dormancy = Dormancy(wanted) { kraft throws(KraftError) in
-            let voters = await kraft.firstVoters(kraft.configuration.nodes)
-            guard voters.contains(kraft.node) else { return }
+        let dormancy = Dormancy(wanted) { kraft, dormancy throws(KraftError) in
+            // Today's peers may differ from node to node.
+            let recorded = await kraft.onDriver { $0.engine.founding.members } ?? []
+            let voters = recorded.isEmpty ? await kraft.founders() : recorded
+            guard voters.contains(kraft.node), await !kraft.cluster.hasDirectory() else { return 0 }
+            dormancy.noteReplica()
             let held = Set(await kraft.status().groups.map(\.name))
             let new = await kraft.creatable(among: table.firstGroups.filter { !held.contains($0) })
             let errors = await new.mapAtOnce {
                 await kraft.openMember($0, voters, GroupOptions(), make)
             }
             for case let error? in errors { throw error }
+            return voters.count
         }
         let keyspace = try await open(
-            name, division, nil, KeyspaceSettings(), GroupOptions(), dormancy: dormancy, make)
+            name, division, nil, KeyspaceSettings(), GroupOptions(), dormancy: dormancy
+        ) {
+            dormancy.noteReplica()
+            return make()
+        }
         return OnDemandKeyspace(self, keyspace, keyspaces.host(named: name)?.dormancy ?? dormancy)
     }
 
@@ -147,10 +155,10 @@ extension KraftMultiRaft {
         }
         guard let found else { throw .notRunning() }
         let isPlaced = await cluster.hasDirectory()
-        if !found.isEmpty { dormancy?.end() }
+        if !found.isEmpty, isPlaced { dormancy?.end() }
         let isDormant = dormancy != nil && found.isEmpty
         let named = voters ?? Array(runtime.configuration.nodes.prefix(settings.copies ?? .max))
-        let first = isDormant ? [] : await firstVoters(named)
+        let first = dormancy != nil ? [] : await firstVoters(named)
         let known = Set(found)
         let new = first.contains(self.node) ? table.firstGroups.filter { !known.contains($0) } : []
         let errors = await (found + new).mapAtOnce { [first] group -> KraftError? in

@@ -12,7 +12,7 @@ public final class OnDemandKeyspace<Schema: KeyspaceSchema>: Sendable {
     }
 
     /// The keyspace if this node knows that it has begun. Nil doesn't mean that it hasn't.
-    public var current: Keyspace<Schema>? { dormancy.isOver ? keyspace : nil }
+    public var current: Keyspace<Schema>? { dormancy.isInUse ? keyspace : nil }
 
     /// The keyspace. The first call in a cluster begins its groups, which takes about a second and needs format 4.
     ///
@@ -27,21 +27,38 @@ public final class OnDemandKeyspace<Schema: KeyspaceSchema>: Sendable {
 
 /// What a node needs to begin a keyspace later.
 final class Dormancy: Sendable {
-    let wanted: NewKeyspace
-    /// Opens the first groups, if this node is one of those that have them with manual placement.
-    let found: @Sendable (KraftMultiRaft) async throws(KraftError) -> Void
-    private let state = Atomic(false)
+    /// Opens the first groups if this node has founded a cluster without a directory. Returns how many founders there
+    /// are; 0 if it isn't one.
+    typealias Found = @Sendable (KraftMultiRaft, Dormancy) async throws(KraftError) -> Int
 
-    init(
-        _ wanted: NewKeyspace,
-        found: @escaping @Sendable (KraftMultiRaft) async throws(KraftError) -> Void
-    ) {
+    let wanted: NewKeyspace
+    private let found: Found
+    private let hasEnded = Atomic(false)
+    private let hasReplica = Atomic(false)
+
+    init(_ wanted: NewKeyspace, found: @escaping Found) {
         (self.wanted, self.found) = (wanted, found)
     }
 
-    var isOver: Bool { state.load(ordering: .acquiring) }
+    /// Enough nodes have its groups.
+    var isOver: Bool { hasEnded.load(ordering: .acquiring) }
+    /// It may have data.
+    var isInUse: Bool { isOver || hasReplica.load(ordering: .acquiring) }
 
-    func end() { state.store(true, ordering: .releasing) }
+    func end() { hasEnded.store(true, ordering: .releasing) }
+    func noteReplica() { hasReplica.store(true, ordering: .releasing) }
+
+    /// Carries out `begin`. The answer is empty if the keyspace has begun, and else has the number of founders.
+    func answer(on kraft: KraftMultiRaft, _ table: KeyspaceTable) async throws(KraftError)
+        -> [UInt8]
+    {
+        if await kraft.status().groups.contains(where: {
+            table.contains($0.name) && !$0.leader.isNone
+        }) {
+            end()
+        }
+        return isOver ? [] : [UInt8(clamping: try await found(kraft, self))]
+    }
 }
 
 extension KraftMultiRaft {
@@ -84,10 +101,16 @@ extension KraftMultiRaft {
             table.firstGroups[0], .begin, timeout: min(deadline.timeLeft, .seconds(1)))
         let nodes = await [node] + livingPeers()
         let answers = await nodes.mapAtOnce { await self.ask($0, request) }
-        for case (let node, .failed(_, let message, _)) in zip(nodes, answers) {
-            return "node \(node): \(message)"
+        guard !answers.contains(where: { if case .done([]) = $0 { true } else { false } }) else {
+            return nil
         }
-        let known = await peers().count { !$0.hasLeft } + 1
-        return 2 * nodes.count > known ? nil : "too few nodes can be reached to begin \(table.name)"
+        var founders: [UInt8] = []
+        for (node, answer) in zip(nodes, answers) {
+            if case .failed(_, let message, _) = answer { return "node \(node): \(message)" }
+            if case .done(let count) = answer { founders += count.filter { $0 > 0 } }
+        }
+        guard 2 * founders.count <= founders.max() ?? 0 else { return nil }
+        return
+            "without automatic placement, \(table.name) needs a majority of the cluster's founders to begin"
     }
 }

@@ -53,7 +53,7 @@ package final class Keyspaces: Sendable {
 
     /// By name, without Kraft's own and those that haven't begun.
     package var tables: [KeyspaceTable] {
-        hosts.filter { $0.dormancy?.isOver != false }.map(\.table).filter {
+        hosts.filter { $0.dormancy?.isInUse != false }.map(\.table).filter {
             $0.name != Keyspaces.ownName
         }.sorted { $0.name < $1.name }
     }
@@ -155,8 +155,7 @@ package final class Keyspaces: Sendable {
             guard let host, let division = host.table.division else { throw Keyspaces.notOpen }
             switch request.work {
             case .begin:
-                try await host.dormancy?.found(kraft)
-                return .done([])
+                return .done(try await host.dormancy?.answer(on: kraft, host.table) ?? [])
             case .division:
                 try await kraft.begin(host.table.name, until: .now + timeout * 3 / 4)
                 return .done(ByteWriter.bytes(of: division) ?? [])

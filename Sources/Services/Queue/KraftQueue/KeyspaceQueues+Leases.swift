@@ -84,7 +84,11 @@ extension KeyspaceQueues {
             throw .unexpectedReply
         }
         waiters.setCredit(of: queue, to: rest.readyCount)
-        if rest.leavingCount > 0 { await moveDeadLetters(of: queue, timeout) }
+        if rest.leavingCount > 0 {
+            let move = Task { await moveDeadLetters(of: queue, timeout) }
+            // Leases must not run out meanwhile.
+            if jobs.isEmpty { await move.value }
+        }
         guard Task.isCancelled, !jobs.isEmpty else { return (jobs, rest) }
         // If this fails, they come back when their leases end.
         let releases = jobs.map { Settlement(job: $0.id, lease: $0.job.lease, .release) }
@@ -95,6 +99,8 @@ extension KeyspaceQueues {
     /// Takes jobs that were received too often to their dead-letter queue, each in a transaction that removes it here
     /// and adds it there. What is left over is moved by a later lease.
     private func moveDeadLetters(of queue: String, _ timeout: Duration) async {
+        guard moving.withLock({ $0.insert(queue).inserted }) else { return }
+        defer { _ = moving.withLock { $0.remove(queue) } }
         let deadline = ContinuousClock.now + timeout / 2
         while (try? await moveSome(of: queue, until: deadline)) == true {}
     }
@@ -126,6 +132,8 @@ extension KeyspaceQueues {
             commands.append(QueueCommand(queue, .depart(job: delivery.id)))
             jobs.append(job)
         }
+        // They stay, and count against their own queue.
+        guard target.sizeBytes + size <= target.settings.sizeLimitBytes else { return false }
         let number = UInt64.random(in: .min ... .max)
         try await keyspace.transaction(
             commands + [QueueCommand(name, .arrive(number, jobs))], timeout: deadline.timeLeft)

@@ -1,10 +1,13 @@
 import KraftKeyspaces
 import KraftQueueMachine
+import Synchronization
 
 /// The queues in a keyspace. Each method that takes a timeout needs no more than that, beside a wait.
 package final class KeyspaceQueues: Sendable {
     package let keyspace: Keyspace<QueueShard>
     let waiters = Waiters()
+    /// The queues whose dead letters this node is moving.
+    let moving = Mutex(Set<String>())
 
     package init(_ keyspace: Keyspace<QueueShard>) { self.keyspace = keyspace }
 
@@ -255,6 +258,11 @@ extension KraftError {
         case .tooManyQueues:
             self.init(
                 .conflict, "the group of \(queue) has too many queues: split it, or delete some")
+        case .unfit:
+            self.init(
+                .badRequest,
+                "a job is over the MaximumMessageSize of \(queue), or that is a FIFO queue and needs an idempotency_key"
+            )
         case .changed: self.init(.conflict, "the queue \(queue) has changed")
         }
     }

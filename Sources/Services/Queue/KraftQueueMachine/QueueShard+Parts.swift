@@ -60,7 +60,7 @@ extension QueueShard: PostponableStateMachine {
         switch command.action {
         case .arrive(_, let jobs):
             // Each arrival of a transaction needs a key of its own.
-            guard parcels?[command.key] == nil else { return .refused(.changed) }
+            guard let parcels, parcels[command.key] == nil else { return .refused(.changed) }
             put(.arriving(queue: command.queue, jobs, at: now), for: command.key)
         case .depart: guard parcels?.remove(command.key) != nil else { return .refused(.changed) }
         case .stay(let id):

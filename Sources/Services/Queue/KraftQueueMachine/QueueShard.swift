@@ -149,7 +149,12 @@ public struct QueueShard: KeyedStateMachine, Sendable {
             }
         case .outcomes(let name, let settlements):
             answer = queues[name].map { .outcomes(settlements.map($0.outcome)) }
-        case .room(let name, let count, let size):
+        case .room(let name, let count, let size, let largest, let allHaveKeys):
+            if let settings = queues[name]?.head.settings,
+                largest > settings.jobSizeLimitBytes || settings.isFIFO && !allHaveKeys
+            {
+                return .refusal(.unfit)
+            }
             let (count, size) = (Int(count), Int(size))
             let refusal = queues[name].map {
                 $0.refusal(ofCount: count, sizeBytes: size, at: now.milliseconds)

@@ -44,10 +44,10 @@ public final class QueueService: KraftService {
     }
 
     public func metrics() async -> [ServiceMetric] {
-        guard opened.load()?.current != nil else { return [] }
+        guard let keyspace = opened.load()?.current else { return [] }
         var all: [QueueStatus] = []
         // Without asking the leaders, so that groups at rest stay so.
-        try? await queues(.zero).visit(.local, .seconds(1)) {
+        try? await KeyspaceQueues(keyspace).visit(.local, .seconds(1)) {
             all.append($0)
             return all.count < QueueService.metricsLimit
         }
@@ -117,7 +117,9 @@ extension QueueService: TransactionGuest {
             // A committed transaction can't be refused any more, so the limits are looked at now.
             let size = jobs.reduce(0) { $0 + $1.content.count + StoredJob.overheadBytes }
             let room = QueueQuery.room(
-                queue, count: UInt32(jobs.count), sizeBytes: UInt32(clamping: size))
+                queue, count: UInt32(jobs.count), sizeBytes: UInt32(clamping: size),
+                largestBytes: jobs.map(\.sizeBytes).max() ?? 0,
+                allHaveKeys: jobs.allSatisfy { $0.key != nil })
             if case .refusal(let refusal?) = try await keyspace.read(room, timeout: deadline - .now)
             {
                 throw KraftError(refusal, queue)

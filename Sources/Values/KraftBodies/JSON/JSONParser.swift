@@ -88,7 +88,7 @@ private struct JSONParser {
             let name = try string()
             path.append((name, 0))
             // Most objects are small, and a set costs more than all else.
-            if members.count == 8 { names = Set(members.map(\.name)) }  // ordered: only for look-ups
+            if members.count == 8 { names.formUnion(members.map(\.name)) }
             guard
                 members.count < 8
                     ? !members.contains(where: { $0.name == name }) : names.insert(name).inserted

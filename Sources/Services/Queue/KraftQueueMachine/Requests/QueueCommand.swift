@@ -46,6 +46,9 @@ public struct QueueCommand: Hashable, Sendable {
         switch action {
         case .arrive(let number, _): QueueCommand.arrivalKey(queue, number)
         case .depart(let job), .stay(let job): "\(queue){\(queue)}-\(job)"
+        // A token must be for both queues.
+        case .configure(let settings, _) where settings.redrive != nil:
+            "\(String(zip(queue, settings.redrive?.queue ?? "").prefix { $0 == $1 }.map(\.0))){\(queue)}"
         default: queue
         }
     }

@@ -13,7 +13,7 @@ public enum QueueQuery: Hashable, Codable, BinaryCodable, Sendable {
     /// What `settle` would reply.
     case outcomes(String, [Settlement])
     /// Whether `enqueue` would take so many jobs of this total size.
-    case room(String, count: UInt32, sizeBytes: UInt32)
+    case room(String, count: UInt32, sizeBytes: UInt32, largestBytes: UInt32, allHaveKeys: Bool)
     /// Is answered when the transaction of this arrival has reached the queue.
     case arrival(String, UInt64)
 
@@ -21,7 +21,7 @@ public enum QueueQuery: Hashable, Codable, BinaryCodable, Sendable {
         switch self {
         case .glance(let name, _, _), .status(let name), .failed(let name, _, _, _),
             .outcomes(let name, _),
-            .room(let name, _, _):
+            .room(let name, _, _, _, _):
             name
         case .arrival(let name, let number): QueueCommand.arrivalKey(name, number)
         case .list: nil

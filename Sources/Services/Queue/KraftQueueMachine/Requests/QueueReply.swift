@@ -21,6 +21,8 @@ public enum QueueRefusal: UInt8, Codable, Sendable {
     case noQueue, full, overRate, tooManyQueues
     /// The settings have another version, or the job isn't leaving any more.
     case changed
+    /// A job is too large for the queue, or lacks its key.
+    case unfit
 }
 
 /// A job with its id.
