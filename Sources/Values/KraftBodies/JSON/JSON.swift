@@ -10,6 +10,8 @@ public enum JSON: Sendable, Equatable {
     case object([Member])
     /// Valid JSON that stays as it was written, with all its digits.
     case raw(String)
+    /// A list of numbers, such as a vector.
+    case floats([Float])
 
     public struct Member: Sendable, Equatable {
         public var name: String
@@ -34,6 +36,8 @@ public enum JSON: Sendable, Equatable {
         // JSON can't represent infinity.
         case .number(let value): text += value.isFinite ? "\(value)" : "null"
         case .string(let value): JSON.write(value, into: &text)
+        case .floats(let values):
+            text += "[" + values.map { $0.isFinite ? "\($0)" : "null" }.joined(separator: ",") + "]"
         case .array(let values):
             text += "["
             for (position, value) in values.enumerated() {

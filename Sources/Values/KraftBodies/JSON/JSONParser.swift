@@ -5,14 +5,21 @@ extension JSON {
     ///
     /// - `valueLimit`: throws `tooLarge` if there are more values. They need far more memory than their bytes.
     /// - `verbatim`: the values of fields with these names are only checked, and become `raw`.
-    public init(parsing bytes: [UInt8], valueLimit: Int = .max, verbatim: [String] = [])
-        throws(KraftError)
-    {
-        var parser = JSONParser(rest: bytes[...], valuesLeft: valueLimit, verbatim: verbatim)
-        // Some editors begin a file with a byte order mark.
-        _ = parser.skip("\u{FEFF}")
-        self = try parser.value()
-        guard parser.peek() == nil else { throw parser.invalid }
+    /// - `floats`: lists of numbers within fields with these names become `floats`, unless they are within one of
+    ///   `except` first. `NaN`, `Infinity` and null in them become NaN, so that the caller can say where that is.
+    public init(
+        parsing bytes: [UInt8], valueLimit: Int = .max, verbatim: [String] = [],
+        floats: (within: [String], except: [String]) = ([], [])
+    ) throws(KraftError) {
+        self = try bytes.withUnsafeBufferPointer { bytes throws(KraftError) in
+            var parser = JSONParser(
+                rest: Unread(bytes), valuesLeft: valueLimit, verbatim: verbatim, floats: floats)
+            // Some editors begin a file with a byte order mark.
+            _ = parser.skip("\u{FEFF}")
+            let value = try parser.value()
+            guard parser.peek() == nil else { throw parser.invalid }
+            return value
+        }
     }
 }
 
@@ -20,9 +27,10 @@ private struct JSONParser {
     private static let depthLimit = 32
     private static let rawDepthLimit = 1_000
 
-    var rest: ArraySlice<UInt8>
+    var rest: Unread
     var valuesLeft: Int
     let verbatim: [String]
+    let floats: (within: [String], except: [String])
     /// Leads to the value that is being read: the names of fields, and places in lists.
     var path: [(name: String?, place: Int)] = []
 
@@ -33,17 +41,18 @@ private struct JSONParser {
 
     /// The next byte that isn't white space.
     mutating func peek() -> Unicode.Scalar? {
-        while let byte = rest.first, byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 {
-            rest.removeFirst()
-        }
+        rest.skipSpace()
         return rest.first.map { Unicode.Scalar($0) }
     }
 
-    mutating func skip(_ text: StaticString) -> Bool {
-        let bytes = UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
-        guard rest.starts(with: bytes) else { return false }
-        rest.removeFirst(bytes.count)
-        return true
+    mutating func skip(_ text: StaticString) -> Bool { rest.skip(text) }
+
+    private var wantsFloats: Bool {
+        for case (let name?, _) in path where !floats.within.isEmpty {
+            if floats.within.contains(name) { return true }
+            if floats.except.contains(name) { break }
+        }
+        return false
     }
 
     mutating func value() throws(KraftError) -> JSON {
@@ -55,6 +64,7 @@ private struct JSONParser {
         switch peek() {
         case "{": return try object()
         case "[":
+            if wantsFloats, let values = rest.floats() { return .floats(values) }
             var items: [JSON] = []
             while try hasMore(before: "]", isFirst: items.isEmpty) {
                 path.append((nil, items.count))
@@ -75,9 +85,9 @@ private struct JSONParser {
         -> Bool
     {
         guard isFirst || peek() == "," || peek() == end else { throw invalid }
-        if isFirst || peek() == "," { rest.removeFirst() }
+        if isFirst || peek() == "," { rest.advance() }
         guard peek() == end else { return true }
-        rest.removeFirst()
+        rest.advance()
         return false
     }
 
@@ -120,7 +130,7 @@ private struct JSONParser {
                 guard ends.count < JSONParser.rawDepthLimit else {
                     throw KraftError(.badRequest, "body: nested more than \(ends.count) deep")
                 }
-                rest.removeFirst()
+                rest.advance()
                 ends.append(start == "[" ? "]" : "}")
                 if peek() != ends.last { continue }
             } else {
@@ -130,19 +140,16 @@ private struct JSONParser {
                 else { throw invalid }
             }
             while let end = ends.last, peek() == end {
-                rest.removeFirst()
+                rest.advance()
                 ends.removeLast()
             }
             guard ends.isEmpty || skip(",") else { throw invalid }
         } while !ends.isEmpty
-        guard let text = String(validating: whole[..<rest.startIndex], as: UTF8.self) else {
-            throw invalid
-        }
-        return .raw(text)
+        return .raw(try text(rest.read(since: whole)))
     }
 
     private mutating func skipString() -> Bool {
-        rest.removeFirst()
+        rest.advance()
         while true {
             _ = takePlain()
             if skip("\"") { return true }
@@ -151,29 +158,35 @@ private struct JSONParser {
     }
 
     /// The bytes of a string up to its end or an escape.
-    private mutating func takePlain() -> ArraySlice<UInt8> {
-        let count = rest.withUnsafeBufferPointer { bytes in
-            bytes.firstIndex { $0 < 0x20 || $0 == 0x22 || $0 == 0x5C } ?? bytes.count
-        }
-        defer { rest.removeFirst(count) }
-        return rest.prefix(count)
+    private mutating func takePlain() -> UnsafeBufferPointer<UInt8> {
+        var end = rest
+        while case let byte = end.next, byte >= 0x20, byte != 0x22, byte != 0x5C { end.advance() }
+        defer { rest = end }
+        return end.read(since: rest)
     }
 
     private mutating func string() throws(KraftError) -> String {
         guard skip("\"") else { throw invalid }
-        var bytes = takePlain()
-        while true {
-            if skip("\"") { break }
+        let start = takePlain()
+        if skip("\"") { return try text(start) }
+        var bytes = Array(start)
+        while !skip("\"") {
             guard skip("\\"), let scalar = escape() else { throw invalid }
             bytes += scalar.utf8
             bytes += takePlain()
         }
+        return try bytes.withUnsafeBufferPointer(text)
+    }
+
+    private func text(_ bytes: UnsafeBufferPointer<UInt8>) throws(KraftError) -> String {
         guard let text = String(validating: bytes, as: UTF8.self) else { throw invalid }
         return text
     }
 
     private mutating func escape() -> Unicode.Scalar? {
-        switch rest.popFirst().map({ Unicode.Scalar($0) }) {
+        let first = rest.first
+        if first != nil { rest.advance() }
+        switch first.map({ Unicode.Scalar($0) }) {
         case let same? where same == "\"" || same == "\\" || same == "/": return same
         case "b": return "\u{8}"
         case "f": return "\u{C}"
@@ -194,14 +207,14 @@ private struct JSONParser {
     private mutating func hexDigits() -> UInt32? {
         // A sign is below "0".
         guard rest.count >= 4, rest[rest.startIndex] >= 0x30 else { return nil }
-        defer { rest.removeFirst(4) }
+        defer { rest.advance(4) }
         return UInt32(String(decoding: rest.prefix(4), as: UTF8.self), radix: 16)
     }
 
     private mutating func number() throws(KraftError) -> JSON {
         let whole = rest
         guard skipNumber() else { throw invalid }
-        let text = String(decoding: whole[..<rest.startIndex], as: UTF8.self)
+        let text = String(decoding: rest.read(since: whole), as: UTF8.self)
         if let integer = Int64(text) { return .integer(integer) }
         if let unsigned = UInt64(text) { return .unsigned(unsigned) }
         guard let number = Double(text), number.isFinite else { throw invalid }
@@ -218,7 +231,7 @@ private struct JSONParser {
 
     private mutating func skipDigits() -> Bool {
         let count = rest.prefix { (0x30...0x39).contains($0) }.count
-        rest.removeFirst(count)
+        rest.advance(count)
         return count > 0
     }
 }

@@ -101,23 +101,6 @@ struct SQSCall {
 }
 
 extension JSONFields {
-    func integer(_ name: String, in range: ClosedRange<Int>) throws -> Int? {
-        guard let number = try integer(name) else { return nil }
-        guard range.contains(number) else {
-            throw refusal(name, "must be from \(range.lowerBound) to \(range.upperBound)")
-        }
-        return number
-    }
-
-    func texts(_ name: String) throws -> [String] {
-        try (list(name) ?? []).map { item in
-            guard case .string(let text) = item else {
-                throw refusal(name, "must be a list of texts")
-            }
-            return text
-        }
-    }
-
     func members(_ name: String) throws -> [JSON.Member] {
         guard case .object(let members) = self[name] ?? [:] else {
             throw refusal(name, "must be an object")

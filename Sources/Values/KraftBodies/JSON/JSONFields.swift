@@ -1,0 +1,107 @@
+import KraftBase
+
+/// The fields of a JSON object, read by hand: a batch has thousands, and `Decodable` is too slow for that.
+///
+/// A field that is null counts as missing. Each error is a `badRequest` that names its field.
+public struct JSONFields {
+    private let members: [JSON.Member]
+    private let path: () -> String
+
+    /// - `path`: stands before the names in errors.
+    /// - `known`: others are refused. Nil for an answer, to which a later version may have added some.
+    public init(_ json: JSON, known: [String]?, at path: @autoclosure @escaping () -> String = "")
+        throws(KraftError)
+    {
+        guard case .object(let members) = json else {
+            throw KraftError(
+                .badRequest, "\(path().isEmpty ? "body" : path().dropLast()): must be an object")
+        }
+        (self.members, self.path) = (members, path)
+        if let known, let other = members.first(where: { !known.contains($0.name) }) {
+            throw refusal(String(other.name.prefix(40)), "no such field here")
+        }
+    }
+
+    public func refusal(_ name: String, _ words: String) -> KraftError {
+        KraftError(.badRequest, "\(path())\(name): \(words)")
+    }
+
+    public subscript(name: String) -> JSON? {
+        for member in members where member.name == name {
+            return member.value == .null ? nil : member.value
+        }
+        return nil
+    }
+
+    public func text(_ name: String) throws(KraftError) -> String? {
+        guard let value = self[name] else { return nil }
+        guard case .string(let text) = value else { throw refusal(name, "must be a text") }
+        return text
+    }
+
+    public func required(_ name: String) throws(KraftError) -> String {
+        guard let text = try text(name) else { throw refusal(name, "missing") }
+        return text
+    }
+
+    public func number(_ name: String) throws(KraftError) -> Double? {
+        switch self[name] {
+        case nil: return nil
+        case .integer(let number)?: return Double(number)
+        case .unsigned(let number)?: return Double(number)
+        case .number(let number)?: return number
+        default: throw refusal(name, "must be a number")
+        }
+    }
+
+    /// Numbers beyond any limit become one that is still beyond them.
+    public func integer(_ name: String) throws(KraftError) -> Int? {
+        guard let number = try number(name) else { return nil }
+        guard number == number.rounded() else { throw refusal(name, "must be a whole number") }
+        return Int(max(-0x1p52, min(number, 0x1p52)))
+    }
+
+    public func list(_ name: String) throws(KraftError) -> [JSON]? {
+        guard let value = self[name] else { return nil }
+        guard case .array(let items) = value else { throw refusal(name, "must be a list") }
+        return items
+    }
+
+    public func integer(_ name: String, in range: ClosedRange<Int>) throws(KraftError) -> Int? {
+        guard let number = try integer(name) else { return nil }
+        guard range.contains(number) else {
+            throw refusal(name, "must be from \(range.lowerBound) to \(range.upperBound)")
+        }
+        return number
+    }
+
+    public func flag(_ name: String) throws(KraftError) -> Bool? {
+        guard let value = self[name] else { return nil }
+        guard case .bool(let flag) = value else { throw refusal(name, "must be true or false") }
+        return flag
+    }
+
+    /// Empty if the field is missing.
+    public func texts(_ name: String) throws(KraftError) -> [String] {
+        try (list(name) ?? []).map { item throws(KraftError) in
+            guard case .string(let text) = item else {
+                throw refusal(name, "must be a list of texts")
+            }
+            return text
+        }
+    }
+
+    /// The fields of an object in this one; nil if it is missing.
+    public func object(_ name: String, known: [String]?) throws(KraftError) -> JSONFields? {
+        guard let value = self[name] else { return nil }
+        return try JSONFields(value, known: known, at: "\(path())\(name).")
+    }
+
+    /// Throws `notImplemented` if one of these fields is there, and isn't empty.
+    public func refuse(_ names: [String]) throws(KraftError) {
+        guard let name = names.first(where: { ![nil, [], .object([])].contains(self[$0]) }) else {
+            return
+        }
+        throw KraftError(.notImplemented, "\(path())\(name): isn't supported")
+    }
+}

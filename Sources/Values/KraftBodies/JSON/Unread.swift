@@ -1,0 +1,97 @@
+/// The bytes that a parser hasn't read yet. Unlike a slice of an array, it counts no references.
+struct Unread: RandomAccessCollection {
+    let bytes: UnsafeBufferPointer<UInt8>
+    private(set) var startIndex = 0
+
+    init(_ bytes: UnsafeBufferPointer<UInt8>) { self.bytes = bytes }
+
+    var endIndex: Int { bytes.count }
+    subscript(index: Int) -> UInt8 { bytes[index] }
+
+    /// 0 at the end.
+    var next: UInt8 { startIndex < endIndex ? bytes[startIndex] : 0 }
+
+    mutating func advance(_ count: Int = 1) { startIndex += count }
+
+    mutating func skip(_ text: StaticString) -> Bool {
+        let count = text.utf8CodeUnitCount
+        guard endIndex - startIndex >= count else { return false }
+        for place in 0..<count where bytes[startIndex + place] != text.utf8Start[place] {
+            return false
+        }
+        startIndex += count
+        return true
+    }
+
+    mutating func skipSpace() {
+        while case let byte = next, byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 {
+            startIndex += 1
+        }
+    }
+
+    /// What has been read since it was `earlier`.
+    func read(since earlier: Unread) -> UnsafeBufferPointer<UInt8> {
+        UnsafeBufferPointer(rebasing: bytes[earlier.startIndex..<startIndex])
+    }
+}
+
+extension Unread {
+    private static let powersOfTen = Array(sequence(first: 1.0) { $0 * 10 }.prefix(309))
+
+    /// Reads a list of numbers, far faster than `Double.init`. Nil, with nothing read, if it isn't one.
+    mutating func floats() -> [Float]? {
+        var (rest, values) = (self, [Float]())
+        repeat {
+            rest.advance()
+            rest.skipSpace()
+            guard let value = rest.float() else { return nil }
+            values.append(value)
+            rest.skipSpace()
+        } while rest.next == UInt8(ascii: ",")
+        guard rest.skip("]") else { return nil }
+        self = rest
+        return values
+    }
+
+    /// Digits beyond the 18th are dropped, and the arithmetic is that of doubles. Both err far less than a float's step.
+    private mutating func float() -> Float? {
+        let isNegative = skip("-")
+        var (digits, exponent, count): (UInt64, Int, Int) = (0, 0, 0)
+        var isFraction = false
+        while true {
+            let byte = next
+            if byte &- 0x30 < 10 {
+                count += 1
+                if digits < 100_000_000_000_000_000 {
+                    digits = digits &* 10 &+ UInt64(byte &- 0x30)
+                    exponent -= isFraction ? 1 : 0
+                } else if !isFraction {
+                    exponent += 1
+                }
+            } else if byte == UInt8(ascii: "."), !isFraction, count > 0 {
+                (isFraction, count) = (true, 0)
+            } else {
+                break
+            }
+            advance()
+        }
+        guard count > 0 else {
+            return !isFraction && (skip("NaN") || skip("Infinity") || skip("null")) ? .nan : nil
+        }
+        if next | 0x20 == UInt8(ascii: "e") {
+            advance()
+            let sign = skip("-") ? -1 : 1
+            if sign > 0 { _ = skip("+") }
+            guard next &- 0x30 < 10 else { return nil }
+            var power = 0
+            while next &- 0x30 < 10 {
+                power = Swift.min(power * 10 + Int(next - 0x30), 100_000_000)
+                advance()
+            }
+            exponent += sign * power
+        }
+        let factor = Unread.powersOfTen[Swift.min(abs(exponent), 308)]
+        let value = Float(exponent < 0 ? Double(digits) / factor : Double(digits) * factor)
+        return isNegative ? -value : value
+    }
+}
