@@ -48,6 +48,8 @@
 @_exported import class KraftLoop.TLSCertificates
 // State machines
 @_exported import struct KraftMachines.ApplyContext
+@_exported import struct KraftMachines.CacheFile
+@_exported import protocol KraftMachines.CachingStateMachine
 @_exported import struct KraftMachines.CommittedBatch
 @_exported import struct KraftMachines.EncodedSnapshot
 @_exported import struct KraftMachines.KeySample

@@ -12,7 +12,7 @@ package struct NodeRequest: Sendable {
     var query = ""
     var body: [UInt8]?
     /// Whether it may change something. Its outcome can then be unknown.
-    var isWrite = false
+    package var isWrite = false
     /// The session of a write, and its number there: it takes effect once, however often it is sent.
     var tag: (session: String, sequence: UInt64)?
 

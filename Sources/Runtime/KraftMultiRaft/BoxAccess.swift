@@ -6,11 +6,19 @@ struct BoxAccess<S: StateMachine & Sendable>: Sendable {
     /// matter to local reads.
     let answer: @Sendable (MachineBox, S.Query, GroupTime, _ isLocal: Bool) -> S.Answer?
 
-    private init(
-        _ boxType: MachineBox.Type,
+    /// Like `answer`, for another thread and the state of now.
+    let freeze:
+        @Sendable (MachineBox, S.Query, GroupTime, _ isLocal: Bool) -> @Sendable () -> S.Answer?
+
+    private init<Held>(
+        _ boxType: TypedMachineBox<Held>.Type,
         _ answer: @escaping @Sendable (MachineBox, S.Query, GroupTime, Bool) -> S.Answer?
     ) {
         (self.boxType, self.answer) = (ObjectIdentifier(boxType), answer)
+        freeze = { box, query, now, isLocal in
+            let copy = TypedMachineBox(unsafeDowncast(box, to: boxType).frozen)
+            return { answer(copy, query, now, isLocal) }
+        }
     }
 
     /// Nil if the box holds a state machine of another type.
@@ -45,4 +53,10 @@ struct BoxAccess<S: StateMachine & Sendable>: Sendable {
             }
         }
     }
+}
+
+extension StateMachine {
+    /// An object would change under the worker.
+    @inline(__always)
+    static func needsWorker(_ query: Query) -> Bool { isSlow(query) && !(self is AnyObject.Type) }
 }

@@ -41,6 +41,8 @@ class MachineBox: @unchecked Sendable {
         preconditionFailure("abstract")
     }
     var size: StateSize? { preconditionFailure("abstract") }
+    /// A copy of the machine, if it has a cache.
+    var caching: (any CachingStateMachine)? { preconditionFailure("abstract") }
     /// Takes another box's state over. False if it is of another type.
     func adopt(_ other: MachineBox) -> Bool { preconditionFailure("abstract") }
 
@@ -79,6 +81,9 @@ final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @unchecked 
         return lend(&machine)
     }
 
+    /// A copy, which commands don't change unless the machine is an object.
+    var frozen: S { machine }
+
     /// For reads that rearrange the machine's memory. They must not change its state.
     func withArrangeable<Result>(_ body: (inout S) -> Result) -> Result { body(&machine) }
 
@@ -112,6 +117,9 @@ final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @unchecked 
         machine.bordersInPart(part, every: byteCount)
     }
     override var size: StateSize? { machine.sizeOfState }
+    override var caching: (any CachingStateMachine)? {
+        S.self is AnyObject.Type ? nil : machine as? any CachingStateMachine
+    }
     override func adopt(_ other: MachineBox) -> Bool {
         guard let other = other as? TypedMachineBox<S> else { return false }
         machine = other.machine

@@ -39,6 +39,7 @@ extension NodeDriver {
             // Until its state is restored. A new group's may come from another group's log.
             if engine.isRestoring(slot) { box.readiness = .broken }
             checkCommands(of: slot, box)
+            if box.caching != nil { caches?.add(name) }
             engine.setPriority(slot, options.priority)
             engine.setSnapshotPolicy(slot, options.snapshots)
             opener.entry = GroupRegistry.Entry(name: name, id: id, slot: slot, box: box)

@@ -46,6 +46,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     var peersSeen: [NodeID: (isConnected: Bool, isAlive: Bool)] = [:]
     /// The refusals that were logged in the second before `until`.
     var refusalsLogged: (reasons: Set<String>, until: Instant) = ([], .zero)
+    var caches: CacheKeeper?
     var isFenced = false
     var shutdown = Shutdown.none
     var whenDown: @Sendable () -> Void = {}

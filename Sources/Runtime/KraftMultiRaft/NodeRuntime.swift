@@ -26,6 +26,7 @@ final class NodeRuntime: Sendable {
         (adapter, loop) = (driver.adapter, driver.loop)
         (queue, registry) = (driver.queue, driver.registry)
         executor = LoopExecutor(driver.loop)
+        driver.caches = CacheKeeper(driver, dataDirectory: configuration.dataDirectory)
         let calls = NodeCalls(driver, configuration, keyspaces)
         keyspaces.add(calls, at: driver.place)
         caller = Caller(calls)

@@ -27,7 +27,17 @@ final class ReadCall<S: StateMachine & Sendable>: AwaitedCall, @unchecked Sendab
         }
         guard claim() else { return }
         if wantsIndex { self.index = index() }
-        answer = access.answer(box, query, now, isLocal)
+        guard S.needsWorker(query) else {
+            return end(with: access.answer(box, query, now, isLocal))
+        }
+        let work = access.freeze(box, query, now, isLocal)
+        if !Workers.queries.run({ self.end(with: work()) }) {
+            wake(with: .tooManySlowQueries(group))
+        }
+    }
+
+    private func end(with answer: S.Answer?) {
+        self.answer = answer
         wake(with: answer == nil ? .locked(group) : nil)
     }
 

@@ -71,6 +71,13 @@ public protocol StateMachine: RequestTypes {
     /// `advance` decide that.
     func answer(_ query: Query, at now: GroupTime) -> Answer
 
+    /// Whether a query may take longer than a fraction of a millisecond. False by default.
+    ///
+    /// A slow query is answered on a worker, by a copy of the machine from its read index, while commands and heartbeats
+    /// go on. So the machine must be a value that is cheap to copy, and to change while a copy exists: see `Records`. A
+    /// class is never asked. If 256 such queries wait already, the next one is `overloaded`.
+    static func isSlow(_ query: Query) -> Bool
+
     /// Returns the whole current state. This must be cheap, for example a copy-on-write copy,
     /// because the event loop waits for it. Another thread reads the result piece by piece while
     /// commands continue to be applied.
@@ -113,6 +120,7 @@ extension StateMachine {
     }
 
     public var nextDeadline: GroupTime? { nil }
+    @inlinable public static func isSlow(_ query: Query) -> Bool { false }
     public mutating func advance(at context: ApplyContext) {}
     @inlinable public func answer(_ query: Query, at now: GroupTime) -> Answer { answer(query) }
 

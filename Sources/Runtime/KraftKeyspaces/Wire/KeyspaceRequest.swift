@@ -31,6 +31,8 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         case close(session: UInt64)
         /// Opens the first groups of a keyspace that has waited for its first use.
         case begin
+        /// Whether such a keyspace is in use.
+        case hasBegun
     }
 
     package enum Freshness: Codable, BinaryCodable {

@@ -3,7 +3,7 @@ import KraftLoop
 /// A folder with a backup. Each file appears under its name whole and durable, or not at all. All
 /// calls block.
 package struct BackupFolder: Sendable {
-    private static let unfinishedSuffix = ".part"
+    static let unfinishedSuffix = ".part"
     private static let snapshotSuffix = ".snap"
     private static let partSizeBytes = 1 << 20
 

@@ -134,7 +134,7 @@ extension Instant {
 
 extension KraftCluster {
     /// Whether the cluster has a directory, as far as this node knows.
-    package func hasDirectory() async -> Bool {
+    public func hasDirectory() async -> Bool {
         guard kraft.configuration.placement == .asOthers else {
             return kraft.configuration.placement == .automatic
         }

@@ -36,8 +36,19 @@ extension KraftMultiRaft {
         options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> Keyspace<Machine> {
         let settings = KeyspaceSettings(copies: copies, splitSizeBytes: splitSizeBytes)
+        return try await keyspace(name, division, settings: settings, options: options, make)
+    }
+
+    /// The same with all settings.
+    ///
+    /// - `voters`: the first members of each group if placement is manual.
+    public func keyspace<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ division: KeyDivision, settings: KeyspaceSettings,
+        voters: [NodeID]? = nil,
+        options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> Keyspace<Machine> {
         if let fault = settings.fault { throw KraftError(.badRequest, fault) }
-        return try await open(name, division, nil, settings, options, make)
+        return try await open(name, division, voters, settings, options, make)
     }
 
     /// Like `keyspace`, but its groups begin only when some node first uses it. Until then it costs nothing, and isn't
@@ -93,6 +104,24 @@ extension KraftMultiRaft {
             try await LoopKeyspace(host.table, caller).seal(deadline: deadline)
         }
         return try await cluster.begin(.begin(goal), .directory, deadline.timeLeft)
+    }
+
+    /// Deletes a keyspace that is in no transactions with others, whatever the placement. Every node makes the call, as
+    /// often as it likes. Without a directory, each deletes its own replicas, and the name must not be used again.
+    public func discardKeyspace(_ name: String) async throws(KraftError) {
+        let table = try KeyspaceTable(name, .hash(groups: 1))
+        keyspaces.remove(named: name)
+        guard await cluster.hasDirectory() else {
+            for group in await status().groups.map(\.name) where table.contains(group) {
+                try await removeGroup(group.string)
+            }
+            return
+        }
+        let group = try GroupName(checking: name)
+        agent.state.withLock { $0.placed[group] = nil }
+        do throws(KraftError) { _ = try await deleteKeyspace(name, force: true) } catch {
+            guard error.code == .notFound else { throw error }
+        }
     }
 
     /// Opens the keyspace that Kraft keeps its tokens in. It has one group.
@@ -158,7 +187,8 @@ extension KraftMultiRaft {
         if !found.isEmpty, isPlaced { dormancy?.end() }
         let isDormant = dormancy != nil && found.isEmpty
         let named = voters ?? Array(runtime.configuration.nodes.prefix(settings.copies ?? .max))
-        let first = dormancy != nil ? [] : await firstVoters(named)
+        let first =
+            dormancy != nil || isPlaced ? [] : await firstVoters(named, areGiven: voters != nil)
         let known = Set(found)
         let new = first.contains(self.node) ? table.firstGroups.filter { !known.contains($0) } : []
         let errors = await (found + new).mapAtOnce { [first] group -> KraftError? in
@@ -185,12 +215,11 @@ extension KraftMultiRaft {
         return Keyspace<Machine>(table, runtime.caller)
     }
 
-    /// With which voters this node begins groups. None if the directory chooses them.
-    private func firstVoters(_ named: [NodeID]) async -> [NodeID] {
-        guard configuration.placement != .manual else { return named }
-        let isPlaced = await cluster.hasDirectory()
+    /// With which voters this node begins groups, if it knows of no directory.
+    private func firstVoters(_ named: [NodeID], areGiven: Bool) async -> [NodeID] {
+        guard configuration.placement != .manual, !areGiven else { return named }
         // A node that has joined may not know yet whether there is a directory.
-        return await founders().isEmpty || isPlaced ? [] : named
+        return await founders().isEmpty ? [] : named
     }
 
     /// Opens a group, unless this node was removed from it. Then it comes back when it is added again.

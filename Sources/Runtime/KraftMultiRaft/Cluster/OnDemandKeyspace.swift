@@ -14,6 +14,18 @@ public final class OnDemandKeyspace<Schema: KeyspaceSchema>: Sendable {
     /// The keyspace if this node knows that it has begun. Nil doesn't mean that it hasn't.
     public var current: Keyspace<Schema>? { dormancy.isInUse ? keyspace : nil }
 
+    /// Like `current`, but a node that wouldn't be told asks the others: one that has joined a cluster without a directory.
+    public func find() async -> Keyspace<Schema>? {
+        guard current == nil, await !kraft.cluster.hasDirectory(), await kraft.founders().isEmpty,
+            let group = kraft.keyspaces.table(named: keyspace.name)?.firstGroups.first
+        else { return current }
+        let request = KeyspaceRequest(group, .hasBegun, timeout: .seconds(1))
+        for case .done([1]) in await kraft.livingPeers().mapAtOnce({ [kraft] in
+            await kraft.ask($0, request)
+        }) { dormancy.noteReplica() }
+        return current
+    }
+
     /// The keyspace. The first call in a cluster begins its groups, which takes about a second and needs format 4.
     ///
     /// Throws `unavailable` if they haven't begun in time.

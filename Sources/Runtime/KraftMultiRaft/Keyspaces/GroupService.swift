@@ -142,9 +142,17 @@ final class GroupService: LoopServer, @unchecked Sendable {
             let box = driver.groups[slot.rawValue]?.box, host.holds(box)
         else { return fail(call, .refused(.groupNotFound, leader: .none)) }
         if let obstacle = box.obstacle(group: group.name) { return call.refused(obstacle) }
-        switch host.answer(call, from: box, at: driver.time(of: slot)) {
-        case .bytes(let bytes):
-            bytes.withUnsafeBytes { call.answered($0, at: driver.appliedIndex(of: slot)) }
+        let answer = host.answer(call, from: box, at: driver.time(of: slot))
+        give(answer, to: call, group, at: driver.appliedIndex(of: slot), waitingUntil: end)
+    }
+
+    private func give(
+        _ answer: EncodedAnswer, to call: GroupCall, _ group: GroupContact, at index: LogIndex,
+        waitingUntil end: Instant? = nil
+    ) {
+        switch answer {
+        case .bytes(let bytes): bytes.withUnsafeBytes { call.answered($0, at: index) }
+        case .slow(let work): run(work, for: call, at: index)
         case .failed(let error): call.refused(error)
         case .locked(let lock):
             call.attempt.lastLock = lock
@@ -154,8 +162,25 @@ final class GroupService: LoopServer, @unchecked Sendable {
             let rest = Duration(call.attempt.deadline - driver.now) * 3 / 4
             wait(
                 .init(call: call, end: end ?? driver.now + Nanoseconds(min(span, rest))), group,
-                slot)
+                GroupSlot(rawValue: group.slot))
         }
+    }
+
+    /// The call has a token meanwhile, so that it ends if the node does.
+    private func run(
+        _ work: @escaping @Sendable () -> @Sendable () -> EncodedAnswer, for call: GroupCall,
+        at index: LogIndex
+    ) {
+        let (token, deadline) = (token(for: call) & ~tokenStart, call.attempt.deadline)
+        let isTaken = Workers.queries.run { [self] in
+            let late = KraftError(.unavailable, "the query has waited too long for a worker")
+            let finish = Instant.loopClock < deadline ? work() : nil
+            driver.loop.execute { [self] in
+                guard let call = take(token), let group = call.attempt.contact else { return }
+                give(finish?() ?? .failed(late), to: call, group, at: index)
+            }
+        }
+        if !isTaken { take(token)?.refused(.tooManySlowQueries(call.group)) }
     }
 
     // MARK: Queries that wait

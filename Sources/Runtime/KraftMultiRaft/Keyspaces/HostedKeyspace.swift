@@ -12,7 +12,7 @@ public protocol LockingStateMachine: StateMachine, Sendable {
     ) -> EncodedAnswer
 }
 
-public enum EncodedAnswer {
+public enum EncodedAnswer: Sendable {
     case bytes([UInt8])
     /// A transaction that may already be committed hasn't reached a key yet. The query is asked again soon, with this
     /// as its `lastLock`.
@@ -20,6 +20,8 @@ public enum EncodedAnswer {
     case failed(KraftError)
     /// See `KeyedStateMachine.patience(for:)`. The machine is asked again when it has changed.
     case waiting(Duration)
+    /// See `StateMachine.isSlow`. This runs on a worker, and what it returns on the loop.
+    case slow(@Sendable () -> @Sendable () -> EncodedAnswer)
 }
 
 /// A query that looks at a `LockingStateMachine` itself if the replica is on this node, so that nothing is encoded.
@@ -107,8 +109,26 @@ final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: HostedKeyspace
         }
         var query = Held.Query(own)
         query.lastLock = call.attempt.lastLock
-        switch box.withMachine({ $0.answer(query, at: now) }) {
+        guard Machine.needsWorker(own) else {
+            return Self.finish(box.withMachine { $0.answer(query, at: now) }, to: query, typed)
+        }
+        return .slow { [machine = box.frozen, query] in
+            let answer = machine.answer(query, at: now)
+            guard let typed else {
+                let encoded = Self.finish(answer, to: query, nil)
+                return { encoded }
+            }
+            // Its task may read the call once it is cancelled.
+            return { typed.isAwaited ? Self.finish(answer, to: query, typed) : .bytes([]) }
+        }
+    }
+
+    private static func finish(
+        _ answer: Held.Answer, to query: Held.Query, _ typed: KeyspaceRead<Machine>?
+    ) -> EncodedAnswer {
+        switch answer {
         case .locked(let lock):
+            var query = query
             query.waits(for: lock)
             return .locked(upTo: query.lastLock)
         case .own(let answer):

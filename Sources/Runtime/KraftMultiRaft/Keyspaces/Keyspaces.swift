@@ -120,7 +120,7 @@ package final class Keyspaces: Sendable {
         _ request: KeyspaceRequest, on driver: NodeDriver, then: @escaping (NodeAnswer) -> Void
     ) {
         switch request.work {
-        case .track, .division, .clientAddress, .nodes, .backup, .cluster, .begin:
+        case .track, .division, .clientAddress, .nodes, .backup, .cluster, .begin, .hasBegun:
             let reply = LoopReply(driver.loop, then)
             let leader = GroupName(request.group).flatMap { driver.leader(of: $0) }
             Task { reply.send(NodeAnswer(await serve(request), leader: leader)) }
@@ -154,6 +154,7 @@ package final class Keyspaces: Sendable {
             }
             guard let host, let division = host.table.division else { throw Keyspaces.notOpen }
             switch request.work {
+            case .hasBegun: return .done(host.dormancy?.isInUse == false ? [] : [1])
             case .begin:
                 return .done(try await host.dormancy?.answer(on: kraft, host.table) ?? [])
             case .division:

@@ -74,7 +74,7 @@ public struct Records<Value: BinaryCodable>: Sendable {
         return bytes
     }
 
-    private func value(of record: StoredRecord) -> Value {
+    func value(of record: StoredRecord) -> Value {
         // Only this type puts records into its table.
         unsafeDowncast(record, to: TypedRecord<Value>.self).value
     }

@@ -1,0 +1,120 @@
+import KraftLoop
+import Logging
+
+/// Lets workers tend the caches of one adapter's replicas: see `CachingStateMachine`. Has a timer only while there is one.
+///
+/// `@unchecked Sendable`: workers only pass it to the loop.
+final class CacheKeeper: @unchecked Sendable {
+    private static let tickMilliseconds: UInt64 = 50
+
+    private struct Entry {
+        /// The state that the last job has got.
+        var index: LogIndex?
+        var due = Instant.zero
+        var isRunning = false
+    }
+
+    private unowned let driver: NodeDriver
+    private let files: CacheFiles
+    private var entries: [GroupName: Entry] = [:]
+    private var timer: LoopTimer?
+
+    init(_ driver: NodeDriver, dataDirectory: String) {
+        self.driver = driver
+        files = CacheFiles(
+            folder: Folder(Folder(dataDirectory).path(of: "caches")), logger: driver.logger)
+    }
+
+    /// A replica with a cache has been opened.
+    func add(_ name: GroupName) {
+        if entries[name] == nil { entries[name] = Entry() }
+        guard timer == nil else { return }
+        timer = LoopTimer(driver.loop, everyMilliseconds: CacheKeeper.tickMilliseconds) {
+            [unowned self] in
+            for name in entries.keys { tend(name) }
+            if entries.isEmpty { timer.take()?.stop() }
+        }
+        let held = Set(driver.engine.slots.map { driver.engine.name(of: $0).string })
+        _ = Workers.caches.run { [files] in files.removeAll(but: held) }
+    }
+
+    private func tend(_ name: GroupName) {
+        guard driver.isServing, let entry = entries[name], !entry.isRunning else { return }
+        guard let slot = driver.engine.slot(of: name) else {
+            entries[name] = nil
+            _ = Workers.caches.run { [files] in try? files.folder.remove(name.string) }
+            return
+        }
+        let index = driver.appliedIndex(of: slot)
+        guard index != entry.index || entry.due <= driver.now, slot.rawValue < driver.groups.count,
+            let box = driver.groups[slot.rawValue]?.box, box.readiness == .ready,
+            let machine = box.caching
+        else { return }
+        entries[name] = Entry(index: index, isRunning: true)
+        _ = Workers.caches.run { [self, file = files.file(of: name), loop = driver.loop] in
+            let pause = machine.tendCache(file: file)
+            loop.execute { [self] in
+                entries[name]?.isRunning = false
+                entries[name]?.due = pause.map { driver.now + Nanoseconds($0) } ?? .never
+                if pause == .zero { tend(name) }
+            }
+        }
+    }
+}
+
+/// A file for each group, with its content and then the XXH3 of that. Blocks.
+private struct CacheFiles: Sendable {
+    let folder: Folder
+    let logger: Logger
+
+    func file(of group: GroupName) -> CacheFile {
+        CacheFile {
+            guard var bytes = try? BackupFolder(folder.path).read(group.string, limit: .max) else {
+                return nil
+            }
+            let end = Array(bytes.suffix(8))
+            bytes.removeLast(end.count)
+            if end == CacheFiles.bytes(of: RunningChecksum.of(bytes)) { return bytes }
+            logger.warning(
+                "a cache is damaged, and is built again", metadata: ["group": "\(group)"])
+            return nil
+        } write: { content in
+            do throws(KraftError) { try save(content, as: group.string) } catch {
+                logger.warning(
+                    "a cache can't be saved",
+                    metadata: ["group": "\(group)", "reason": "\(error.message)"])
+            }
+        }
+    }
+
+    private func save(_ content: CacheFile.Content, as name: String) throws(KraftError) {
+        try? folder.make(isPrivate: true)
+        try? folder.remove(name + BackupFolder.unfinishedSuffix)
+        // The log needs the room more.
+        defer { try? folder.remove(name + BackupFolder.unfinishedSuffix) }
+        let files = BackupFolder(folder.path)
+        var sum = RunningChecksum()
+        var (draft, failure): (_, KraftError?) = (try files.begin(name), nil)
+        content { bytes in
+            sum.add(bytes)
+            for start in stride(from: 0, to: bytes.count, by: 64 << 10) where failure == nil {
+                do throws(KraftError) {
+                    try draft.append(Array(bytes[start...].prefix(64 << 10)))
+                } catch { failure = error }
+            }
+        }
+        if let failure { throw failure }
+        try draft.append(CacheFiles.bytes(of: sum.value))
+        try files.finish(draft)
+    }
+
+    func removeAll(but kept: Set<String>) {
+        for name in (try? folder.names()) ?? [] where !kept.contains(name) {
+            try? folder.remove(name)
+        }
+    }
+
+    private static func bytes(of checksum: UInt64) -> [UInt8] {
+        withUnsafeBytes(of: checksum.littleEndian) { Array($0) }
+    }
+}

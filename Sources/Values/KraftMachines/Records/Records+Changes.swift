@@ -1,0 +1,46 @@
+extension Records {
+    /// A record that was added, removed or replaced.
+    public typealias Change = (key: [UInt8], old: Value?, new: Value?)
+
+    /// How these records differ from others, ascending by key. Pages that both have are skipped, so this is quick for a
+    /// recent copy.
+    ///
+    /// - `start`: earlier keys are left out.
+    public func changes(since earlier: Records, from start: [UInt8] = [], limit: Int = .max)
+        -> [Change]
+    {
+        let (old, new) = (earlier.table, table)
+        guard !old.sum.isLike(new.sum) else { return [] }
+        var (changes, from, to): ([Change], RecordSpot, RecordSpot) = (
+            [], old.spot(of: start), new.spot(of: start)
+        )
+        while changes.count < limit, from != old.end || to != new.end {
+            if from != old.end, to != new.end, from.place == 0, to.place == 0,
+                old.pages[from.page].sum.isLike(new.pages[to.page].sum)
+            {
+                (from.page, to.page) = (from.page + 1, to.page + 1)
+                continue
+            }
+            let (before, after) = (from == old.end ? nil : old[from], to == new.end ? nil : new[to])
+            if let before, let after, before === after || before.key == after.key {
+                if !before.sum.isLike(after.sum) {
+                    changes.append((after.key, value(of: before), value(of: after)))
+                }
+                (from, to) = (old.spot(after: from), new.spot(after: to))
+            } else if let before, after?.key.lexicographicallyPrecedes(before.key) != true {
+                changes.append((before.key, value(of: before), nil))
+                from = old.spot(after: from)
+            } else if let after {
+                changes.append((after.key, nil, value(of: after)))
+                to = new.spot(after: to)
+            }
+        }
+        return changes
+    }
+}
+
+extension RecordSum {
+    fileprivate func isLike(_ other: RecordSum) -> Bool {
+        digest == other.digest && count == other.count
+    }
+}
