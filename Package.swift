@@ -53,6 +53,8 @@ let package = Package(
         .library(name: "KraftServer", targets: ["KraftServer", "Kraft"]),
         .library(name: "KraftClient", targets: ["KraftClient"]),
         .library(name: "KraftQueue", targets: ["KraftQueue"]),
+        .library(name: "KraftVectors", targets: ["KraftVectors"]),
+        .library(name: "KraftVectorService", targets: ["KraftVectorService"]),
         // Only these three need OpenSSL.
         .library(name: "KraftQueueService", targets: ["KraftQueueService"]),
         .library(name: "KraftTLS", targets: ["KraftTLS"]),
@@ -90,6 +92,8 @@ let package = Package(
         .target(
             name: "CKraftUV", dependencies: ["CLibuv"], path: "CSources/CKraftUV",
             exclude: ["README.md"]),
+
+        .target(name: "CKraftVectors", path: "CSources/CKraftVectors", exclude: ["README.md"]),
 
         .target(
             name: "CKraftVersion", path: "CSources/CKraftVersion",
@@ -134,12 +138,19 @@ let package = Package(
         module("Sources/Services/Queue/KraftQueue", ["KraftQueueMachine", "KraftClient"]),
         module("Sources/Services/Queue/KraftQueueService", ["KraftQueue", "KraftTokens"]),
 
+        module(
+            "Sources/Services/Vector/KraftVectorMachine",
+            ["KraftMachines", "KraftBodies", "CKraftVectors"]),
+        module("Sources/Services/Vector/KraftVectors", ["KraftVectorMachine", "KraftClient"]),
+        module("Sources/Services/Vector/KraftVectorService", ["KraftVectors", "KraftServer"]),
+
         // Clusters of real processes, and load on them: for the demo, benchmarks and tests.
         module("Sources/Programs/KraftHarness", ["KraftHTTPClient"], busy),
         program(
             "Sources/Programs/kraft-node",
             [
-                "KraftKeyValueService", "KraftQueueService", "KraftHarness", "KraftHTTPClient",
+                "KraftKeyValueService", "KraftQueueService", "KraftVectorService", "KraftHarness",
+                "KraftHTTPClient",
                 "CKraftVersion",
                 argumentParser,
                 .product(name: "Yams", package: "Yams", condition: .when(traits: ["Tools"])),
@@ -169,6 +180,7 @@ let package = Package(
             name: "kraft-bench",
             dependencies: [
                 "KraftMultiRaft", "KraftKeyValue", "KraftDirectory", "KraftHarness",
+                "KraftVectorMachine",
                 argumentParser,
                 .product(
                     name: "Histogram", package: "hdrhistogram-swift",
@@ -207,6 +219,9 @@ let package = Package(
             name: "KraftQueueTests", dependencies: ["KraftQueueMachine", "KraftTestKit"],
             swiftSettings: waiting),
         .testTarget(
+            name: "KraftVectorTests", dependencies: ["KraftVectorMachine", "KraftTestKit"],
+            swiftSettings: waiting),
+        .testTarget(
             name: "KraftTestKitTests",
             dependencies: ["KraftTestKit", "KraftSwarm", "KraftKeyValue", "kraft-sim"],
             swiftSettings: ours),
@@ -230,6 +245,7 @@ let package = Package(
                 "kraft-node", "kraft-chaos", "KraftServer", "KraftClient", "KraftDirectory",
                 "KraftHTTP", "KraftHTTPClient", "KraftHarness", "KraftMultiRaft",
                 "KraftTestKit", "KraftTLS", "KraftTokens", "KraftQueueService",
+                "KraftVectorService",
             ], swiftSettings: waiting),
     ]
 )

@@ -84,7 +84,7 @@ function target_of(path,    name) {
 }
 
 function is_ours(module) {
-    return module ~ /^(RaftCore|Kraft[A-Za-z]*|CKraftUV|CLibuv|CXXHash|COpenSSL)$/ \
+    return module ~ /^(RaftCore|Kraft[A-Za-z]*|CKraft(UV|Vectors)|CLibuv|CXXHash|COpenSSL)$/ \
         || module ~ /^kraft_(node|bench|guard)$/
 }
 

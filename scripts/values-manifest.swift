@@ -4,7 +4,7 @@ do {
     let tests = [
         "RaftCoreTests", "KraftRoutingTests", "KraftEngineTests", "KraftKeyValueTests",
         "KraftDirectoryTests", "KraftHTTPTests", "KraftRedisTests", "KraftTestKitTests",
-        "KraftQueueTests",
+        "KraftQueueTests", "KraftVectorTests",
     ]
     var kept: Set<String> = []
     var packages: Set<String> = []

@@ -11,7 +11,7 @@ import KraftMultiRaft
 /// ```
 public protocol KraftService: Sendable {
     /// The names of the keyspaces that `start` opens. Until it has, the key-value store of `kraft-node` would take
-    /// their groups for its own.
+    /// their groups for its own. One that ends in `-` stands for all that begin with it.
     var keyspaces: [String] { get }
 
     /// Opens the service's keyspaces, and its own ports if it has any. Returns its routes.

@@ -33,6 +33,17 @@ extension ProcessTests {
             }
         }
 
+        @Test func `random calls of Qdrant's client get the answers of its model`() async throws {
+            try await TestCluster.with(groups: 1, flags: ["--placement", "automatic"]) { cluster in
+                let urls = try (1...3).map(cluster.url)
+                try await Python.finish(
+                    Python.start("qdrant_beside_local.py", [Python.isThorough ? "60" : "3"] + urls))
+                if Python.isThorough {
+                    try await Python.finish(Python.start("qdrant_frameworks.py", urls))
+                }
+            }
+        }
+
         @Test(.enabled(if: Python.isThorough))
         func `random calls of SQS get the answers of moto`() async throws {
             try await TestCluster.with(groups: 1) { cluster in

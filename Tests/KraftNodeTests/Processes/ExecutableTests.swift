@@ -106,7 +106,7 @@ extension ProcessTests {
         func clientExits() async throws {
             let unreachable = try NodeProcess(["status", "--url", "http://127.0.0.1:1"])
             #expect(try await unreachable.waitForExit() == 69)
-            for name in ["vector", "bench"] {
+            for name in ["bench"] {
                 let process = try NodeProcess([name, "anything", "--url", "x"])
                 #expect(try await process.waitForExit() == 70)
             }

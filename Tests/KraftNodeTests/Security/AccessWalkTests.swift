@@ -1,5 +1,6 @@
 import KraftMultiRaft
 import KraftRedis
+import KraftVectors
 import Testing
 
 @testable import KraftQueueService
@@ -7,19 +8,21 @@ import Testing
 
 /// Each route and each Redis command, with each role. One that is added fails here until it is listed.
 @Suite(.timeLimit(.minutes(2))) struct AccessWalkTests {
-    private static let open = ["GET /healthz", "GET /readyz"]
+    private static let open = ["GET /healthz", "GET /readyz", "GET /"]
     /// These work with a token for the prefix `in`.
     private static let limited: [AccessRole: [String]] = [
         .read: [
             "GET /metrics", "GET /v1/health", "GET /v1/cluster/info", "GET /v1/cluster/members",
             "GET /v1/cluster/policy", "GET /v1/kv/in", "GET /v1/kv?prefix=in", "GET /v1/kv/a/b/c",
             "GET /v1/kv?start=ina&end=io", "GET /v1/kv/%69n", "GET /v1/queues", "GET /v1/queues/",
-        ] + queues("in", .read),
+            "GET /collections", "PATCH /collections/out", "POST /collections/out/facet",
+            "GET /aliases",
+        ] + services("in", .read),
         .write: [
             "PUT /v1/kv/in 1", "DELETE /v1/kv/in", "POST /v1/kv/in/append 1",
             "POST /v1/kv/in/increment", "POST /v1/sessions",
             #"POST /v1/txn {"writes":[{"delete":{"key":"in"}}]}"#,
-        ] + queues("in", .write),
+        ] + services("in", .write),
     ]
     /// These don't.
     private static let wide: [AccessRole: [String]] = [
@@ -29,13 +32,13 @@ import Testing
             "GET /v1/kv?start=in&end=ioa", "GET /v1/kv?prefix=in00&encoding=base64",
             "GET /v1/cluster/sharding", "GET /v1/groups", "GET /v1/groups/none", "GET /v1/plans",
             "GET /v1/plans/7", "GET /v1/cluster/migrations",
-        ] + queues("out", .read),
+        ] + services("out", .read),
         .write: [
             "PUT /v1/kv/out 1", "DELETE /v1/kv/out", "POST /v1/kv/out/append 1",
             "POST /v1/kv/out/increment",
             #"POST /v1/txn {"writes":[{"delete":{"key":"in"}},{"delete":{"key":"out"}}]}"#,
             #"POST /v1/txn {"conditions":[{"key":"out","version":0}],"writes":[{"delete":{"key":"in"}}]}"#,
-        ] + queues("out", .write),
+        ] + services("out", .write),
         // With bodies and names for which nothing happens.
         .admin: [
             "GET /v1/tokens", "DELETE /v1/tokens/7", "GET /v1/groups/none/backup",
@@ -48,6 +51,14 @@ import Testing
             + "transfer step-down elect snapshot members replication home split merge move restore give sessions"
             .split(separator: " ").map { "POST /v1/groups/none/\($0) x" },
     ]
+
+    private static func services(_ name: String, _ role: AccessRole) -> [String] {
+        let vectors = VectorOperation.allCases.filter {
+            $0 != .list && $0.isWrite == (role == .write)
+        }
+        return queues(name, role)
+            + vectors.map { "\($0.method) \($0.path.replacing(/\{[a-z]+\}/, with: name))" }
+    }
 
     private static func queues(_ name: String, _ role: AccessRole) -> [String] {
         func job(_ more: String) -> String {
@@ -74,8 +85,7 @@ import Testing
                 holders.append((role, true, try await node.token(role, ["zz", "in"])))
             }
             let table = node.server.dispatcher.table
-            // The route of SQS has a walk of its own.
-            var unvisited = table.routes.filter { $0.dialect == nil }
+            var unvisited = table.routes
             func visit(_ line: String) throws -> HTTPRoute {
                 let words = line.split(separator: " ")
                 let route = try table.route(String(words[0]), words[1].prefix { $0 != "?" })
@@ -106,7 +116,6 @@ import Testing
             for line in ["GET /nowhere", "PUT /healthz", "GET /v1/vectors", "GET /readyz?a=b"] {
                 #expect(try await node.send(line, as: nil).status == 401)
             }
-            #expect(try await node.send("GET /", as: nil).status != 401)
         }
     }
 

@@ -8,9 +8,10 @@ import KraftQueueService
 import KraftServer
 import KraftTLS
 import KraftTokens
+import KraftVectorService
 import Testing
 
-/// A node in this process with TLS, tokens, the key-value store, queues, and a port for Swift clients. Its Redis port takes plain
+/// A node in this process with TLS, tokens, the key-value store, queues, vectors, and a port for Swift clients. Its Redis port takes plain
 /// connections too.
 struct SecuredNode {
     let kraft: KraftMultiRaft
@@ -46,7 +47,8 @@ struct SecuredNode {
             kraft, router: try .hash(groups: [try #require(GroupName("kv-0"))], hashing: .tags),
             redis: "127.0.0.1:0", guests: [queues])
         let server = KraftServer(
-            kraft, http: "127.0.0.1:0", services: [tokens, store, queues], browsers: browsers)
+            kraft, http: "127.0.0.1:0", services: [tokens, store, queues, VectorService()],
+            browsers: browsers)
         let (addresses, listening) = AsyncStream<String>.makeStream()
         let serving = Task {
             defer { listening.finish() }

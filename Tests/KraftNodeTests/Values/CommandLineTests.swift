@@ -10,7 +10,7 @@ struct CommandLineTests {
 
     @Test(
         "has help for what isn't built, which otherwise takes any arguments",
-        arguments: ["vector", "bench"])
+        arguments: ["bench"])
     func unbuilt(name: String) throws {
         #expect(try isUnbuilt([name]))
         #expect(try isUnbuilt([name, "x", "--url", "y"]))

@@ -86,7 +86,6 @@ struct EndpointTests {
         arguments: [
             "GET /",
             "GET /v1/groups/a/explain",
-            "PUT /v1/vectors/c/1", "POST /v1/vectors/c/search",
         ])
     func notImplemented(request: String) async {
         #expect(await status(request) == 501)

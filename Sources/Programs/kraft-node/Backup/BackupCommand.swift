@@ -4,8 +4,8 @@ import KraftBodies
 import KraftHTTPClient
 import KraftLoop
 import KraftMultiRaft
-import KraftQueue
 import KraftServer
+import KraftVectorService
 
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -20,7 +20,7 @@ struct BackupCommand: AsyncParsableCommand {
     @OptionGroup var options: ClusterOptions
     @Option(help: "A new or empty folder. Use - for standard output, with one --group.")
     var to: String
-    @Option(help: "The keyspace to back up. (default: kv and the queues, or the only one)")
+    @Option(help: "The keyspace to back up. (default: those of all services, or the only one)")
     var keyspace: String?
 
     func validate() throws {
@@ -48,9 +48,9 @@ struct BackupCommand: AsyncParsableCommand {
             let folder = BackupFolder(to)
             try folder.make()
             var items: [BackupManifest.Item] = []
-            var hasQueues = false
+            var companions: [String] = []
             if options.group.isEmpty, cluster.knowsCuts {
-                (items, hasQueues) = try await takeCut(of: cluster, into: folder, begun: begun)
+                (items, companions) = try await takeCut(of: cluster, into: folder, begun: begun)
             } else if options.group.isEmpty {
                 complain(
                     "warning: not all nodes are upgraded, so \(BackupCommand.notOneCut)")
@@ -59,55 +59,79 @@ struct BackupCommand: AsyncParsableCommand {
                 if names.count > 1 { complain("warning: with --group, \(BackupCommand.notOneCut)") }
                 for name in names { items.append(try await back(up: name, cluster, into: folder)) }
             }
-            try finish(folder, with: items, of: cluster, begun: begun, hasQueues: hasQueues)
-            print("\(items.count) groups\(hasQueues ? " and the queues" : "") are in \(to)")
+            try finish(folder, with: items, of: cluster, begun: begun, companions: companions)
+            print("\(items.count) groups\(companions.map { ", \($0)" }.joined()) are in \(to)")
         } catch let error as KraftError {
             complain(error.message)
             throw BackupCommand.exit(error)
         }
     }
 
-    /// The store's queues are in the same cut, in a folder of their own.
+    /// The keyspaces of the other services are in the store's cut, each in a folder of its own.
     private func takeCut(
         of cluster: ClusterClient, into folder: BackupFolder, begun: Int64
-    ) async throws -> (items: [BackupManifest.Item], hasQueues: Bool) {
-        func needsQueues() async -> Bool {
-            guard keyspace == nil, cluster.otherKeyspace == nil else { return false }
-            return await cluster.groups().contains { $0.keyspace == TaskQueues.keyspace }
+    ) async throws -> (items: [BackupManifest.Item], companions: [String]) {
+        func companions() async throws -> [String] {
+            guard keyspace == nil, cluster.otherKeyspace == nil else { return [] }
+            // Each node may lack some, and those that hold one may all be down.
+            let held = await cluster.groups().compactMap(\.keyspace)
+            var names = try await Set(held + (cluster.entry.sharding(of: nil).keyspaces ?? []))
+            if names.contains(VectorService.catalog) {
+                for case .string(let name)? in try await cluster.entry.send(.list, of: "").items(
+                    "collections"
+                ).map({ $0["name"] }) {
+                    if case .string(let keyspace)? = try await cluster.entry.send(
+                        .exists, of: name)["keyspace"]
+                    {
+                        names.insert(keyspace)
+                    }
+                }
+            }
+            return names.filter { $0.hasPrefix("kraft-") }.sorted()
         }
-        let queues =
-            await needsQueues()
-            ? try await ClusterClient(options, keyspace: TaskQueues.keyspace) : nil
-        let inner = BackupFolder("\(to)/\(TaskQueues.keyspace)")
-        var parts: [ClusterBackup.Part] = [(HTTPBackupNodes(cluster), folder)]
-        if let queues {
+        let names = try await companions()
+        var (clients, parts): (_, [ClusterBackup.Part]) = (
+            [cluster], [(HTTPBackupNodes(cluster), folder)]
+        )
+        for name in names {
+            let (client, inner) = (
+                try await ClusterClient(options, keyspace: name), BackupFolder("\(to)/\(name)")
+            )
             try inner.make()
-            parts.append((HTTPBackupNodes(queues), inner))
+            clients.append(client)
+            parts.append((HTTPBackupNodes(client), inner))
         }
         let items = try await ClusterBackup(parts, timeout: .milliseconds(options.timeout)).run()
             .map { $0.map(BackupManifest.Item.init) }
         for item in items.joined() { BackupCommand.report(item) }
-        if let queues {
-            try finish(inner, with: items[1], of: queues, begun: begun, hasQueues: false)
-        } else if await needsQueues() {
+        guard try await Set(companions()).isSubset(of: names) else {
             throw KraftError(
-                .unavailable, "the first queue was made meanwhile. Begin again, in another folder")
+                .unavailable,
+                "a collection or the first queue was made meanwhile. Begin again, in another folder"
+            )
         }
-        return (items[0], queues != nil)
+        for place in parts.indices.dropFirst() {
+            try finish(
+                parts[place].folder, with: items[place], of: clients[place], begun: begun,
+                companions: [])
+        }
+        return (items[0], names)
     }
 
     /// Writes the manifest, which says that a backup is whole.
     private func finish(
         _ folder: BackupFolder, with items: [BackupManifest.Item], of cluster: ClusterClient,
         begun: Int64,
-        hasQueues: Bool
+        companions: [String]
     ) throws {
         var manifest = BackupManifest(
             clusterID: cluster.info.clusterId, begunUnixMilliseconds: begun,
             endedUnixMilliseconds: BackupCommand.unixMilliseconds,
             router: cluster.sharding.bootstrap?.name ?? cluster.sharding.router,
             routedGroups: cluster.sharding.names, groups: items)
-        (manifest.keyspace, manifest.hasQueues) = (cluster.otherKeyspace, hasQueues ? true : nil)
+        (manifest.keyspace, manifest.companions) = (
+            cluster.otherKeyspace, companions.isEmpty ? nil : companions
+        )
         var draft = try folder.begin(BackupManifest.fileName)
         try draft.append(try manifest.encoded())
         try folder.finish(draft)

@@ -44,14 +44,16 @@ struct RestoreCommand: AsyncParsableCommand {
 
     func run() async throws {
         do {
-            var queues = options.group.isEmpty ? try QueueRestore(from) : nil
-            if let queues, queues.isAlone {
-                let restore = try await queues.checked(options, isDryRun: dryRun)
-                return try await queues.carryOut(restore, isDryRun: dryRun)
+            var others = options.group.isEmpty ? try CompanionRestore(from) : nil
+            if let others, others.isAlone {
+                for step in try await others.steps(options, isDryRun: dryRun) where !dryRun {
+                    try await step(.opening)
+                }
+                return print(dryRun ? "the queues can be restored" : "the queues are restored")
             }
             var keys = try read()
-            if let jobs = queues?.contents {
-                queues?.contents.adoptDecisions(of: keys.contents)
+            if let jobs = others?.queues {
+                others?.queues?.adoptDecisions(of: keys.contents)
                 keys.contents.adoptDecisions(of: jobs)
             }
             let cluster = try await ClusterClient(options)
@@ -77,8 +79,7 @@ struct RestoreCommand: AsyncParsableCommand {
             let restore = ClusterRestore(
                 keys.contents, into: HTTPBackupNodes(cluster), only: only,
                 timeout: .milliseconds(options.timeout))
-            let jobs = try await queues?.checked(options, isDryRun: dryRun)
-            try await carryOut(restore, cluster, beside: jobs)
+            try await carryOut(restore, cluster, beside: others)
         } catch let error as KraftError {
             complain(error.message)
             throw BackupCommand.exit(error)
@@ -117,10 +118,11 @@ struct RestoreCommand: AsyncParsableCommand {
 
     private func carryOut(
         _ restore: ClusterRestore<KeyValueStore>, _ cluster: ClusterClient,
-        beside jobs: QueueRestore.Restore?
+        beside others: CompanionRestore?
     ) async throws {
         let groups = try await restore.check(mayCancel: !dryRun)
         let members = try await members(of: groups, cluster)
+        let steps = try await others?.steps(options, isDryRun: dryRun) ?? []
         guard !dryRun else {
             return try await restore.withLoads(for: groups) { loads in
                 for (group, load) in loads {
@@ -134,11 +136,11 @@ struct RestoreCommand: AsyncParsableCommand {
         }
         // Empty groups are cheap to move.
         try await RestoredMembers.carryOut(Array(members.values), in: cluster)
-        for phase in jobs == nil ? [.opening] : RestorePhase.allCases {
-            try await jobs?.run(upTo: phase)
+        for phase in steps.isEmpty ? [.opening] : RestorePhase.allCases {
+            for step in steps { try await step(phase) }
             try await restore.run(upTo: phase)
         }
-        if jobs != nil { print("the queues are restored") }
+        if !steps.isEmpty { print("\(steps.count) keyspaces of queues and collections: restored") }
         for group in groups { print("\(group.mark.name): restored") }
     }
 

@@ -228,7 +228,7 @@ extension NodeClient.Answer {
 }
 
 extension JSON {
-    fileprivate func items(_ name: String) -> [JSON] {
+    func items(_ name: String) -> [JSON] {
         if case .array(let items)? = self[name] { items } else { [] }
     }
 }

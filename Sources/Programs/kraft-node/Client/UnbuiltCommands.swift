@@ -18,11 +18,6 @@ extension UnbuiltCommand {
     }
 }
 
-struct VectorCommand: UnbuiltCommand {
-    static let name = "vector"
-    @Argument(parsing: .allUnrecognized) var arguments: [String] = []
-}
-
 struct BenchCommand: UnbuiltCommand {
     static let name = "bench"
     @Argument(parsing: .allUnrecognized) var arguments: [String] = []

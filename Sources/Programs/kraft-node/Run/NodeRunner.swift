@@ -4,6 +4,7 @@ import KraftMultiRaft
 import KraftQueueService
 import KraftServer
 import KraftTokens
+import KraftVectorService
 import Logging
 
 /// Runs one node process from start to end.
@@ -14,7 +15,8 @@ struct NodeRunner {
     /// What the node offers beside the key-value store, one line for each.
     static func services(_ tokens: AccessTokens?) -> [any KraftService] {
         [
-            QueueService(tokens: tokens)
+            QueueService(tokens: tokens),
+            VectorService(),
         ]
     }
 

@@ -24,8 +24,8 @@ public struct BackupManifest: Codable, Equatable, Sendable {
     public var groups: [Item]
     /// Nil for the key-value store.
     public var keyspace: String?
-    /// Whether the folder `kraft-queues` beside it has the queues of the same cut.
-    public var hasQueues: Bool?
+    /// The other keyspaces of the same cut. Each is in a folder beside it, which has its name.
+    public var companions: [String]?
 
     /// One group's file.
     public struct Item: Codable, Equatable, Sendable {
@@ -69,8 +69,7 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         case endedUnixMilliseconds = "ended_unix_ms"
         case router
         case routedGroups = "routed_groups"
-        case groups, keyspace
-        case hasQueues = "has_queues"
+        case groups, keyspace, companions
     }
 
     public init(

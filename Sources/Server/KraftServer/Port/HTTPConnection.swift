@@ -362,7 +362,10 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     // MARK: Out
 
     private func refuse(_ fault: HTTPFault) {
-        let route = request?.route ?? port.routes.dialect(of: stream.head)
+        let route =
+            request?.route ?? port.routes.dialect(of: stream.head)
+            ?? (try? port.routes.route(
+                stream.head.effectiveMethod, stream.head.target.prefix { $0 != "?" }))
         write(route?.answer(to: fault) ?? .fault(fault))
     }
 

@@ -24,8 +24,8 @@ final class Dispatcher: Sendable {
     var table: RouteTable {
         state.withLock {
             RouteTable(
-                routes: $0.services.filter { $0.dialect == nil } + $0.own,
-                dialects: $0.services.filter { $0.dialect != nil },
+                routes: $0.services.filter { $0.dialect?.header == nil } + $0.own,
+                dialects: $0.services.filter { $0.dialect?.header != nil },
                 isIncomplete: $0.missingCount > 0)
         }
     }

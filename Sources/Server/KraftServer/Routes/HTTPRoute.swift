@@ -21,9 +21,9 @@ public final class HTTPRoute: Sendable {
         static let streamedBody = Options(rawValue: 8)
     }
 
-    /// Another protocol on the HTTP port, which is recognized by a header.
+    /// Another protocol on the HTTP port.
     public struct Dialect: Sendable {
-        let header: StaticString
+        let header: StaticString?
         let valueStart: String
         let answer: @Sendable (HTTPFault) -> HTTPAnswer
 
@@ -35,6 +35,11 @@ public final class HTTPRoute: Sendable {
             answer: @escaping @Sendable (HTTPFault) -> HTTPAnswer
         ) {
             (self.header, self.valueStart, self.answer) = (header, valueStart, answer)
+        }
+
+        /// For routes that are found by their paths, like others.
+        public init(answer: @escaping @Sendable (HTTPFault) -> HTTPAnswer) {
+            (header, valueStart, self.answer) = (nil, "", answer)
         }
     }
 

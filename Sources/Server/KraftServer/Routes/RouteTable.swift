@@ -6,7 +6,6 @@ struct RouteTable: Sendable {
     private static let unbuilt = [
         ("/", "the admin page"),
         ("/v1/groups/{group}/explain", "explain of a group"),
-        ("/v1/vectors", "vector search"), ("/v1/vectors/{rest...}", "vector search"),
     ].map { (pattern: PathPattern($0.0), what: $0.1) }
 
     static let starting = HTTPFault(.unavailable, "the node's services are starting")
@@ -19,10 +18,12 @@ struct RouteTable: Sendable {
 
     func dialect(of head: HTTPHead) -> HTTPRoute? {
         dialects.first { route in
-            guard route.commonMethod == head.method, let dialect = route.dialect else {
+            guard route.commonMethod == head.method, let dialect = route.dialect,
+                let header = dialect.header
+            else {
                 return false
             }
-            return head[dialect.header]?.hasPrefix(dialect.valueStart) == true
+            return head[header]?.hasPrefix(dialect.valueStart) == true
         }
     }
 

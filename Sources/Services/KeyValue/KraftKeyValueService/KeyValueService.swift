@@ -33,7 +33,13 @@ public final class KeyValueService: KraftService {
         let parts = group.string.split(separator: ".", omittingEmptySubsequences: false)
         let isNumbered =
             parts.count > 1 && parts.dropFirst().allSatisfy { $0.allSatisfy(\.isNumber) }
-        let isOthers = isNumbered && others.contains { $0.keyspaces.contains(String(parts[0])) }
+        let isOthers =
+            isNumbered
+            && others.contains { service in
+                service.keyspaces.contains {
+                    $0.hasSuffix("-") ? parts[0].hasPrefix($0) : parts[0] == $0
+                }
+            }
         return !isOthers && !group.string.hasPrefix("kraft.")
     }
 

@@ -1,0 +1,117 @@
+import Foundation
+import KraftMachines
+import KraftMultiRaft
+import KraftQueue
+import KraftServer
+import KraftVectorMachine
+import KraftVectorService
+
+/// What the other services have in a backup: queues and collections.
+struct CompanionRestore {
+    typealias Contents<Machine: KeyedStateMachine> = BackupContents<TransactionalMachine<Machine>>
+    /// Takes one keyspace through a phase.
+    typealias Step = (RestorePhase) async throws -> Void
+
+    /// The backup is of the queues, without keys.
+    let isAlone: Bool
+    var queues: Contents<QueueShard>?
+    private var collections: [(spec: CollectionSpec, contents: Contents<VectorShard>)] = []
+
+    /// Checks all their files.
+    init(_ path: String) throws(KraftError) {
+        let manifest = try CompanionRestore.manifest(in: BackupFolder(path))
+        isAlone = manifest.keyspace == TaskQueues.keyspace
+        var unread = Set(manifest.companions ?? [])
+        func read<Machine>(
+            _ name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
+        ) throws(KraftError) -> Contents<Machine>? {
+            guard isAlone ? name == manifest.keyspace : unread.remove(name) != nil else {
+                return nil
+            }
+            let folder = BackupFolder(name == manifest.keyspace ? path : "\(path)/\(name)")
+            let items = try CompanionRestore.manifest(in: folder).groups
+            for item in items { try RestoreCommand.check(item, folder) }
+            let contents = try folder.contents(
+                of: items.map(\.file), firstPart: KeyspaceTable(name, division).firstPart
+            ) {
+                TransactionalMachine(make())
+            }
+            if let gap = contents.gap {
+                throw KraftError(.storage, "the backup doesn't have all of \(name): \(gap)")
+            }
+            print(
+                "\(name) is sound: \(items.count) groups, \(items.reduce(0) { $0 + $1.bytes }) bytes"
+            )
+            return contents
+        }
+        let queues = try read(TaskQueues.keyspace, TaskQueues.division) { QueueShard() }
+        let catalog = try read(VectorService.catalog, .range(borders: [])) { Catalog() }
+        var collections = collections
+        for spec in try catalog?.loads(for: [KeyPart(allOf: .key)]).first?.machine?.machine.state
+            .collections ?? []
+        {
+            guard
+                let contents = try read(
+                    VectorService.keyspace(spec.number), spec.division,
+                    { VectorShard(spec.vectors) })
+            else {
+                // The backup would have failed if it had still been there in the end.
+                complain(
+                    "warning: the collection \(spec.name) was created and deleted during the backup, and isn't restored"
+                )
+                continue
+            }
+            collections.append((spec, contents))
+        }
+        (self.queues, self.collections) = (queues, collections)
+        // The others are of collections that were being deleted.
+        if let name = unread.first(where: {
+            catalog == nil || !$0.hasPrefix(VectorService.catalog + "-")
+        }) {
+            throw KraftError(
+                .conflict, "the backup has the keyspace \(name), which this version can't restore")
+        }
+    }
+
+    private static func manifest(in folder: BackupFolder) throws(KraftError) -> BackupManifest {
+        try BackupManifest(
+            try folder.read(BackupManifest.fileName, limit: BackupManifest.sizeLimitBytes))
+    }
+
+    /// Creates the collections. Throws if the cluster has queues or points that would be lost.
+    func steps(_ options: ClusterOptions, isDryRun: Bool) async throws -> [Step] {
+        func step<Machine>(_ contents: Contents<Machine>, into keyspace: String) async throws
+            -> Step
+        {
+            let cluster = try await ClusterClient(options, keyspace: keyspace)
+            let restore = ClusterRestore(
+                contents, into: HTTPBackupNodes(cluster), timeout: .milliseconds(options.timeout))
+            _ = try await restore.check(mayCancel: !isDryRun)
+            return { try await restore.run(upTo: $0) }
+        }
+        var steps: [Step] = []
+        if let queues { steps.append(try await step(queues, into: TaskQueues.keyspace)) }
+        for (spec, contents) in collections {
+            let node = try await ClusterClient(options).entry
+            if try await node.send(.exists, of: spec.name)["exists"] != true {
+                guard !isDryRun else { continue }
+                try await node.send(.create, of: spec.name, spec.creation)
+            }
+            // Its shards may be closed, so only the catalog is asked.
+            let found = try await node.send(.exists, of: spec.name)
+            guard case .string(let keyspace)? = found["keyspace"],
+                found["created_with"]?.text == spec.creation.text
+            else {
+                throw KraftError(
+                    .conflict, "the collection \(spec.name) exists with other settings")
+            }
+            steps.append(try await step(contents, into: keyspace))
+            for field in spec.indexes where !isDryRun {
+                try await node.send(
+                    .createIndex, of: spec.name,
+                    ["field_name": .string(field.path), "field_schema": .string(field.type)])
+            }
+        }
+        return steps
+    }
+}

@@ -1,0 +1,177 @@
+import ArgumentParser
+import Foundation
+import KraftBodies
+import KraftHTTPClient
+import KraftVectors
+
+struct VectorCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "vector", abstract: "Creates, fills and searches vector collections.",
+        discussion: "Points are read and printed as JSON, one a line.",
+        subcommands: [List.self, Create.self, Info.self, Import.self, Search.self, Delete.self])
+
+    struct Target: ParsableArguments {
+        @Argument(help: "The collection's name.") var collection: String
+        @OptionGroup var options: ClientOptions
+
+        @discardableResult
+        func send(_ operation: VectorOperation, _ body: JSON? = nil) async throws -> JSON {
+            try await options.client.send(operation, of: collection, body)
+        }
+    }
+
+    struct List: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Lists the collections' names.")
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            for item in try await options.client.send(.list, of: "").items("collections") {
+                if case .string(let name)? = item["name"] { print(name) }
+            }
+        }
+    }
+
+    struct Create: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Creates a collection.")
+        @OptionGroup var target: Target
+        @Option(help: "How many numbers each vector has.") var size: Int64
+        @Option(help: "cosine, dot, euclid or manhattan.") var distance = "cosine"
+        @Option(help: "With how many shards it begins.") var shards: Int64 = 1
+        @Option(help: "How many replicas each has. (default: the cluster's policy)") var copies:
+            Int64?
+
+        func run() async throws {
+            try await target.send(
+                .create,
+                [
+                    "vectors": ["size": .integer(size), "distance": .string(distance.capitalized)],
+                    "shard_number": .integer(shards),
+                    "replication_factor": copies.map(JSON.integer) ?? .null,
+                ])
+        }
+    }
+
+    struct Info: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Shows a collection's settings and counts.")
+        @OptionGroup var target: Target
+
+        func run() async throws { print(try await target.send(.describe).text) }
+    }
+
+    struct Import: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Adds or replaces the points of a file, and shows its progress.",
+            discussion:
+                #"Each line is {"id": 1, "vector": [0.1, 0.2], "payload": {…}}. An import that has failed can be repeated."#
+        )
+        private static let batch = (count: 1_000, sizeBytes: 4 << 20)
+
+        @OptionGroup var target: Target
+        @Argument(help: "The file, or - for standard input.") var file: String
+
+        func run() async throws {
+            guard let input = file == "-" ? .standardInput : FileHandle(forReadingAtPath: file)
+            else {
+                throw ValidationError("file: \(file) can't be read")
+            }
+            var (rest, lineCount, count, shown) = ([UInt8](), 0, 0, ContinuousClock.now)
+            let start = ContinuousClock.now
+            var isAtEnd = false
+            while !isAtEnd {
+                let more = try input.read(upToCount: Import.batch.sizeBytes) ?? Data()
+                isAtEnd = more.isEmpty
+                rest += more
+                var lines = rest.split(separator: 0x0A, omittingEmptySubsequences: false)[...]
+                rest = isAtEnd ? [] : Array(lines.removeLast())
+                guard rest.count <= Import.batch.sizeBytes else {
+                    throw fail(
+                        lineCount + lines.count + 1,
+                        "is too long; the file needs a point on each line")
+                }
+                while !lines.isEmpty {
+                    let some = lines.prefix(Import.batch.count)
+                    count += try await send(some, after: lineCount)
+                    (lines, lineCount) = (lines.dropFirst(some.count), lineCount + some.count)
+                    guard shown + .seconds(1) <= .now else { continue }
+                    shown = .now
+                    complain(
+                        "\(count) points, \(Int(Double(count) / ((shown - start) / .seconds(1)))) a second"
+                    )
+                }
+            }
+            print("\(count) points are in \(target.collection)")
+        }
+
+        private func fail(_ line: Int, _ words: String) -> any Error {
+            complain("\(file), line \(line): \(words)")
+            return ExitCode.validationFailure
+        }
+
+        /// Returns how many points the lines have.
+        private func send(_ lines: ArraySlice<ArraySlice<UInt8>>, after before: Int) async throws
+            -> Int
+        {
+            var points: [JSON] = []
+            for (place, line) in lines.enumerated() where line.contains(where: { $0 > 0x20 }) {
+                do { _ = try JSON(parsing: Array(line), floats: VectorOperation.floats) } catch {
+                    throw fail(before + place + 1, error.message.replacing("body: ", with: ""))
+                }
+                points.append(.raw(String(decoding: line.drop { $0 > 0x7F }, as: UTF8.self)))
+            }
+            do { try await target.send(.upsert, ["points": .array(points)]) } catch {
+                complain(
+                    "\(file): that was in lines \(before + 1) to \(before + lines.count); those before are imported"
+                )
+                throw error
+            }
+            return points.count
+        }
+    }
+
+    struct Search: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Prints the nearest points.")
+        @OptionGroup var target: Target
+        @Argument(help: "A vector such as [0.1,0.2], or the id of a point.") var near: String
+        @Option(help: "How many.") var limit: Int64 = 10
+        @Option(help: "A filter in Qdrant's form, as JSON.") var filter: String?
+
+        func run() async throws {
+            guard let condition = try? JSON(parsing: Array((filter ?? "null").utf8)) else {
+                throw ValidationError("filter: must be JSON")
+            }
+            let query = (try? JSON(parsing: Array(near.utf8))) ?? .string(near)
+            let found = try await target.send(
+                .query,
+                [
+                    "query": query, "limit": .integer(limit), "filter": condition,
+                    "with_payload": true,
+                ])
+            for point in found.items("points") { print(point.text) }
+        }
+    }
+
+    struct Delete: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Deletes a collection with its points.")
+        @OptionGroup var target: Target
+
+        func run() async throws {
+            print(try await target.send(.drop) == true ? "deleted" : "there is no such collection")
+        }
+    }
+}
+
+extension NodeClient {
+    /// Returns the answer's `result`.
+    @discardableResult
+    func send(_ operation: VectorOperation, of collection: String, _ body: JSON? = nil) async throws
+        -> JSON
+    {
+        let path = operation.path.replacing("{name}", with: PercentCoding.encode(collection.utf8))
+        let answer = try await send(
+            HTTPMethod(rawValue: operation.method) ?? .post, path,
+            body: body.map { Array($0.text.utf8) })
+        return try JSON(parsing: answer.body)["result"] ?? .null
+    }
+}

@@ -1,0 +1,94 @@
+import KraftMachines
+
+/// The collections of a cluster. It is one record, so that one look tells which exist and which were deleted.
+package struct Catalog: RecordStateMachine {
+    package static let collectionLimit = 1_000
+    /// It is encoded at each change, and sent whole to nodes without a replica.
+    private static let sizeLimitBytes = 2 << 20
+
+    package struct State: Codable, BinaryCodable {
+        /// Rises with each change.
+        package var version: UInt64 = 0
+        /// A collection with this number or a lower one that isn't listed has been deleted.
+        package var lastNumber: UInt64 = 0
+        package var collections: [CollectionSpec] = []
+    }
+
+    package enum Command: Codable, BinaryCodable {
+        case create(CollectionSpec)
+        case delete(String)
+        /// A nil type removes the index.
+        case index(String, path: String, type: String?)
+    }
+
+    package enum Reply: Codable, BinaryCodable {
+        case done(CollectionSpec)
+        case exists, missing, full
+    }
+
+    package enum Query: Codable, BinaryCodable {
+        /// The state with only this collection.
+        case one(String)
+        /// The answer waits a while if the state has this version.
+        case all(unless: UInt64?)
+    }
+
+    /// No token's prefix has it.
+    private static let key = "\0"
+
+    package var records = Records<State>()
+
+    package init() {}
+
+    package var state: State { records[Catalog.key] ?? State() }
+
+    package static func key(of command: Command) -> String { key }
+    package static func key(of query: Query) -> String? { key }
+
+    package mutating func apply(_ command: Command, at context: ApplyContext) -> Reply {
+        var state = state
+        let reply = Catalog.apply(command, to: &state)
+        state.version += 1
+        guard case .done = reply else { return reply }
+        var next = records
+        next[Catalog.key] = state
+        guard next.size.byteCount <= Catalog.sizeLimitBytes else { return .full }
+        records = next
+        return reply
+    }
+
+    private static func apply(_ command: Command, to state: inout State) -> Reply {
+        func place(of name: String) -> Int? {
+            state.collections.firstIndex { $0.name.utf8.elementsEqual(name.utf8) }
+        }
+        switch command {
+        case .create(var spec):
+            guard place(of: spec.name) == nil else { return .exists }
+            guard state.collections.count < collectionLimit, spec.isSound else { return .full }
+            state.lastNumber += 1
+            spec.number = state.lastNumber
+            state.collections.append(spec)
+            return .done(spec)
+        case .delete(let name):
+            return place(of: name).map { .done(state.collections.remove(at: $0)) } ?? .missing
+        case .index(let name, let path, let type):
+            guard let place = place(of: name) else { return .missing }
+            state.collections[place].indexes.removeAll { $0.path.utf8.elementsEqual(path.utf8) }
+            if let type { state.collections[place].indexes.append(IndexedField(path, type: type)) }
+            let spec = state.collections[place]
+            return spec.indexes.count <= CollectionSpec.indexLimit ? .done(spec) : .full
+        }
+    }
+
+    package func answer(_ query: Query) -> State {
+        var state = state
+        if case .one(let name) = query {
+            state.collections = state.collections.filter { $0.name.utf8.elementsEqual(name.utf8) }
+        }
+        return state
+    }
+
+    package func patience(for query: Query) -> Duration? {
+        if case .all(unless: state.version) = query { .seconds(5) } else { nil }
+    }
+}

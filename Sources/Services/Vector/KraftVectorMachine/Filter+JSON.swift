@@ -1,0 +1,128 @@
+import KraftBase
+import KraftBodies
+
+/// Qdrant's form of a filter.
+extension Filter {
+    private static let depthLimit = 8
+    private static let conditionLimit = 1_000
+    private static let clauses = ["must", "should", "must_not", "min_should"]
+    private static let otherKinds = ["nested", "has_vector", "slice"]
+    private static let otherTests = [
+        "geo_bounding_box", "geo_radius", "geo_polygon", "values_count",
+    ]
+    private static let otherMatches = ["text_any", "phrase", "prefix", "substring"]
+
+    package init(_ json: JSON) throws(KraftError) {
+        var left = Filter.conditionLimit
+        self = try Filter.group(json, at: "filter", depth: 0, &left)
+    }
+
+    private static func all(_ parts: [Filter]) -> Filter { .atLeast(parts.count, parts) }
+
+    private static func group(_ json: JSON, at path: String, depth: Int, _ left: inout Int)
+        throws(KraftError) -> Filter
+    {
+        guard depth < depthLimit else {
+            throw KraftError(.badRequest, "filter: nested more than \(depthLimit) deep")
+        }
+        let fields = try JSONFields(json, known: clauses, at: "\(path).")
+        func conditions(_ json: JSON?, _ name: String) throws(KraftError) -> [Filter] {
+            let items: [JSON] =
+                if case .array(let items)? = json { items } else { json.map { [$0] } ?? [] }
+            left -= items.count
+            guard left >= 0 else {
+                throw KraftError(.badRequest, "filter: has over \(conditionLimit) conditions")
+            }
+            return try items.indices.map { place throws(KraftError) in
+                try condition(items[place], at: "\(path).\(name)[\(place)]", depth: depth, &left)
+            }
+        }
+        var parts =
+            try conditions(fields["must"], "must")
+            + conditions(fields["must_not"], "must_not").map(Filter.not)
+        if case let choices = try conditions(fields["should"], "should"), !choices.isEmpty {
+            parts.append(.atLeast(1, choices))
+        }
+        if let some = try fields.object("min_should", known: ["conditions", "min_count"]) {
+            guard let count = try some.integer("min_count", in: 0...conditionLimit) else {
+                throw some.refusal("min_count", "missing")
+            }
+            parts.append(
+                .atLeast(count, try conditions(some["conditions"], "min_should.conditions")))
+        }
+        return all(parts)
+    }
+
+    private static func condition(_ json: JSON, at path: String, depth: Int, _ left: inout Int)
+        throws(KraftError) -> Filter
+    {
+        let any = try JSONFields(json, known: nil, at: "\(path).")
+        try any.refuse(otherKinds + otherTests)
+        if any["key"] != nil {
+            return try field(
+                JSONFields(
+                    json, known: ["key", "match", "range", "is_empty", "is_null"] + otherTests,
+                    at: "\(path)."))
+        }
+        guard let kind = ["has_id", "is_empty", "is_null"].first(where: { any[$0] != nil }) else {
+            return try group(json, at: path, depth: depth + 1, &left)
+        }
+        let fields = try JSONFields(json, known: [kind], at: "\(path).")
+        guard kind != "has_id" else {
+            return .id(
+                Set(
+                    try (fields.list(kind) ?? []).map { id throws(KraftError) in
+                        try PointID(id, at: "\(path).has_id")
+                    }))
+        }
+        let key = try PayloadPath(fields.object(kind, known: ["key"])?.required("key") ?? "")
+        return kind == "is_empty" ? .isEmpty(key) : .isNull(key)
+    }
+
+    private static func field(_ fields: JSONFields) throws(KraftError) -> Filter {
+        let key = try PayloadPath(fields.required("key"))
+        var parts: [Filter] = []
+        if let match = try fields.object(
+            "match", known: ["value", "any", "except", "text"] + otherMatches)
+        {
+            try match.refuse(otherMatches)
+            func terms(_ name: String, _ items: [JSON]) throws(KraftError) -> Set<Term> {
+                let terms = items.compactMap(Term.init)
+                guard terms.count == items.count else {
+                    throw match.refusal(name, "only texts, integers, true and false can be matched")
+                }
+                return Set(terms)
+            }
+            if let value = match["value"] { parts.append(.oneOf(key, try terms("value", [value]))) }
+            if let items = try match.list("any") {
+                parts.append(.oneOf(key, try terms("any", items)))
+            }
+            if let items = try match.list("except") {
+                parts.append(.noneOf(key, try terms("except", items)))
+            }
+            if let text = try match.text("text") {
+                parts.append(.words(key, Term.words(of: .string(text))))
+            }
+            guard parts.count == 1 else {
+                throw fields.refusal("match", "needs one of value, any, except and text")
+            }
+        }
+        if let range = try fields.object("range", known: ["lt", "lte", "gt", "gte"]) {
+            for name in ["lt", "lte", "gt", "gte"] {
+                if case .string? = range[name] {
+                    throw KraftError(.notImplemented, "range: dates aren't supported")
+                }
+            }
+            let least = max(
+                try range.number("gt")?.nextUp ?? -.infinity, try range.number("gte") ?? -.infinity)
+            let most = min(
+                try range.number("lt")?.nextDown ?? .infinity, try range.number("lte") ?? .infinity)
+            parts.append(.range(key, least: least, most: most))
+        }
+        for (name, test) in [("is_empty", Filter.isEmpty(key)), ("is_null", .isNull(key))] {
+            if let holds = try fields.flag(name) { parts.append(holds ? test : .not(test)) }
+        }
+        guard !parts.isEmpty else { throw fields.refusal("key", "needs a match or a range") }
+        return all(parts)
+    }
+}

@@ -1,0 +1,124 @@
+import KraftBase
+import KraftBodies
+
+/// Which points a request is about.
+package indirect enum Filter: Sendable {
+    /// A value that can be matched.
+    package enum Term: Hashable, Sendable {
+        case text([UInt8])
+        case integer(Int64)
+        case flag(Bool)
+        /// Of a text, in lower case.
+        case word(String)
+
+        init?(_ json: JSON) {
+            switch json {
+            case .string(let text): self = .text(Array(text.utf8))
+            case .integer(let number): self = .integer(number)
+            case .bool(let flag): self = .flag(flag)
+            default: return nil
+            }
+        }
+
+        static func words(of json: JSON) -> Set<Term> {
+            guard case .string(let text) = json else { return [] }
+            return Set(text.split { !$0.isLetter && !$0.isNumber }.map { .word($0.lowercased()) })
+        }
+    }
+
+    /// So many of them match, or more.
+    case atLeast(Int, [Filter])
+    case not(Filter)
+    case id(Set<PointID>)
+    case oneOf(PayloadPath, Set<Term>)
+    case noneOf(PayloadPath, Set<Term>)
+    case words(PayloadPath, Set<Term>)
+    /// The bounds belong to it.
+    case range(PayloadPath, least: Double, most: Double)
+    case isEmpty(PayloadPath)
+    case isNull(PayloadPath)
+
+    func matches(_ key: [UInt8], _ point: StoredPoint) -> Bool {
+        var parsed: JSON?
+        return matches(key) {
+            if parsed == nil { parsed = point.json }
+            return parsed ?? [:]
+        }
+    }
+
+    private func matches(_ key: [UInt8], _ payload: () -> JSON) -> Bool {
+        switch self {
+        case .atLeast(var missing, let parts):
+            for (place, part) in parts.enumerated()
+            where missing > 0 && missing <= parts.count - place {
+                if part.matches(key, payload) { missing -= 1 }
+            }
+            return missing <= 0
+        case .not(let part): return !part.matches(key, payload)
+        case .id(let ids): return ids.contains(PointID(key: key))
+        case .oneOf(let path, let terms):
+            return path.flatValues(in: payload()).contains { Term($0).map(terms.contains) ?? false }
+        case .noneOf(let path, let terms):
+            return path.flatValues(in: payload()).contains {
+                $0 != .null && Term($0).map(terms.contains) != true
+            }
+        case .words(let path, let words):
+            return !words.isEmpty
+                && path.flatValues(in: payload()).contains {
+                    words.isSubset(of: Term.words(of: $0))
+                }
+        case .range(let path, let least, let most):
+            return path.flatValues(in: payload()).contains {
+                $0.double.map { $0 >= least && $0 <= most } ?? false
+            }
+        case .isEmpty(let path):
+            return path.values(in: payload()).allSatisfy { $0 == .null || $0 == [] }
+        case .isNull(let path): return path.flatValues(in: payload()).contains(.null)
+        }
+    }
+
+    /// Something that each match has one of; nil if that isn't known. It may have repetitions.
+    ///
+    /// - `leaf`: tells the same of a single condition.
+    package func narrowed<Item>(by leaf: (Filter) -> [Item]?) -> [Item]? {
+        guard case .atLeast(let count, let parts) = self else { return leaf(self) }
+        let found = parts.compactMap { $0.narrowed(by: leaf) }
+        if count >= parts.count { return found.min { $0.count < $1.count } }
+        return count > 0 && found.count == parts.count ? Array(found.joined()) : nil
+    }
+
+    /// Each match has one of these ids.
+    package var ids: Set<PointID>? {
+        narrowed { if case .id(let ids) = $0 { Array(ids) } else { nil } }.map(Set.init)
+    }
+}
+
+extension JSON {
+    var double: Double? {
+        switch self {
+        case .integer(let number): Double(number)
+        case .unsigned(let number): Double(number)
+        case .number(let number): number
+        default: nil
+        }
+    }
+}
+
+extension PointID {
+    /// - `path`: names it in an error.
+    package init(_ json: JSON, at path: @autoclosure () -> String) throws(KraftError) {
+        switch json {
+        case .integer(let number) where number >= 0: self.init(UInt64(number))
+        case .unsigned(let number): self.init(number)
+        default:
+            guard case .string(let text) = json, let id = PointID(uuid: text) else {
+                throw KraftError(
+                    .badRequest,
+                    "\(path()): \(json.text.prefix(60)) is neither an unsigned integer nor a UUID")
+            }
+            self = id
+        }
+    }
+
+    package var json: JSON { number.map(JSON.unsigned) ?? .string(description) }
+}

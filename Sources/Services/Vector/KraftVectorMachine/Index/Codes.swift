@@ -1,0 +1,141 @@
+import CKraftVectors
+import KraftMachines
+
+/// Vectors in 8 bits, by their slots. Each has a scale of its own, so nothing needs training but a center.
+struct Codes {
+    /// A vector that isn't stored here.
+    struct Probe {
+        fileprivate let row: [UInt8]
+        fileprivate var head: kraft_row { row.withUnsafeBytes { $0.load(as: kraft_row.self) } }
+    }
+
+    private let distance: VectorDistance
+    /// Vectors of the length 1 are as near by their angle as by Euclid, and only the latter allows a center.
+    let measure: kraft_measure
+    let rowSize: Int
+    /// What all vectors have in common would waste their bits.
+    private(set) var center: [Float]
+    private(set) var rows: [UInt8] = []
+
+    init(_ spec: VectorSpec, sample: [ArraySlice<Float>]) {
+        (distance, measure) = (
+            spec.distance, spec.distance == .cosine ? .squares : spec.distance.measure
+        )
+        let step = Int(KRAFT_CODE_STEP)
+        rowSize = MemoryLayout<kraft_row>.size + (spec.size + step - 1) / step * step
+        center = Array(repeating: 0, count: spec.size)
+        for vector in sample where distance != .dot {
+            for (place, value) in vector.enumerated() {
+                center[place] += value / Float(sample.count)
+            }
+        }
+    }
+
+    var count: Int { rows.count / rowSize }
+
+    mutating func reserve(_ count: Int) { rows.reserveCapacity(count * rowSize) }
+
+    func probe(_ vector: ArraySlice<Float>) -> Probe {
+        var row = [UInt8](repeating: 0, count: rowSize)
+        vector.withUnsafeBufferPointer {
+            VectorDistance.kernels.encode(measure, $0.baseAddress, center, center.count, &row)
+        }
+        return Probe(row: row)
+    }
+
+    /// Nil keeps the slot of a point that lacks the vector.
+    mutating func append(_ vector: ArraySlice<Float>?) { rows += probe(vector ?? center[...]).row }
+
+    /// - `probe`: nil for one that measures from stored vectors only.
+    func withRuler<Result>(_ probe: Probe?, _ body: (Ruler) -> Result) -> Result {
+        rows.withUnsafeBytes { rows in
+            (probe?.row ?? []).withUnsafeBytes { origin in
+                body(
+                    Ruler(
+                        measure: measure, rows: rows.baseAddress, rowSize: rowSize,
+                        origin: origin.baseAddress))
+            }
+        }
+    }
+
+    // MARK: Errors
+
+    /// The least that the exact distance can be, given that of the codes.
+    ///
+    /// - `share`: of the worst case that is reckoned with. Errors point anywhere, so they mostly cancel out.
+    @inline(__always)
+    func least(_ rough: Float, from query: kraft_row, to row: kraft_row, share: Float) -> Float {
+        // The sums themselves are rounded.
+        let (error, slack) = (share * (query.error + row.error), Float(1e-4))
+        switch measure {
+        case .absolutes: return rough * (1 - slack) - error * (1 + slack)
+        case .dot:
+            let spread = query.error * row.length + (query.length + query.error) * row.error
+            return rough - share * spread - slack * query.length * row.length
+        case .squares:
+            let squares = max(0, rough - slack * (query.squared_length + row.squared_length))
+            let gap = max(0, squares.squareRoot() - error)
+            return distance == .cosine ? gap * gap / 2 - 1 - slack : gap * gap
+        }
+    }
+
+    /// Whether the codes are too coarse to tell apart what is this near, as in few dimensions or in a tight cluster.
+    func blurs(_ rough: Float, around probe: Probe) -> Bool {
+        guard measure == .squares else {
+            return measure == .absolutes && 8 * probe.head.error > rough
+        }
+        // A vector with few numbers may have an exact code by chance, while its neighbours don't.
+        return 8 * max(probe.head.error, probe.head.scale) > max(0, rough).squareRoot()
+    }
+
+    // MARK: Bytes
+
+    func write(to append: (UnsafeRawBufferPointer) -> Void) {
+        center.write(to: append)
+        withUnsafeBytes(of: UInt32(count).littleEndian, append)
+        rows.withUnsafeBytes(append)
+    }
+
+    mutating func load(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        let size = center.count
+        center = try reader.readNumbers()
+        rows = Array(try reader.read(count: Int(try reader.read(UInt32.self)) * rowSize))
+        guard center.count == size else { throw ByteReader.Malformed() }
+    }
+}
+
+/// Measures rough distances from one vector. Valid only within `Codes.withRuler`.
+struct Ruler {
+    fileprivate let measure: kraft_measure
+    fileprivate let rows: UnsafeRawPointer?
+    fileprivate let rowSize: Int
+    fileprivate var origin: UnsafeRawPointer?
+    private let kernel = VectorDistance.kernels.row_distances
+
+    fileprivate init(
+        measure: kraft_measure, rows: UnsafeRawPointer?, rowSize: Int, origin: UnsafeRawPointer?
+    ) {
+        (self.measure, self.rows, self.rowSize, self.origin) = (measure, rows, rowSize, origin)
+    }
+
+    /// One that measures from a stored vector.
+    func moved(to slot: UInt32) -> Ruler {
+        var ruler = self
+        ruler.origin = rows?.advanced(by: Int(slot) * rowSize)
+        return ruler
+    }
+
+    var head: kraft_row { origin?.load(as: kraft_row.self) ?? kraft_row() }
+
+    func measure(
+        _ slots: UnsafePointer<UInt32>?, count: Int, into distances: UnsafeMutablePointer<Float>?
+    ) {
+        kernel?(measure, origin, rows, rowSize, slots, count, distances)
+    }
+
+    func distance(to slot: UInt32) -> Float {
+        var distance: Float = 0
+        withUnsafePointer(to: slot) { measure($0, count: 1, into: &distance) }
+        return distance
+    }
+}

@@ -1,0 +1,40 @@
+/// Which slots may have a value in one field of their payloads. It may name too many, so filters are checked anyway.
+struct FieldIndex {
+    let field: IndexedField
+    private let path: PayloadPath?
+    private var slotsByTerm: [Filter.Term: [UInt32]] = [:]
+    private var numbers: [(value: Double, slot: UInt32)] = []
+    /// It has seen the slots below this.
+    private(set) var end: UInt32 = 0
+    /// How often a slot has come again with another payload. Its old values stay.
+    private(set) var staleCount = 0
+
+    init(_ field: IndexedField) { (self.field, path) = (field, try? PayloadPath(field.path)) }
+
+    private var isOfWords: Bool { field.type == "text" }
+
+    /// Slots beyond `end` are left for later.
+    mutating func add(_ point: StoredPoint?, at slot: UInt32) {
+        guard slot <= end else { return }
+        if slot == end { end += 1 } else { staleCount += 1 }
+        for value in point.flatMap({ path?.flatValues(in: $0.json) }) ?? [] {
+            let terms =
+                isOfWords
+                ? Filter.Term.words(of: value) : Set(Filter.Term(value).map { [$0] } ?? [])
+            for term in terms { slotsByTerm[term, default: []].append(slot) }
+            if !isOfWords, let number = value.double { numbers.append((number, slot)) }
+        }
+    }
+
+    /// Those below `end`; nil if the index doesn't help with this condition.
+    func candidates(for condition: Filter) -> [UInt32]? {
+        switch condition {
+        case .oneOf(path, let terms) where !isOfWords: terms.flatMap { slotsByTerm[$0] ?? [] }
+        case .words(path, let words) where isOfWords:
+            words.map { slotsByTerm[$0] ?? [] }.min { $0.count < $1.count }
+        case .range(path, let least, let most) where !isOfWords:
+            numbers.compactMap { $0.value >= least && $0.value <= most ? $0.slot : nil }
+        default: nil
+        }
+    }
+}

@@ -1,0 +1,216 @@
+import KraftMachines
+
+/// A hierarchical navigable small world (Malkov and Yashunin, 2016) over slots. Nothing is ever taken out: the slot of a
+/// deleted point still leads to others.
+struct Graph {
+    struct Neighbour {
+        var distance: Float
+        var slot: UInt32
+    }
+
+    private static let levelLimit = 8
+
+    /// The most links on an upper level. The lowest has twice as many.
+    private let linkCount: Int
+    private let buildEffort: Int
+    /// A list for each slot, on the lowest level. A list is its count, and room for the links.
+    private var lowest: [UInt32] = []
+    /// The lists of the upper levels, those of one slot together, and where they begin for each slot.
+    private var upper: [UInt32] = []
+    private var upperStarts: [UInt32] = []
+    private var entry: (slot: UInt32, level: Int)?
+
+    init(_ spec: VectorSpec) { (linkCount, buildEffort) = (spec.linkCount, spec.buildEffort) }
+
+    var isEmpty: Bool { entry == nil }
+    var count: Int { upperStarts.count }
+
+    private func capacity(on level: Int) -> Int { level == 0 ? 2 * linkCount : linkCount }
+
+    private func start(of slot: UInt32, on level: Int) -> Int {
+        level == 0
+            ? Int(slot) * (1 + 2 * linkCount)
+            : Int(upperStarts[Int(slot)]) + (level - 1) * (1 + linkCount)
+    }
+
+    // MARK: Searching
+
+    /// About the `effort` nearest slots, the nearest first.
+    func nearest(_ ruler: Ruler, effort: Int) -> [Neighbour] {
+        descend(ruler, to: 0).map { walk(ruler, from: $0, on: 0, effort: effort) } ?? []
+    }
+
+    /// Goes straight towards the ruler's vector on the levels above this one.
+    private func descend(_ ruler: Ruler, to bottom: Int) -> Neighbour? {
+        guard let entry else { return nil }
+        var best = Neighbour(distance: ruler.distance(to: entry.slot), slot: entry.slot)
+        withUnsafeTemporaryAllocation(of: Float.self, capacity: linkCount) { distances in
+            upper.withUnsafeBufferPointer { lists in
+                var level = entry.level
+                while level > bottom {
+                    let (list, before) = (start(of: best.slot, on: level), best.slot)
+                    ruler.measure(
+                        lists.baseAddress.map { $0 + list + 1 }, count: Int(lists[list]),
+                        into: distances.baseAddress)
+                    for place in 0..<Int(lists[list]) where distances[place] < best.distance {
+                        best = Neighbour(distance: distances[place], slot: lists[list + 1 + place])
+                    }
+                    if best.slot == before { level -= 1 }
+                }
+            }
+        }
+        return best
+    }
+
+    /// Keeps the nearest in a sorted pool, and follows the links of its nearest slot that hasn't had its turn.
+    private func walk(_ ruler: Ruler, from first: Neighbour, on level: Int, effort: Int)
+        -> [Neighbour]
+    {
+        let done: UInt32 = 1 << 31
+        let seen = UnsafeMutablePointer<UInt64>.allocate(capacity: count / 64 + 1)
+        let slots = UnsafeMutablePointer<UInt32>.allocate(capacity: 2 * linkCount + 1)
+        let distances = UnsafeMutablePointer<Float>.allocate(capacity: 2 * linkCount)
+        defer { _ = (seen.deallocate(), slots.deallocate(), distances.deallocate()) }
+        seen.initialize(repeating: 0, count: count / 64 + 1)
+        seen[Int(first.slot >> 6)] = 1 &<< UInt64(first.slot)
+        return Array(unsafeUninitializedCapacity: effort + 1) { buffer, size in
+            guard let pool = buffer.baseAddress else { return }
+            (pool[0], size) = (first, 1)
+            var turn = 0
+            (level == 0 ? lowest : upper).withUnsafeBufferPointer { lists in
+                while turn < size {
+                    let list = start(of: pool[turn].slot, on: level)
+                    pool[turn].slot |= done
+                    var fresh = 0
+                    for place in 0..<Int(lists[list]) {
+                        let slot = lists[list &+ 1 &+ place]
+                        let (word, bit) = (Int(slot >> 6), UInt64(1) &<< UInt64(slot))
+                        slots[fresh] = slot
+                        fresh &+= seen[word] & bit == 0 ? 1 : 0
+                        seen[word] |= bit
+                    }
+                    ruler.measure(slots, count: fresh, into: distances)
+                    for each in 0..<fresh
+                    where size < effort || distances[each] < pool[size &- 1].distance {
+                        var place = size
+                        while place > 0, pool[place &- 1].distance > distances[each] {
+                            pool[place] = pool[place &- 1]
+                            place &-= 1
+                        }
+                        pool[place] = Neighbour(distance: distances[each], slot: slots[each])
+                        (size, turn) = (min(size &+ 1, effort), min(turn, place))
+                    }
+                    while turn < size, pool[turn].slot & done != 0 { turn &+= 1 }
+                }
+            }
+            for place in 0..<size { pool[place].slot &= ~done }
+        }
+    }
+
+    // MARK: Building
+
+    mutating func reserve(_ count: Int) { lowest.reserveCapacity(count * (1 + 2 * linkCount)) }
+
+    /// Adds the next slot.
+    ///
+    /// - `ruler`: nil leaves it without links.
+    mutating func append(_ ruler: Ruler?) {
+        let slot = UInt32(count)
+        upperStarts.append(UInt32(upper.count))
+        lowest += repeatElement(0, count: 1 + 2 * linkCount)
+        guard let ruler = ruler?.moved(to: slot), linkCount > 0 else { return }
+        let top = level(of: slot)
+        upper += repeatElement(0, count: top * (1 + linkCount))
+        defer { if top > entry?.level ?? -1 { entry = (slot, top) } }
+        guard var nearest = descend(ruler, to: top) else { return }
+        for level in (0...min(top, entry?.level ?? 0)).reversed() {
+            let found = walk(ruler, from: nearest, on: level, effort: buildEffort)
+            let chosen = spread(found, limit: linkCount, ruler)
+            setLinks(of: slot, on: level, to: chosen)
+            for other in chosen { link(other, to: slot, on: level, ruler) }
+            nearest = found[0]
+        }
+    }
+
+    /// One slot in `linkCount` of each level is on the next one too.
+    private func level(of slot: UInt32) -> Int {
+        var hash = StableHash()
+        hash.combine(slot)
+        return sequence(first: hash.value) { $0 / UInt64(linkCount) }.prefix(Graph.levelLimit)
+            .prefix { $0 % UInt64(linkCount) == 0 }.count
+    }
+
+    /// Leaves out those that are nearer to a chosen one than to the slot itself, so that links lead in all directions.
+    private func spread(_ sorted: [Neighbour], limit: Int, _ ruler: Ruler) -> [UInt32] {
+        var chosen: [UInt32] = []
+        chosen.reserveCapacity(limit)
+        for candidate in sorted where chosen.count < limit {
+            let from = ruler.moved(to: candidate.slot)
+            if !chosen.contains(where: { from.distance(to: $0) < candidate.distance }) {
+                chosen.append(candidate.slot)
+            }
+        }
+        return chosen
+    }
+
+    private mutating func link(_ slot: UInt32, to other: UInt32, on level: Int, _ ruler: Ruler) {
+        let list = start(of: slot, on: level)
+        var links =
+            level == 0
+            ? Array(lowest[(list + 1)...].prefix(Int(lowest[list])))
+            : Array(upper[(list + 1)...].prefix(Int(upper[list])))
+        links.append(other)
+        if links.count > capacity(on: level) {
+            var distances = [Float](repeating: 0, count: links.count)
+            ruler.moved(to: slot).measure(links, count: links.count, into: &distances)
+            let sorted = zip(distances, links).map(Neighbour.init).sorted {
+                $0.distance < $1.distance
+            }
+            links = spread(sorted, limit: capacity(on: level), ruler)
+        }
+        setLinks(of: slot, on: level, to: links)
+    }
+
+    private mutating func setLinks(of slot: UInt32, on level: Int, to links: [UInt32]) {
+        let list = start(of: slot, on: level)
+        func set(_ lists: inout [UInt32]) {
+            lists[list] = UInt32(links.count)
+            lists.replaceSubrange((list + 1)..<(list + 1 + links.count), with: links)
+        }
+        if level == 0 { set(&lowest) } else { set(&upper) }
+    }
+
+    // MARK: Bytes
+
+    func write(to append: (UnsafeRawBufferPointer) -> Void) {
+        for numbers in [
+            lowest, upper, upperStarts, entry.map { [$0.slot, UInt32($0.level)] } ?? [],
+        ] { numbers.write(to: append) }
+    }
+
+    /// Searches don't check the bounds of what is read here, so this does.
+    mutating func load(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        (lowest, upper, upperStarts) = (
+            try reader.readNumbers(), try reader.readNumbers(), try reader.readNumbers()
+        )
+        let top: [UInt32] = try reader.readNumbers()
+        entry = top.count == 2 ? (top[0], Int(top[1])) : nil
+        let ends = (upperStarts.dropFirst() + [UInt32(upper.count)]).map(Int.init)
+        func has(_ slot: UInt32, _ level: Int) -> Bool {
+            slot < count
+                && (level == 0
+                    || start(of: slot, on: level + 1) <= min(ends[Int(slot)], upper.count))
+        }
+        guard lowest.count == count * (1 + 2 * linkCount), entry.map(has) ?? true else {
+            throw ByteReader.Malformed()
+        }
+        for slot in 0..<UInt32(count) {
+            for level in (0...Graph.levelLimit).prefix(while: { has(slot, $0) }) {
+                let (lists, list) = (level == 0 ? lowest : upper, start(of: slot, on: level))
+                guard lists[list] <= capacity(on: level),
+                    lists[(list + 1)...].prefix(Int(lists[list])).allSatisfy({ has($0, level) })
+                else { throw ByteReader.Malformed() }
+            }
+        }
+    }
+}

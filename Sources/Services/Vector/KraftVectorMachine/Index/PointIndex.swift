@@ -1,0 +1,240 @@
+import KraftMachines
+
+/// Graphs and indexes for one state of a shard. Each vector that a key has had gets a slot, for good.
+struct PointIndex {
+    private struct Slot {
+        let key: [UInt8]
+        let vectorHash: UInt64
+        /// Nil if the key has no point now, or one with other vectors.
+        var point: StoredPoint?
+    }
+
+    /// So many candidates are measured one by one, whatever the size of the shard.
+    private static let scanLimit = 1_000
+    private static let format: UInt32 = 1
+
+    private let vectors: [VectorSpec]
+    /// The state that it is for.
+    private(set) var base = Records<StoredPoint>()
+    private var slots: [Slot] = []
+    /// The last slot of each key.
+    private var slotsByKey: [[UInt8]: UInt32] = [:]
+    private var codes: [Codes]
+    private var graphs: [Graph]
+    private var fields: [FieldIndex] = []
+
+    /// An empty one for points like these.
+    init(_ vectors: [VectorSpec], like records: Records<StoredPoint>) {
+        let step = records.count / 256 + 1
+        let sample = records.enumerated().compactMap { $0 % step == 0 ? $1.value : nil }
+        self.vectors = vectors
+        codes = vectors.indices.map { place in
+            Codes(vectors[place], sample: sample.compactMap { $0.vector(place, of: vectors) })
+        }
+        graphs = vectors.map(Graph.init)
+        // Arrays that grow leave their old memory to the heap.
+        slots.reserveCapacity(records.count)
+        slotsByKey.reserveCapacity(records.count)
+        for place in vectors.indices {
+            codes[place].reserve(records.count)
+            graphs[place].reserve(records.count)
+        }
+    }
+
+    var slotCount: Int { slots.count }
+
+    // MARK: Following the shard
+
+    /// A point whose vectors are those of its key's last slot gets that slot again. So a new payload costs little, and
+    /// so does a restart, after which all slots are without points.
+    mutating func apply(_ change: Records<StoredPoint>.Change) {
+        let (key, last) = (change.key, slotsByKey[change.key].map(Int.init))
+        base[key] = change.new
+        if let last { slots[last].point = nil }
+        guard let point = change.new else { return }
+        let hash = point.vectorHash
+        let place = last.flatMap { slots[$0].vectorHash == hash ? $0 : nil } ?? slots.count
+        if place == slots.count {
+            slots.append(Slot(key: key, vectorHash: hash))
+            slotsByKey[key] = UInt32(place)
+            for each in vectors.indices {
+                let vector = point.vector(each, of: vectors)
+                codes[each].append(vector)
+                codes[each].withRuler(nil) { graphs[each].append(vector == nil ? nil : $0) }
+            }
+        }
+        slots[place].point = point
+        for each in fields.indices { fields[each].add(point, at: UInt32(place)) }
+    }
+
+    /// The records must equal `base`. Then the two share their memory.
+    mutating func share(_ records: Records<StoredPoint>) { base = records }
+
+    /// Takes a step towards having these indexes. False if it has them.
+    mutating func tendFields(_ wanted: [IndexedField]) -> Bool {
+        fields.removeAll { !wanted.contains($0.field) || $0.staleCount > slots.count }
+        fields += wanted.filter { field in !fields.contains { $0.field == field } }.map(
+            FieldIndex.init)
+        guard let place = fields.firstIndex(where: { $0.end < slots.count }) else { return false }
+        for slot in slots.indices.dropFirst(Int(fields[place].end)).prefix(1_000) {
+            fields[place].add(slots[slot].point, at: UInt32(slot))
+        }
+        return true
+    }
+
+    // MARK: Searching
+
+    /// Each match is in one of these slots; nil if no index helps much.
+    private func candidates(for filter: Filter?) -> Set<UInt32>? {
+        let found = filter?.narrowed { condition -> [UInt32]? in
+            for field in fields {
+                if let found = field.candidates(for: condition) {
+                    return found + (field.end..<UInt32(slots.count))
+                }
+            }
+            return nil
+        }
+        return found.flatMap {
+            $0.count <= max(PointIndex.scanLimit, slots.count / 8) ? Set($0) : nil
+        }
+    }
+
+    func candidateKeys(for filter: Filter) -> [[UInt8]]? {
+        candidates(for: filter)?.map { slots[Int($0)].key }
+    }
+
+    /// - `changed`: the keys that are left out.
+    func run(_ search: inout Search, without changed: [[UInt8]]) {
+        let hidden = Set(changed.compactMap { slotsByKey[$0] })
+        let probe = codes[search.query.place].probe(search.query.vector[...])
+        codes[search.query.place].withRuler(probe) { ruler in
+            if let candidates = candidates(for: search.filter) {
+                scan(Array(candidates), &search, hidden, ruler)
+            } else if !walk(&search, hidden, ruler, probe) {
+                for start in stride(from: 0, to: slots.count, by: 1_024) {
+                    scan(
+                        Array(UInt32(start)..<UInt32(min(start + 1_024, slots.count))), &search,
+                        hidden, ruler)
+                }
+            }
+        }
+    }
+
+    /// False, with nothing found, if a scan is better.
+    private func walk(
+        _ search: inout Search, _ hidden: Set<UInt32>, _ ruler: Ruler, _ probe: Codes.Probe
+    ) -> Bool {
+        let (place, limit) = (search.query.place, search.query.limit)
+        var effort = max(search.query.effort, limit)
+        let needed = max(limit, effort / 2)
+        // A step of the walk costs about as much as 30 of a scan.
+        while search.query.effort > 0, !graphs[place].isEmpty, effort * 30 < slots.count {
+            let near = graphs[place].nearest(ruler, effort: effort)
+            guard let last = near.last, !codes[place].blurs(last.distance, around: probe) else {
+                return false
+            }
+            var taken: [Graph.Neighbour] = []
+            taken.reserveCapacity(near.count)
+            for each in near
+            where taken.count < max(needed, 2 * limit) && isUsable(each.slot, for: search, hidden) {
+                taken.append(each)
+            }
+            guard taken.count >= needed else {
+                effort = effort * 3 / 2 * needed / max(taken.count, needed / 8 + 1) + 1
+                continue
+            }
+            let share = min(1, 4 / Float(vectors[place].size).squareRoot())
+            for each in taken {
+                let least = codes[place].least(
+                    each.distance, from: ruler.head, to: ruler.moved(to: each.slot).head,
+                    share: share)
+                guard least <= search.bound, let point = slots[Int(each.slot)].point else {
+                    continue
+                }
+                search.consider(slots[Int(each.slot)].key, point, isAccepted: true)
+            }
+            return true
+        }
+        return false
+    }
+
+    /// Without a filter it touches no point, each of which would miss the processor's cache.
+    private func isUsable(_ slot: UInt32, for search: Search, _ hidden: Set<UInt32>) -> Bool {
+        guard (slots[Int(slot)].point?.mask ?? 0) >> search.query.place & 1 == 1,
+            hidden.isEmpty || !hidden.contains(slot)
+        else { return false }
+        guard let filter = search.filter, let point = slots[Int(slot)].point else { return true }
+        return filter.matches(slots[Int(slot)].key, point)
+    }
+
+    /// Exact, although it reads only the codes of most points.
+    private func scan(
+        _ some: [UInt32], _ search: inout Search, _ hidden: Set<UInt32>, _ ruler: Ruler
+    ) {
+        let (codes, head) = (codes[search.query.place], ruler.head)
+        var distances = [Float](repeating: 0, count: some.count)
+        ruler.measure(some, count: some.count, into: &distances)
+        for (slot, rough) in zip(some, distances) {
+            guard
+                !(codes.least(rough, from: head, to: ruler.moved(to: slot).head, share: 1)
+                    > search.bound),
+                let point = slots[Int(slot)].point, !hidden.contains(slot)
+            else { continue }
+            search.consider(slots[Int(slot)].key, point)
+        }
+    }
+
+    // MARK: Bytes
+
+    /// Without points or indexes of fields.
+    func write(to append: (UnsafeRawBufferPointer) -> Void) {
+        var writer = ByteWriter()
+        writer.write(PointIndex.format)
+        writer.write(PointIndex.hash(of: vectors))
+        writer.write(UInt32(slots.count))
+        for slot in slots {
+            writer.write(numbers: slot.key)
+            writer.write(slot.vectorHash)
+            guard writer.count > 32 << 10 else { continue }
+            writer.bytes.withUnsafeBytes(append)
+            writer.removeAll()
+        }
+        writer.bytes.withUnsafeBytes(append)
+        for (codes, graph) in zip(codes, graphs) {
+            codes.write(to: append)
+            graph.write(to: append)
+        }
+    }
+
+    private static func hash(of vectors: [VectorSpec]) -> UInt64 {
+        var hash = StableHash()
+        hash.combine(vectors)
+        return hash.value
+    }
+
+    init(_ vectors: [VectorSpec], from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        self.init(vectors, like: Records())
+        guard try reader.read() == PointIndex.format,
+            try reader.read() == PointIndex.hash(of: vectors)
+        else { throw ByteReader.Malformed() }
+        for slot in 0..<(try reader.read(UInt32.self)) {
+            slots.append(Slot(key: try reader.readNumbers(), vectorHash: try reader.read()))
+            slotsByKey[slots[Int(slot)].key] = slot
+        }
+        for place in vectors.indices {
+            try codes[place].load(from: &reader)
+            try graphs[place].load(from: &reader)
+            guard codes[place].count == slots.count, graphs[place].count == slots.count else {
+                throw ByteReader.Malformed()
+            }
+        }
+    }
+}
+
+extension Array where Element: BitwiseCopyable {
+    /// For `ByteReader.readNumbers`.
+    func write(to append: (UnsafeRawBufferPointer) -> Void) {
+        Swift.withUnsafeBytes(of: UInt32(count).littleEndian, append)
+        withUnsafeBytes(append)
+    }
+}

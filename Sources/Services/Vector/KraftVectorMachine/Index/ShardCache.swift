@@ -1,0 +1,153 @@
+import Dispatch
+import KraftMachines
+
+/// Keeps a `PointIndex` close to a replica's state, and answers for any state with it: points that differ between the
+/// two are left out of the index, and measured one by one.
+///
+/// `@unchecked Sendable`: `index` is read in `lock`, and changed in its barriers. The rest belongs to `tend`, which
+/// alone changes `index`.
+final class ShardCache: @unchecked Sendable {
+    /// Smaller shards are scanned.
+    private static let leastCount = 1_000
+    private static let changesInStep = 512
+    /// Searches wait for so many.
+    private static let changesInBarrier = 8
+    /// How soon an index of a field is begun.
+    private static let restTime = Duration.seconds(2)
+    /// After a restart the log is applied again, and points that the file has may be missing for a while.
+    private static let replayTime = Duration.seconds(60)
+
+    let vectors: [VectorSpec]
+    let indexes: @Sendable () -> [IndexedField]
+    private let lock = DispatchQueue(label: "kraft.vectors", attributes: .concurrent)
+    /// Unchecked: threads read it side by side.
+    @exclusivity(unchecked) private var index: PointIndex?
+    /// Replaces the index when a third of its slots have no points. So deletions can't wear a graph down.
+    private var successor: PointIndex?
+    /// Where each goes on. They pass over all keys in turn, so that busy ones can't starve the others.
+    private var next = (index: [UInt8](), successor: [UInt8]())
+    private var hasRead = false
+    private var replayEnd = ContinuousClock.now
+    private var saved = (slotCount: 0, next: ContinuousClock.now)
+
+    init(_ vectors: [VectorSpec], _ indexes: @escaping @Sendable () -> [IndexedField]) {
+        (self.vectors, self.indexes) = (vectors, indexes)
+    }
+
+    // MARK: Queries
+
+    func run(_ search: inout Search, on records: Records<StoredPoint>) {
+        let changes = lock.sync { () -> [Records<StoredPoint>.Change]? in
+            guard let changes = index.map({ records.changes(since: $0.base) }) else { return nil }
+            index?.run(&search, without: changes.compactMap { $0.old == nil ? nil : $0.key })
+            return changes
+        }
+        guard let changes else {
+            for (key, point) in records { search.consider(key, point) }
+            return
+        }
+        for case (let key, _, let point?) in changes { search.consider(key, point) }
+    }
+
+    /// Each match has one of these keys; nil if no index helps.
+    func candidates(for filter: Filter, in records: Records<StoredPoint>) -> [[UInt8]]? {
+        lock.sync {
+            guard let index, let keys = index.candidateKeys(for: filter) else { return nil }
+            return Array(Set(keys + records.changes(since: index.base).map(\.key)))
+        }
+    }
+
+    var slotCount: Int { lock.sync { index?.slotCount ?? 0 } }
+
+    /// Those of a small shard count too, since there is nothing to wait for.
+    func indexedCount(of records: Records<StoredPoint>) -> Int {
+        guard records.count >= ShardCache.leastCount else { return records.count }
+        return lock.sync {
+            index.map { records.count - records.changes(since: $0.base).count { $0.new != nil } }
+                ?? 0
+        }
+    }
+
+    // MARK: Building
+
+    func tend(_ records: Records<StoredPoint>, _ file: CacheFile) -> Duration? {
+        if !hasRead { load(file) }
+        if index == nil {
+            guard records.count >= ShardCache.leastCount else { return nil }
+            replaceIndex(by: PointIndex(vectors, like: records))
+        }
+        let isBehind = follow(records)
+        let isRenewing = renew(records)
+        let hasFieldWork = lock.sync(flags: .barrier) { index?.tendFields(indexes()) ?? false }
+        save(file)
+        return isBehind || isRenewing || hasFieldWork ? .zero : ShardCache.restTime
+    }
+
+    private func replaceIndex(by other: PointIndex?) {
+        lock.sync(flags: .barrier) { index = other }
+    }
+
+    /// True if there is more to do.
+    private func follow(_ records: Records<StoredPoint>) -> Bool {
+        let wasAtStart = next.index.isEmpty
+        var changes = ShardCache.step(records, since: index?.base, from: &next.index)[...]
+        let isLast = wasAtStart && next.index.isEmpty
+        repeat {
+            lock.sync(flags: .barrier) {
+                for _ in 0..<ShardCache.changesInBarrier {
+                    if let change = changes.popFirst() { index?.apply(change) }
+                }
+                if isLast, changes.isEmpty { index?.share(records) }
+            }
+        } while !changes.isEmpty
+        return !isLast
+    }
+
+    /// True if there is more to do.
+    private func renew(_ records: Records<StoredPoint>) -> Bool {
+        if successor == nil {
+            guard 2 * slotCount > 3 * records.count, replayEnd <= .now else { return false }
+            successor = PointIndex(vectors, like: records)
+        }
+        _ = successor?.tendFields(indexes())
+        for change in ShardCache.step(records, since: successor?.base, from: &next.successor) {
+            successor?.apply(change)
+        }
+        // One pass is enough. `follow` adds what has changed behind it.
+        guard next.successor.isEmpty else { return true }
+        replaceIndex(by: successor.take())
+        saved.slotCount = -1
+        return true
+    }
+
+    /// Some changes from a key on. Leaves in `start` where to go on; nothing at the end.
+    private static func step(
+        _ records: Records<StoredPoint>, since base: Records<StoredPoint>?,
+        from start: inout [UInt8]
+    ) -> [Records<StoredPoint>.Change] {
+        let changes = records.changes(since: base ?? records, from: start, limit: changesInStep)
+        start = changes.count < changesInStep ? [] : changes[changes.count - 1].key + [0]
+        return changes
+    }
+
+    private func load(_ file: CacheFile) {
+        hasRead = true
+        let read = file.read()?.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            return try? PointIndex(vectors, from: &reader)
+        }
+        guard let read else { return }
+        (saved.slotCount, replayEnd) = (read.slotCount, .now + ShardCache.replayTime)
+        replaceIndex(by: read)
+    }
+
+    /// Takes a twentieth of the time at most.
+    private func save(_ file: CacheFile) {
+        let start = ContinuousClock.now
+        guard let index, case let count = index.slotCount, count != saved.slotCount,
+            saved.next <= start
+        else { return }
+        file.write(index.write)
+        saved = (count, .now + max(.seconds(5), (.now - start) * 20))
+    }
+}

@@ -1,0 +1,119 @@
+import KraftMachines
+
+/// A number or a UUID. Numbers come first.
+public struct PointID: Hashable, Comparable, Sendable, ExpressibleByIntegerLiteral,
+    CustomStringConvertible
+{
+    package static let sizeBytes = 17
+
+    private let isUUID: Bool
+    private let value: UInt128
+
+    public init(_ number: UInt64) { (isUUID, value) = (false, UInt128(number)) }
+    public init(integerLiteral number: UInt64) { self.init(number) }
+
+    /// With or without dashes, braces or `urn:uuid:`.
+    public init?(uuid text: String) {
+        let digits = text.utf8.dropFirst(text.hasPrefix("urn:uuid:") ? 9 : 0).filter {
+            !"-{}".utf8.contains($0)
+        }
+        guard digits.count == 32, digits[0] != UInt8(ascii: "+"),
+            let value = UInt128(String(decoding: digits, as: UTF8.self), radix: 16)
+        else { return nil }
+        (isUUID, self.value) = (true, value)
+    }
+
+    /// The id with which a key ends.
+    package init(key: [UInt8]) {
+        let bytes = key.suffix(PointID.sizeBytes)
+        (isUUID, value) = (bytes.first == 1, bytes.dropFirst().reduce(0) { $0 << 8 | UInt128($1) })
+    }
+
+    /// In the order of the ids.
+    package var bytes: [UInt8] {
+        [isUUID ? 1 : 0] + withUnsafeBytes(of: value.bigEndian) { Array($0) }
+    }
+
+    /// Nil for a UUID.
+    public var number: UInt64? { isUUID ? nil : UInt64(truncatingIfNeeded: value) }
+
+    public var description: String {
+        guard isUUID else { return "\(value)" }
+        let digits = String(value, radix: 16)
+        var text = Array(repeatElement("0", count: 32 - digits.count) + digits)
+        for place in [8, 13, 18, 23] { text.insert("-", at: place) }
+        return String(text)
+    }
+
+    public static func < (a: PointID, b: PointID) -> Bool {
+        a.isUUID == b.isUUID ? a.value < b.value : b.isUUID
+    }
+}
+
+/// A point without its id.
+package struct StoredPoint: Equatable, Sendable {
+    /// With its key it must fit into a command.
+    package static let sizeLimitBytes = 1 << 20
+
+    /// The vectors that it has, one after the other.
+    package var floats: [Float] = []
+    /// A JSON object; empty if it has no fields.
+    package var payload: [UInt8] = []
+    /// A bit for each of the collection's vectors that it has.
+    package var mask: UInt8 = 0
+
+    package init() {}
+
+    package var sizeBytes: Int { 4 * floats.count + payload.count }
+
+    /// Nil if it lacks that one.
+    package func vector(_ place: Int, of specs: [VectorSpec]) -> ArraySlice<Float>? {
+        guard mask >> place & 1 == 1 else { return nil }
+        let start = (0..<place).reduce(0) { $0 + (mask >> $1 & 1 == 1 ? specs[$1].size : 0) }
+        let end = start + specs[place].size
+        return end <= floats.count ? floats[start..<end] : nil
+    }
+
+    package var payloadHash: UInt64 { payload.withUnsafeBytes { StoredPoint.hash($0, seed: 0) } }
+    var vectorHash: UInt64 { floats.withUnsafeBytes { StoredPoint.hash($0, seed: UInt64(mask)) } }
+
+    private static func hash(_ bytes: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 {
+        var hash = StableHash(seed: seed)
+        hash.combine(bytes: bytes)
+        return hash.value
+    }
+}
+
+extension StoredPoint: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(mask)
+        writer.write(numbers: floats)
+        writer.write(numbers: payload)
+    }
+
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        (mask, floats, payload) = (
+            try reader.read(), try reader.readNumbers(), try reader.readNumbers()
+        )
+    }
+}
+
+// Their count (4 bytes), then the numbers as they are in the memory of a little-endian machine.
+
+extension ByteWriter {
+    mutating func write<Number: BitwiseCopyable>(numbers: [Number]) {
+        write(UInt32(numbers.count))
+        numbers.withUnsafeBytes { write(raw: $0) }
+    }
+}
+
+extension ByteReader {
+    mutating func readNumbers<Number: BitwiseCopyable>() throws(Malformed) -> [Number] {
+        let count = Int(try read(UInt32.self))
+        let bytes = try read(count: count * MemoryLayout<Number>.stride)
+        return Array(unsafeUninitializedCapacity: count) { numbers, filled in
+            UnsafeMutableRawBufferPointer(numbers).copyMemory(from: bytes)
+            filled = count
+        }
+    }
+}

@@ -1,0 +1,156 @@
+import KraftMultiRaft
+import KraftVectorMachine
+import Synchronization
+
+/// The collections of the cluster, as one node serves them. Each is a keyspace, which all nodes open when they see it in
+/// the catalog.
+final class Collections: Sendable {
+    /// A search pays for each shard, so these grow far larger than groups of keys, and never split for their load.
+    private static let splitSizeBytes: UInt64 = 512 << 20
+
+    let kraft: KraftMultiRaft
+    let catalog: OnDemandKeyspace<Catalog>
+    /// By number.
+    private let opened = Mutex([UInt64: Task<Result<OpenCollection, KraftError>, Never>]())
+    /// Those whose task has succeeded.
+    private let ready = Mutex([UInt64: OpenCollection]())
+
+    init(_ kraft: KraftMultiRaft) async throws(KraftError) {
+        self.kraft = kraft
+        catalog = try await kraft.keyspace(onDemand: VectorService.catalog, .range(borders: [])) {
+            Catalog()
+        }
+    }
+
+    // MARK: Finding
+
+    /// Each request asks the catalog. Otherwise a write could be acknowledged by a collection that has been deleted.
+    func spec(_ name: String, _ consistency: ReadConsistency, _ timeout: Duration)
+        async throws(KraftError) -> CollectionSpec?
+    {
+        try await catalog.get(timeout: timeout).read(.one(name), consistency, timeout: timeout)
+            .collections.first
+    }
+
+    func existing(_ name: String, _ consistency: ReadConsistency, _ timeout: Duration)
+        async throws(KraftError) -> OpenCollection
+    {
+        guard let spec = try await spec(name, consistency, timeout) else {
+            throw .noCollection(name)
+        }
+        return try await open(spec)
+    }
+
+    func all(_ consistency: ReadConsistency, _ timeout: Duration) async throws(KraftError)
+        -> [CollectionSpec]
+    {
+        try await catalog.get(timeout: timeout).read(
+            .all(unless: nil), consistency, timeout: timeout
+        ).collections
+    }
+
+    func open(_ spec: CollectionSpec) async throws(KraftError) -> OpenCollection {
+        if let collection = ifOpen(spec) {
+            collection.indexes.fields = spec.indexes
+            return collection
+        }
+        let opening = opened.withLock { opened in
+            let task = opened[spec.number] ?? Task { await openKeyspace(spec) }
+            opened[spec.number] = task
+            return task
+        }
+        let result = await opening.value
+        if case .failure = result {
+            opened.withLock { if $0[spec.number] == opening { $0[spec.number] = nil } }
+        }
+        return try result.get()
+    }
+
+    func ifOpen(_ spec: CollectionSpec) -> OpenCollection? { ready.withLock { $0[spec.number] } }
+
+    private func openKeyspace(_ spec: CollectionSpec) async -> Result<OpenCollection, KraftError> {
+        let indexes = OpenCollection.Indexes()
+        indexes.fields = spec.indexes
+        let settings = KeyspaceSettings(
+            copies: spec.copies, splitSizeBytes: Collections.splitSizeBytes, leastSplitLoad: 1 << 40
+        )
+        do throws(KraftError) {
+            let keyspace = try await kraft.keyspace(
+                VectorService.keyspace(spec.number), spec.division, settings: settings,
+                voters: spec.voters.isEmpty ? nil : spec.voters.map { NodeID($0) }
+            ) { VectorShard(spec.vectors) { indexes.fields } }
+            let collection = OpenCollection(spec, keyspace, indexes)
+            ready.withLock { $0[spec.number] = collection }
+            return .success(collection)
+        } catch {
+            return .failure(error)
+        }
+    }
+
+    // MARK: Changing
+
+    func change(_ command: Catalog.Command, _ timeout: Duration) async throws(KraftError)
+        -> Catalog.Reply
+    {
+        try await catalog.get(timeout: timeout).propose(command, timeout: timeout)
+    }
+
+    /// The nodes for a collection if placement is manual: living ones first, and not the same for all collections.
+    func voters(for spec: CollectionSpec) async -> [UInt32] {
+        guard await !kraft.cluster.hasDirectory() else { return [] }
+        let peers = await kraft.peers().filter { !$0.hasLeft }
+        let living = ([kraft.node] + peers.filter(\.isAlive).map(\.node)).shuffled()
+        return (living + peers.filter { !$0.isAlive }.map(\.node)).prefix(spec.copies ?? 3).map(
+            \.rawValue
+        ).sorted()
+    }
+
+    // MARK: Following the catalog
+
+    func follow() async {
+        var version: UInt64?
+        while !Task.isCancelled {
+            guard let keyspace = await catalog.find(),
+                let state = try? await keyspace.read(.all(unless: version), timeout: .seconds(8))
+            else {
+                try? await Task.sleep(for: .milliseconds(500))
+                continue
+            }
+            var isDone = await discardDeleted(state)
+            await withTaskGroup { tasks in
+                for spec in state.collections {
+                    tasks.addTask { (try? await self.open(spec)) != nil }
+                }
+                for await isOpen in tasks where !isOpen { isDone = false }
+            }
+            version = isDone ? state.version : nil
+            if !isDone { try? await Task.sleep(for: .seconds(1)) }
+        }
+    }
+
+    /// Only those that the catalog has known. False if some are left.
+    private func discardDeleted(_ state: Catalog.State) async -> Bool {
+        let held = await kraft.status().groups.compactMap {
+            VectorService.number(ofGroup: $0.name.string)
+        }
+        var isDone = true
+        for number in Set(held + opened.withLock { Array($0.keys) }).subtracting(
+            state.collections.map(\.number))
+        where number <= state.lastNumber {
+            _ = await opened.withLock { $0[number] }?.value
+            do { try await kraft.discardKeyspace(VectorService.keyspace(number)) } catch {
+                isDone = false
+                continue
+            }
+            opened.withLock { $0[number] = nil }
+            ready.withLock { $0[number] = nil }
+        }
+        return isDone
+    }
+}
+
+extension KraftError {
+    static func noCollection(_ name: String) -> KraftError {
+        KraftError(.notFound, "Collection `\(name.prefix(255))` doesn't exist!")
+    }
+}

@@ -1,0 +1,124 @@
+import KraftMultiRaft
+import KraftServer
+import KraftVectorMachine
+import KraftVectors
+
+/// One request in Qdrant's words, whether it has come over HTTP or from this process.
+struct QdrantCall {
+    let collections: Collections
+    let operation: VectorOperation
+    let name: String
+    let body: JSON
+    let consistency: ReadConsistency
+    let timeout: Duration
+    /// The id or the field in the path.
+    var subject = ""
+    /// Whether the client may know of a collection.
+    var shows: (String) -> Bool = { _ in true }
+
+    /// - `refused`: Qdrant has them, and Kraft doesn't.
+    func fields(
+        _ known: [String], refused: [String] = [], of json: JSON? = nil, at path: String = ""
+    ) throws(KraftError) -> JSONFields {
+        let refused = refused + ["shard_key"]
+        let fields = try JSONFields(
+            json ?? (body == .null ? [:] : body), known: known + refused, at: path)
+        try fields.refuse(refused)
+        return fields
+    }
+
+    func result() async throws(KraftError) -> JSON {
+        switch operation {
+        case .list, .create, .exists, .drop, .createIndex, .dropIndex:
+            return try await CollectionCalls(call: self).result()
+        default: break
+        }
+        let collection = try await collections.existing(
+            name, operation.isWrite ? .linearizable : consistency, timeout)
+        if operation == .describe {
+            return try await CollectionCalls(call: self).describe(collection)
+        }
+        guard operation.isWrite else {
+            return try await ReadCalls(call: self, collection: collection).result()
+        }
+        try await WriteCalls(call: self, collection: collection).carryOut()
+        return QdrantCall.completed
+    }
+
+    static let completed: JSON = ["status": "completed"]
+}
+
+extension JSON {
+    init(_ number: Int) { self = .integer(Int64(number)) }
+
+    /// The items of a list, also of one that was read as floats.
+    var items: [JSON]? {
+        if case .floats(let floats) = self { return floats.map { .number(Double($0)) } }
+        return if case .array(let items) = self { items } else { nil }
+    }
+}
+
+extension JSONFields {
+    func ids(_ name: String) throws(KraftError) -> [PointID]? {
+        guard let items = try list(name) else { return nil }
+        return try items.indices.map { place throws(KraftError) in
+            try PointID(items[place], at: "\(name)[\(place)]")
+        }
+    }
+}
+
+extension CollectionSpec {
+    /// So that no distance overflows.
+    private static let numberLimit: Float = 1e15
+
+    func place(of name: String, for owner: @autoclosure () -> String) throws(KraftError) -> Int {
+        guard let place = vectors.firstIndex(where: { $0.name == name }) else {
+            let known = vectors.map { JSON.string($0.name).text }.joined(separator: ", ")
+            throw KraftError(
+                .badRequest,
+                "\(owner()): no vector is called \(JSON.string(String(name.prefix(60))).text); the collection has \(known)"
+            )
+        }
+        return place
+    }
+
+    /// Checks a vector, and returns it as it is stored.
+    func vector(_ json: JSON, at place: Int, for owner: @autoclosure () -> String)
+        throws(KraftError) -> [Float]
+    {
+        guard case .floats(let floats) = json == [] ? .floats([]) : json else {
+            let kinds = ["indices": "sparse vectors", "model": "vectors from a model"].filter {
+                json[$0.key] != nil
+            }.map(\.value)
+            guard let kind = json.items?.first?.items == nil ? kinds.first : "multivectors" else {
+                throw KraftError(.badRequest, "\(owner()): a vector must be a list of numbers")
+            }
+            throw KraftError(.notImplemented, "\(owner()): \(kind) aren't supported")
+        }
+        guard floats.count == vectors[place].size else {
+            throw KraftError(
+                .badRequest,
+                "\(owner()): Vector dimension error: expected dim: \(vectors[place].size), got \(floats.count)"
+            )
+        }
+        if let bad = floats.firstIndex(where: { !(abs($0) <= CollectionSpec.numberLimit) }) {
+            throw KraftError(
+                .badRequest, "\(owner()): number \(bad) of the vector is NaN, null or beyond ±1e15")
+        }
+        guard vectors[place].distance == .cosine else { return floats.map(\.self) }
+        let length = floats.reduce(0) { $0 + Double($1) * Double($1) }.squareRoot()
+        return floats.map { length > 0 ? Float(Double($0) / length) : 0 }
+    }
+
+    /// Counts all vectors, so that a payload can be checked without them.
+    func check(_ point: StoredPoint, _ id: PointID) throws(KraftError) {
+        // One that is too deep, or has a field twice, would be read as empty.
+        do { if !point.payload.isEmpty { _ = try JSON(parsing: point.payload) } } catch {
+            throw KraftError(.badRequest, "point \(id): its payload: \(error.message)")
+        }
+        guard vectors.reduce(point.payload.count, { $0 + 4 * $1.size }) > StoredPoint.sizeLimitBytes
+        else { return }
+        throw KraftError(
+            .tooLarge, "point \(id): over \(StoredPoint.sizeLimitBytes) bytes with its vectors")
+    }
+}

@@ -1,0 +1,159 @@
+import KraftMultiRaft
+import KraftServer
+import KraftVectorMachine
+
+/// Requests that change points. Each is checked whole before its first command is proposed.
+struct WriteCalls {
+    let call: QdrantCall
+    let collection: OpenCollection
+
+    private var spec: CollectionSpec { collection.spec }
+
+    func carryOut() async throws(KraftError) {
+        var progress = OpenCollection.Progress()
+        guard call.operation != .upsert else {
+            try await collection.write(upserts(), &progress, call.timeout)
+            return
+        }
+        let own =
+            [
+                .setPayload: ["payload", "key"], .overwritePayload: ["payload"],
+                .deletePayload: ["keys"],
+            ][call.operation] ?? []
+        let fields = try call.fields(
+            ["points", "filter"] + own, refused: ["key"].filter { !own.contains($0) })
+        let (ids, edit) = (try fields.ids("points"), try edit(fields))
+        guard (ids == nil) != (fields["filter"] == nil) else {
+            throw fields.refusal("points", "give either points or a filter")
+        }
+        if call.operation == .delete, let ids, spec.shardField == nil {
+            try await collection.write(
+                ids.map { PointCommand(.delete, $0.bytes) }, &progress, call.timeout)
+            return
+        }
+        let selection = if let ids { try Selection(ids) } else { try Selection(fields["filter"]) }
+        if call.operation != .delete, let ids { try await requireAll(ids, selection) }
+        try await collection.change(
+            selection, growingBy: fields["payload"]?.text.utf8.count ?? 0, call.timeout, edit)
+    }
+
+    private func requireAll(_ ids: [PointID], _ selection: Selection) async throws(KraftError) {
+        var query = ShardQuery(.list)
+        query.limit = 10_000
+        var (missing, start): (Set<PointID>, [UInt8]?) = (Set(ids), [])
+        while let next = start {
+            query.start = next
+            let page = try await collection.page(query, selection, .linearizable, call.timeout)
+            missing.subtract(page.hits.map(\.id))
+            start = page.next
+        }
+        if let id = missing.min() { throw .noPoint(id) }
+    }
+
+    private func edit(_ fields: JSONFields) throws(KraftError) -> (JSON) -> JSON? {
+        switch call.operation {
+        case .delete: return { _ in nil }
+        case .clearPayload: return { _ in [:] }
+        case .deletePayload:
+            guard fields["keys"] != nil else { throw fields.refusal("keys", "missing") }
+            let paths = try fields.texts("keys").map(PayloadPath.init)
+            return { $0.selecting(paths, keeps: false) }
+        default:
+            guard case .object(let members)? = fields["payload"] else {
+                throw fields.refusal("payload", "must be an object")
+            }
+            guard call.operation == .setPayload else { return { _ in .object(members) } }
+            let path = try fields.text("key").map(PayloadPath.init)
+            guard path?.hasWildcard != true else {
+                throw KraftError(.notImplemented, "key: [] isn't supported here")
+            }
+            return { $0.merging(members, at: path) }
+        }
+    }
+
+    // MARK: Upserts
+
+    /// Of points with the same key, the last one counts.
+    private func upserts() throws(KraftError) -> [PointCommand] {
+        let fields = try call.fields(
+            ["points", "batch", "update_mode"], refused: ["update_filter"])
+        if try fields.text("update_mode") ?? "upsert" != "upsert" {
+            try fields.refuse(["update_mode"])
+        }
+        let (listed, batch) = (
+            try fields.list("points"),
+            try fields.object("batch", known: ["ids", "vectors", "payloads"])
+        )
+        guard (listed == nil) != (batch == nil) else {
+            throw fields.refusal("points", "give either points or a batch")
+        }
+        var commands = try batch.map(commands) ?? []
+        for (place, item) in (listed ?? []).enumerated() {
+            let point = try JSONFields(
+                item, known: ["id", "vector", "payload"], at: "points[\(place)].")
+            commands.append(
+                try command(
+                    PointID(point["id"] ?? .null, at: "points[\(place)].id"), point["vector"],
+                    point["payload"]))
+        }
+        var keys = Set<[UInt8]>()
+        return commands.reversed().filter { keys.insert($0.key).inserted }.reversed()
+    }
+
+    private func commands(of batch: JSONFields) throws(KraftError) -> [PointCommand] {
+        guard let ids = try batch.ids("ids") else { throw batch.refusal("ids", "missing") }
+        let payloads = try batch.list("payloads")
+        let named: [JSON.Member] =
+            if case .object(let members)? = batch["vectors"] { members } else {
+                [.init(name: "", value: batch["vectors"] ?? .null)]
+            }
+        let columns = named.map { (name: $0.name, vectors: $0.value.items) }
+        guard columns.allSatisfy({ $0.vectors?.count == ids.count }),
+            payloads?.count ?? ids.count == ids.count
+        else {
+            throw batch.refusal("ids", "there must be as many vectors and payloads")
+        }
+        return try ids.indices.map { place throws(KraftError) in
+            try command(
+                ids[place],
+                .object(columns.map { .init(name: $0.name, value: $0.vectors?[place] ?? .null) }),
+                payloads?[place])
+        }
+    }
+
+    private func command(_ id: PointID, _ vectors: JSON?, _ payload: JSON?) throws(KraftError)
+        -> PointCommand
+    {
+        guard let vectors else {
+            throw KraftError(.badRequest, "point \(id): its vector is missing")
+        }
+        var named = [JSON.Member(name: "", value: vectors)]
+        if case .object(let members) = vectors, vectors["indices"] == nil, vectors["model"] == nil {
+            named = members
+        }
+        let placed = try named.map { each throws(KraftError) in
+            if each.value["indices"] != nil {
+                throw KraftError(.notImplemented, "point \(id): sparse vectors aren't supported")
+            }
+            return (try spec.place(of: each.name, for: "point \(id)"), each.value)
+        }
+        var point = StoredPoint()
+        for (place, json) in placed.sorted(by: { $0.0 < $1.0 }) {
+            let vector = try spec.vector(json, at: place, for: "point \(id)")
+            point.floats = point.floats.isEmpty ? vector : point.floats + vector
+            point.mask |= 1 << place
+        }
+        guard case .object(let members) = payload == .null ? [:] : payload ?? [:] else {
+            throw KraftError(.badRequest, "point \(id): its payload must be an object")
+        }
+        point.json = .object(members)
+        try spec.check(point, id)
+        return PointCommand(.put, try spec.key(of: id, payload: .object(members)), point)
+    }
+}
+
+extension KraftError {
+    static func noPoint(_ id: PointID) -> KraftError {
+        KraftError(.notFound, "No point with id \(id) found")
+    }
+}

@@ -1,0 +1,57 @@
+import KraftMultiRaft
+import KraftVectorMachine
+
+/// Where the points of a collection are. A key is the point's id, after the text of its shard field if there is one.
+extension CollectionSpec {
+    /// So that no token's prefix fits a key.
+    private static let rangeMark = "\u{2}"
+    private static let textLimitBytes = 200
+
+    package var division: KeyDivision {
+        borders.map { .range(borders: $0.map { CollectionSpec.rangeMark + $0 }) }
+            ?? .hash(groups: shardCount)
+    }
+
+    /// Of a key with braces, only what is between them is hashed.
+    private func start(of text: some Sequence<UInt8>) -> [UInt8] {
+        borders == nil
+            ? [2] + "{=".utf8 + text + "}".utf8 : Array(CollectionSpec.rangeMark.utf8) + text + [0]
+    }
+
+    func key(of id: PointID, payload: JSON) throws(KraftError) -> [UInt8] {
+        guard let shardField else { return id.bytes }
+        guard case .string(let text)? = payload[shardField],
+            text.utf8.count <= CollectionSpec.textLimitBytes
+        else {
+            throw KraftError(
+                .badRequest,
+                "point \(id): its payload needs \(shardField), a text of up to \(CollectionSpec.textLimitBytes) bytes"
+            )
+        }
+        return start(of: text.utf8) + id.bytes
+    }
+
+    /// The keys that can match; nil for all.
+    func part(for filter: Filter?, in placement: KeyPart.Placement) -> KeyPart? {
+        let path = try? PayloadPath("\"\(shardField ?? "")\"")
+        let starts = filter?.narrowed { condition -> [[UInt8]]? in
+            switch condition {
+            case .id(let ids) where shardField == nil: ids.map(\.bytes)
+            case .oneOf(path, let terms) where shardField != nil:
+                terms.compactMap { if case .text(let text) = $0 { start(of: text) } else { nil } }
+            default: nil
+            }
+        }
+        guard let starts, starts.count <= 100 else { return nil }
+        var part = KeyPart(noneOf: placement)
+        for start in starts {
+            let first = start.withUnsafeBytes(placement.position)
+            var end = first
+            guard let last = end.lastIndex(where: { $0 < 255 }) else { return nil }
+            end[last...] = [end[last] + 1] + repeatElement(0, count: end.count - last - 1)
+            guard let more = KeyPart(placement, from: first, to: end) else { return nil }
+            part = part.union(more)
+        }
+        return part
+    }
+}

@@ -1,0 +1,196 @@
+import KraftMultiRaft
+import KraftServer
+import KraftVectorMachine
+@_exported import KraftVectors
+import Synchronization
+
+/// Vector search for a server: Qdrant's REST interface under `/collections`. It has no groups until its first request.
+public final class VectorService: KraftService {
+    /// The keyspace that lists the collections. Theirs have this name, a dash and a number.
+    public static let catalog = "kraft-vectors"
+
+    /// Clients warn unless it is within one minor version of theirs.
+    private static let qdrantVersion = "1.21.0"
+    private static let bodyLimitBytes = 32 << 20
+    /// Vectors count as one each.
+    private static let valueLimit = 2_000_000
+
+    public let keyspaces = [catalog, catalog + "-"]
+    private let started = AtomicLazyReference<Collections>()
+
+    public init() {}
+
+    package static func keyspace(_ number: UInt64) -> String { "\(catalog)-\(number)" }
+
+    static func number(ofGroup name: String) -> UInt64? {
+        name.hasPrefix(catalog + "-")
+            ? UInt64(name.dropFirst(catalog.count + 1).prefix { $0 != "." }) : nil
+    }
+
+    private func collections() throws(KraftError) -> Collections {
+        guard let collections = started.load() else {
+            throw KraftError(.unavailable, "vector search is starting")
+        }
+        return collections
+    }
+
+    /// The collections, for the server's own process. Its calls throw `unavailable` before `start`.
+    public var store: VectorStore {
+        VectorStore(timeout: .seconds(5)) {
+            [self] operation, name, body, consistency, timeout throws(KraftError) in
+            let strict = [.lease, .local].contains(consistency) ? consistency : .linearizable
+            return try await QdrantCall(
+                collections: collections(), operation: operation, name: name, body: body,
+                consistency: strict, timeout: timeout
+            ).result()
+        }
+    }
+
+    public func run() async throws { try await collections().follow() }
+
+    // MARK: Routes
+
+    public func start(on server: KraftServer) async throws -> [HTTPRoute] {
+        _ = started.storeIfNil(try await Collections(server.kraft))
+        let version = HTTPRoute("GET", "/", needs: .nothing) { request in
+            guard request.header("accept")?.contains("text/html") != true else {
+                throw HTTPFault(.notImplemented, "the admin page isn't built yet")
+            }
+            return .json(["title": "kraft", "version": .string(VectorService.qdrantVersion)])
+        }
+        let others = [
+            ("PATCH", "/collections/{name}"), ("*", "/collections/{rest...}"), ("*", "/aliases"),
+        ].map { method, path in
+            route(method, path, needs: .read.noKeys) { request in
+                throw HTTPFault(
+                    .notImplemented,
+                    "\(request.method) \(request.path.prefix(300)): isn't supported")
+            }
+        }
+        return [version] + VectorOperation.allCases.map { route($0, server) } + others
+    }
+
+    private func route(
+        _ method: String, _ path: String, needs: Permission, bodyLimitBytes: Int = bodyLimitBytes,
+        _ result: @escaping @Sendable (ServerRequest) async throws -> JSON
+    ) -> HTTPRoute {
+        let dialect = HTTPRoute.Dialect { fault in
+            // Kraft's own clients go by the code.
+            let error: JSON = ["code": .string(fault.code), "message": .string(fault.message)]
+            return .json(
+                ["status": ["error": .string(fault.message)], "time": 0, "error": error],
+                status: fault.status)
+        }
+        // Each write is in order, and waited for.
+        let parameters = ["wait", "ordering", "timeout", "consistency"]
+        return HTTPRoute(
+            method, path, needs: needs, parameters: parameters, bodyLimitBytes: bodyLimitBytes,
+            dialect: dialect
+        ) { request in
+            let start = ContinuousClock.now
+            return .json([
+                "result": try await result(request), "status": "ok",
+                "time": .number((.now - start) / .seconds(1)),
+            ])
+        }
+    }
+
+    private func route(_ operation: VectorOperation, _ server: KraftServer) -> HTTPRoute {
+        let role: Permission = operation.isWrite ? .write : .read
+        return route(
+            operation.method, operation.path,
+            needs: operation == .list ? role.noKeys : role.pathKey(of: VectorService.catalog)
+        ) {
+            [self] request in
+            let body =
+                request.body.isEmpty
+                ? .null
+                : try JSON(
+                    parsing: request.body, valueLimit: VectorService.valueLimit,
+                    floats: VectorOperation.floats)
+            var call = QdrantCall(
+                collections: try collections(), operation: operation,
+                name: operation == .list ? "" : try request.text(at: 0), body: body,
+                consistency: try VectorService.consistency(request.parameters["consistency"]),
+                timeout: try request.parameters.unsigned("timeout").map {
+                    .seconds(max(1, min($0, 600)))
+                } ?? request.timeout)
+            if operation == .point || operation == .dropIndex {
+                call.subject = try request.text(at: 1)
+            }
+            call.shows = {
+                server.allows(
+                    AccessRequest(.read, .one($0), in: VectorService.catalog), for: request)
+            }
+            return try await call.result()
+        }
+    }
+
+    private static func consistency(_ text: String?) throws(HTTPFault) -> ReadConsistency {
+        switch text {
+        case "lease": .lease
+        case "local": .local
+        case nil, "linearizable", "majority", "quorum", "all": .linearizable
+        case let text? where UInt8(text) != nil: .linearizable
+        default: throw .badRequest("consistency: must be linearizable, lease or local")
+        }
+    }
+
+    // MARK: Metrics
+
+    public func metrics() async -> [ServiceMetric] {
+        guard let collections = started.load(), let catalog = collections.catalog.current else {
+            return []
+        }
+        let deadline = ContinuousClock.now + .seconds(1)
+        var shards: [(name: String, answer: ShardAnswer)] = []
+        var searches: [(name: String, all: OpenCollection.Searches)] = []
+        // Without asking the leaders, so that groups at rest stay so.
+        for spec
+            in (try? await catalog.read(.all(unless: nil), .local, timeout: .seconds(1)).collections)
+            ?? []
+        {
+            guard let collection = collections.ifOpen(spec) else { continue }
+            searches.append((spec.name, collection.searches.withLock { $0 }))
+            let answers = try? await collection.ask(
+                ShardQuery(.stats), Selection(nil), .local, max(.zero, deadline - .now))
+            let names = collection.keyspace.groups.map(\.group.string)
+            if let answers, answers.count == names.count {
+                shards += zip(names, answers).map { ($0, $1) }
+            }
+        }
+        func ofShards(_ name: String, _ help: String, _ value: (ShardAnswer) -> Int)
+            -> ServiceMetric
+        {
+            ServiceMetric(
+                "kraft_vector_\(name)", help: help, label: "group",
+                values: shards.map { ($0.name, Double(value($0.answer))) })
+        }
+        func ofSearches(
+            _ name: String, _ help: String, _ value: (OpenCollection.Searches) -> Double
+        ) -> ServiceMetric {
+            ServiceMetric(
+                "kraft_vector_\(name)", help: help, label: "collection",
+                values: searches.map { ($0.name, value($0.all)) })
+        }
+        return [
+            ofShards("points", "Points in a shard.") { $0.count },
+            ofShards(
+                "unindexed_points",
+                "Points that each search measures, because the graph lacks them."
+            ) { $0.count - $0.indexedCount },
+            ofSearches("searches_total", "Searches that this node has answered.") {
+                Double($0.count)
+            },
+            ofSearches("shard_queries_total", "Shards that these have asked.") {
+                Double($0.shardCount)
+            },
+            ofSearches("fan_out_seconds_total", "Time that they have waited for the shards.") {
+                $0.asking / .seconds(1)
+            },
+            ofSearches("merge_seconds_total", "Time in which they have merged the answers.") {
+                $0.merging / .seconds(1)
+            },
+        ]
+    }
+}

@@ -1,0 +1,5 @@
+@_exported import KraftClient
+
+@_exported import enum KraftBodies.JSON
+@_exported import struct KraftVectorMachine.PointID
+@_exported import enum KraftVectorMachine.VectorDistance

@@ -1,0 +1,80 @@
+import Foundation
+import KraftBodies
+import KraftVectorMachine
+
+/// A vector with its id and its payload.
+public struct VectorPoint: Equatable, Sendable {
+    public var id: PointID
+    /// Empty in an answer, unless it was asked for.
+    public var vector: [Float]
+    /// A JSON object.
+    public var payload: JSON
+    /// In a search's answer. For cosine and dot a higher one is nearer, for Euclid and Manhattan a lower one.
+    public private(set) var score: Float?
+
+    public init(_ id: PointID, _ vector: [Float], payload: JSON = [:]) {
+        (self.id, self.vector, self.payload) = (id, vector, payload)
+    }
+
+    public func decode<Payload: Decodable>(_: Payload.Type = Payload.self) throws -> Payload {
+        try JSONDecoder().decode(Payload.self, from: Data(payload.text.utf8))
+    }
+
+    init(answer json: JSON) throws(KraftError) {
+        self.init(try PointID(json["id"] ?? .null, at: "id"), [], payload: json["payload"] ?? [:])
+        if case .floats(let floats)? = json["vector"] { vector = floats }
+        score = try JSONFields(json, known: nil).number("score").map(Float.init)
+    }
+}
+
+/// Which points a call is about. A key leads into the payload: `city`, `address.city`, `stops[].name`.
+public struct PointFilter: Equatable, Sendable {
+    /// In Qdrant's form.
+    public let json: JSON
+
+    public init(json: JSON) { self.json = json }
+
+    private static func must(_ condition: JSON) -> PointFilter {
+        PointFilter(json: ["must": [condition]])
+    }
+
+    /// The key has one of these texts, integers or flags.
+    public static func key(_ key: String, is values: JSON...) -> PointFilter {
+        must(["key": .string(key), "match": ["any": .array(values)]])
+    }
+
+    public static func key(_ key: String, in range: ClosedRange<Double>) -> PointFilter {
+        must([
+            "key": .string(key),
+            "range": ["gte": .number(range.lowerBound), "lte": .number(range.upperBound)],
+        ])
+    }
+
+    /// The key's text has all these words, in any order and case.
+    public static func key(_ key: String, hasWords words: String) -> PointFilter {
+        must(["key": .string(key), "match": ["text": .string(words)]])
+    }
+
+    public static func ids(_ ids: [PointID]) -> PointFilter {
+        must(["has_id": .array(ids.map(\.json))])
+    }
+    public static func all(_ parts: PointFilter...) -> PointFilter {
+        PointFilter(json: ["must": .array(parts.map(\.json))])
+    }
+    public static func any(_ parts: PointFilter...) -> PointFilter {
+        PointFilter(json: ["should": .array(parts.map(\.json))])
+    }
+    public static func not(_ part: PointFilter) -> PointFilter {
+        PointFilter(json: ["must_not": [part.json]])
+    }
+}
+
+/// How the points of a collection are divided among its first shards.
+public enum Sharding: Equatable, Sendable {
+    /// Evenly. Each search asks all shards.
+    case byID(shards: Int)
+    /// By the hash of a text in the payload, such as a tenant. A call whose filter names texts asks only their shards.
+    case byHash(of: String, shards: Int)
+    /// The same by ranges of that text. The first shard has those before the first border.
+    case byRange(of: String, borders: [String])
+}

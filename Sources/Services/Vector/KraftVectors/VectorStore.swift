@@ -1,0 +1,198 @@
+import KraftBodies
+import KraftHTTPClient
+import KraftKeyspaces
+import KraftVectorMachine
+
+/// The vector collections of a cluster.
+///
+/// ```swift
+/// let store = try VectorStore(nodes: ["127.0.0.1:8001", "127.0.0.1:8002"])
+/// try await store.create("notes", size: 3)
+/// try await store.upsert([VectorPoint(1, [0.1, 0.9, 0.2], payload: ["lang": "en"])], in: "notes")
+/// let nearest = try await store.search("notes", near: [0, 1, 0], filter: .key("lang", is: "en"))
+/// ```
+///
+/// Calls about a collection that doesn't exist throw `notFound`. A write of several points isn't atomic: if it throws
+/// `outcomeUnknown`, some may have taken effect. After any other error none has.
+public struct VectorStore: Sendable {
+    package typealias Send =
+        @Sendable (VectorOperation, _ collection: String, JSON, ReadConsistency, Duration)
+        async throws(KraftError) -> JSON
+
+    /// How long each call may take. Writes get it for each thousand points.
+    public var timeout: Duration
+    /// What reads guarantee. `bounded` counts as `linearizable`.
+    public var consistency = ReadConsistency.linearizable
+    private let send: Send
+
+    package init(timeout: Duration, send: @escaping Send) {
+        (self.timeout, self.send) = (timeout, send)
+    }
+
+    /// For a program outside the cluster. Connects to nothing yet.
+    ///
+    /// - `nodes`: their HTTP addresses, as `host:port`. It goes on to the next if one fails.
+    ///
+    /// Throws `configuration` for something that isn't an address.
+    public init(
+        nodes: [String], tls: TLSCertificates? = nil, token: String? = nil,
+        timeout: Duration = .seconds(5)
+    ) throws(KraftError) {
+        let nodes = try HTTPNodes(nodes, ClientCredentials(tls: tls, token: token))
+        self.init(timeout: timeout) {
+            operation, name, body, consistency, timeout throws(KraftError) in
+            let path = operation.path.split(separator: "/").map {
+                $0 == "{name}" ? PercentCoding.encode(name.utf8) : String($0)
+            }
+            var request = NodeRequest(
+                HTTPMethod(rawValue: operation.method) ?? .post, "/" + path.joined(separator: "/"),
+                query: [.lease: "&consistency=lease", .local: "&consistency=local"][consistency]
+                    ?? "",
+                body: body == .null ? nil : Array(body.text.utf8))
+            request.isWrite = operation.isWrite
+            let answer = try await nodes.ask(request, deadline: .now + timeout).body
+            guard let result = try? JSON(parsing: answer, floats: VectorOperation.floats)["result"]
+            else {
+                throw KraftError(
+                    operation.isWrite ? .outcomeUnknown : .unavailable, "the answer can't be read")
+            }
+            return result
+        }
+    }
+
+    @discardableResult
+    private func call(_ operation: VectorOperation, _ name: String, _ body: JSON = .null)
+        async throws(KraftError) -> JSON
+    {
+        try await send(operation, name, body, consistency, timeout)
+    }
+
+    private func points(_ json: JSON?) throws(KraftError) -> [VectorPoint] {
+        guard case .array(let items)? = json else {
+            throw KraftError(.unavailable, "the answer has no points")
+        }
+        return try items.map(VectorPoint.init(answer:))
+    }
+
+    // MARK: Collections
+
+    /// Sorted.
+    public func names() async throws(KraftError) -> [String] {
+        let all = try await JSONFields(call(.list, ""), known: nil).list("collections") ?? []
+        return try all.map { item throws(KraftError) in
+            try JSONFields(item, known: nil).required("name")
+        }
+    }
+
+    /// Throws `conflict` if it exists.
+    ///
+    /// - `size`: how many numbers each vector has.
+    /// - `copies`: how many replicas each shard has; nil for the cluster's policy.
+    public func create(
+        _ collection: String, size: Int, distance: VectorDistance = .cosine,
+        sharding: Sharding = .byID(shards: 1), copies: Int? = nil
+    ) async throws(KraftError) {
+        var (count, field, borders): (Int, JSON, JSON) = (1, .null, .null)
+        switch sharding {
+        case .byID(let shards): count = shards
+        case .byHash(let name, let shards): (count, field) = (shards, .string(name))
+        case .byRange(let name, let texts):
+            (count, field, borders) = (
+                texts.count + 1, .string(name), .array(texts.map(JSON.string))
+            )
+        }
+        try await call(
+            .create, collection,
+            [
+                "vectors": ["size": .integer(Int64(size)), "distance": .string(distance.rawValue)],
+                "shard_number": .integer(Int64(count)), "shard_field": field,
+                "shard_borders": borders,
+                "replication_factor": copies.map { .integer(Int64($0)) } ?? .null,
+            ])
+    }
+
+    /// Deletes it with all its points. False if it didn't exist.
+    @discardableResult
+    public func drop(_ collection: String) async throws(KraftError) -> Bool {
+        try await call(.drop, collection) == true
+    }
+
+    /// Speeds up filters on this key: for its values, or for the words in them.
+    public func index(_ key: String, in collection: String, byWords: Bool = false)
+        async throws(KraftError)
+    {
+        try await call(
+            .createIndex, collection,
+            ["field_name": .string(key), "field_schema": byWords ? "text" : "keyword"])
+    }
+
+    // MARK: Writing
+
+    /// Adds points, or replaces those with their ids. When it returns, each search finds them.
+    public func upsert(_ points: [VectorPoint], in collection: String) async throws(KraftError) {
+        try await call(
+            .upsert, collection,
+            [
+                "points": .array(
+                    points.map {
+                        ["id": $0.id.json, "vector": .floats($0.vector), "payload": $0.payload]
+                    })
+            ])
+    }
+
+    public func delete(_ filter: PointFilter, in collection: String) async throws(KraftError) {
+        try await call(.delete, collection, ["filter": filter.json])
+    }
+
+    /// Sets these fields in the payloads, and keeps the others. Null removes a field.
+    public func setPayload(_ fields: JSON, of filter: PointFilter, in collection: String)
+        async throws(KraftError)
+    {
+        try await call(.setPayload, collection, ["payload": fields, "filter": filter.json])
+    }
+
+    // MARK: Reading
+
+    /// The nearest points, the nearest first.
+    ///
+    /// - `threshold`: only points with a better score.
+    /// - `effort`: how many candidates each shard looks for. More find more of the truly nearest; 0 finds all.
+    public func search(
+        _ collection: String, near vector: [Float], limit: Int = 10, offset: Int = 0,
+        filter: PointFilter? = nil,
+        threshold: Float? = nil, effort: Int? = nil, withVectors: Bool = false
+    ) async throws(KraftError) -> [VectorPoint] {
+        let body: JSON = [
+            "query": .floats(vector), "limit": .integer(Int64(limit)),
+            "offset": .integer(Int64(offset)),
+            "filter": filter?.json ?? .null,
+            "score_threshold": threshold.map { .number(Double($0)) } ?? .null,
+            "params": effort.map { $0 == 0 ? ["exact": true] : ["hnsw_ef": .integer(Int64($0))] }
+                ?? .null,
+            "with_payload": true, "with_vector": .bool(withVectors),
+        ]
+        return try await points(call(.query, collection, body)["points"])
+    }
+
+    /// Points in the order of their ids. To go on, pass `next` as `start`; it is nil at the end.
+    public func points(
+        in collection: String, _ filter: PointFilter? = nil, from start: PointID? = nil,
+        limit: Int = 100, withVectors: Bool = false
+    ) async throws(KraftError) -> (points: [VectorPoint], next: PointID?) {
+        let page = try await call(
+            .scroll, collection,
+            [
+                "filter": filter?.json ?? .null, "offset": start?.json ?? .null,
+                "limit": .integer(Int64(limit)), "with_vector": .bool(withVectors),
+            ])
+        return (try points(page["points"]), try? PointID(page["next_page_offset"] ?? .null, at: ""))
+    }
+
+    public func count(in collection: String, _ filter: PointFilter? = nil) async throws(KraftError)
+        -> Int
+    {
+        try await JSONFields(
+            call(.count, collection, ["filter": filter?.json ?? .null]), known: nil
+        ).integer("count") ?? 0
+    }
+}

@@ -1,0 +1,221 @@
+import KraftBodies
+import KraftEngine
+import KraftRouting
+import KraftTestKit
+import RaftCore
+import Synchronization
+import Testing
+
+@testable import KraftVectorMachine
+
+private final class Disk: Sendable {
+    let bytes = Mutex<[UInt8]?>(nil)
+    var file: CacheFile {
+        CacheFile {
+            self.bytes.withLock { $0 }
+        } write: { content in
+            self.bytes.withLock { $0 = collect(content) }
+        }
+    }
+}
+
+private func collect(_ content: CacheFile.Content) -> [UInt8] {
+    var bytes: [UInt8] = []
+    content { bytes += $0 }
+    return bytes
+}
+
+/// A shard, and a twin without a cache whose answers are right.
+private struct Rig {
+    let spec: VectorSpec
+    let disk = Disk()
+    var shard: VectorShard
+    var random = SeededRandom(seed: 7, stream: 0)
+
+    init(_ distance: VectorDistance = .euclid, size: Int = 24, count: UInt64 = 2_500) {
+        spec = VectorSpec("", size: size, distance)
+        shard = VectorShard([spec]) {
+            [IndexedField("n", type: "integer"), IndexedField("t", type: "text")]
+        }
+        for id in 0..<count { put(id) }
+    }
+
+    mutating func vector() -> [Float] {
+        // Far from the origin, and with a few numbers that count most.
+        let vector = random.vector(spec.size).enumerated().map {
+            $1 / Float(1 + $0 / 4) + (spec.distance == .euclid ? 50 : 0)
+        }
+        let length = spec.distance == .cosine ? vector.reduce(0) { $0 + $1 * $1 }.squareRoot() : 1
+        return vector.map { $0 / length }
+    }
+
+    mutating func apply(_ command: PointCommand) {
+        _ = shard.apply(command, at: ApplyContext(index: LogIndex(1)))
+    }
+
+    mutating func put(_ id: UInt64, keeping old: StoredPoint? = nil) {
+        var point = StoredPoint()
+        (point.floats, point.mask) = (old?.floats ?? vector(), 1)
+        point.json = [
+            "n": .integer(Int64(random.below(100))), "t": .string("word w\(random.below(50))"),
+            "m": .integer(Int64(random.below(100))),
+        ]
+        apply(PointCommand(.put, PointID(id).bytes, point))
+    }
+
+    func settle() { while shard.tendCache(file: disk.file) == .zero {} }
+
+    func twin(of shard: VectorShard) -> VectorShard {
+        var twin = VectorShard([spec])
+        twin.records = shard.records
+        return twin
+    }
+
+    mutating func query(effort: Int, _ filter: JSON? = nil, work: ShardQuery.Work = .search)
+        -> ShardQuery
+    {
+        var query = ShardQuery(work)
+        (query.vector, query.limit, query.effort) = (vector(), 10, effort)
+        query.filter = filter.map { Array($0.text.utf8) } ?? []
+        return query
+    }
+
+    /// Each search must have as many hits as it can.
+    mutating func recall(
+        effort: Int, _ filter: JSON? = nil, of view: VectorShard? = nil, rounds: Int = 20
+    ) -> Double {
+        let view = view ?? shard
+        var (found, all) = (0, 0)
+        for _ in 0..<rounds {
+            let query = query(effort: effort, filter)
+            let (ours, right) = (
+                view.answer(query).hits.map(\.key), twin(of: view).answer(query).hits.map(\.key)
+            )
+            #expect(Set(ours).count == right.count && ours.allSatisfy { view.records[$0] != nil })
+            (found, all) = (found + Set(ours).intersection(right).count, all + right.count)
+        }
+        return Double(found) / Double(all)
+    }
+}
+
+@Suite struct VectorShardTests {
+    @Test(arguments: VectorDistance.allCases)
+    func `the graph finds nearly all, and a scan of the codes all`(distance: VectorDistance) {
+        var rig = Rig(distance)
+        rig.settle()
+        #expect(rig.recall(effort: 48) > 0.95)
+        #expect(rig.recall(effort: 0) == 1)
+    }
+
+    @Test func `codes that are too coarse aren't trusted`() {
+        var rig = Rig(size: 2, count: 20_000)
+        rig.settle()
+        #expect(rig.recall(effort: 10) > 0.97)
+    }
+
+    @Test func `each state gets its own answers, whether the index is behind it or ahead`() {
+        var rig = Rig()
+        var views = [rig.shard]
+        for round in 0..<4 {
+            for _ in 0..<300 {
+                let id = rig.random.number(in: UInt64(0)...3_000)
+                if rig.random.chance(300) {
+                    rig.apply(PointCommand(.delete, PointID(id).bytes))
+                } else {
+                    rig.put(
+                        id,
+                        keeping: rig.random.chance(500) ? rig.shard.records[PointID(id).bytes] : nil
+                    )
+                }
+            }
+            views.append(rig.shard)
+            if round == 2 { rig.settle() } else { _ = views[round].tendCache(file: rig.disk.file) }
+            let conditions: [JSON] = [
+                ["key": "n", "match": ["any": [1, 2]]], ["key": "n", "range": ["gt": 94]],
+                ["key": "t", "match": ["text": "W7 word"]],
+                ["key": "m", "match": ["value": 3]],
+            ]
+            for view in views.suffix(3) {
+                #expect(rig.recall(effort: 0, of: view, rounds: 2) == 1)
+                for filter: JSON in conditions.map({ ["must": [$0]] }) + [
+                    ["should": [conditions[0], conditions[2]]]
+                ] {
+                    #expect(
+                        rig.recall(effort: 32, filter, of: view, rounds: 1) == 1, "\(filter.text)")
+                    let count = rig.query(effort: 0, filter, work: .count)
+                    #expect(view.answer(count).count == rig.twin(of: view).answer(count).count)
+                }
+            }
+        }
+        #expect(rig.recall(effort: 32, ["must": [["key": "m", "range": ["lt": 60]]]]) > 0.95)
+    }
+
+    @Test
+    func `there are k results when the nearest are gone, and recall holds after churn and a split`()
+        throws
+    {
+        var rig = Rig()
+        rig.settle()
+        var query = rig.query(effort: 16)
+        query.limit = 400
+        for hit in rig.shard.answer(query).hits { rig.apply(PointCommand(.delete, hit.key)) }
+        query.limit = 10
+        for _ in 0..<2 {
+            #expect(rig.shard.answer(query).hits.count == 10)
+            rig.settle()
+        }
+        for _ in 0..<3 {
+            for id in 0..<UInt64(2_500) { rig.put(id) }
+            rig.settle()
+        }
+        #expect(rig.recall(effort: 48) > 0.95)
+        let other = rig.shard.split(off: try #require(KeyPart(.key, from: PointID(1_200).bytes)))
+        while other.tendCache(file: Disk().file) == .zero {}
+        #expect(rig.recall(effort: 32) > 0.95 && rig.recall(effort: 32, of: other) > 0.95)
+    }
+
+    @Test func `a saved graph is used again, and a damaged one does no harm`() throws {
+        var rig = Rig(count: 1_200)
+        var index = PointIndex([rig.spec], like: rig.shard.records)
+        for change in rig.shard.records.changes(since: Records()) { index.apply(change) }
+        func read(_ bytes: [UInt8]) -> PointIndex? {
+            bytes.withUnsafeBytes { bytes in
+                var reader = ByteReader(bytes)
+                return try? PointIndex([rig.spec], from: &reader)
+            }
+        }
+        let bytes = collect(index.write)
+        var again = try #require(read(bytes))
+        for change in rig.shard.records.changes(since: Records()).reversed() { again.apply(change) }
+        #expect(collect(again.write) == bytes)
+        for _ in 0..<30 {
+            var damaged = bytes
+            damaged[bytes.count - 1 - rig.random.below(bytes.count * 3 / 5)] = 0x7F
+            rig.disk.bytes.withLock { $0 = damaged }
+            rig.shard = rig.twin(of: rig.shard)
+            _ = rig.shard.tendCache(file: rig.disk.file)
+            #expect(rig.shard.answer(rig.query(effort: 32)).hits.count == 10)
+        }
+    }
+
+    @Test func `steady overwrites neither starve the last keys nor let the index grow`() {
+        var rig = Rig(count: 1_500)
+        for _ in 0..<16 {
+            for id in 0..<UInt64(600) { rig.put(id) }
+            _ = rig.shard.tendCache(file: rig.disk.file)
+            #expect(rig.shard.cache.slotCount < 4_500)
+        }
+        #expect(rig.shard.answer(ShardQuery(.stats)).indexedCount >= 900)
+    }
+
+    @Test func `a change that expects another payload does nothing`() {
+        var rig = Rig(count: 1)
+        let (key, digest) = (PointID(0).bytes, rig.shard.digest())
+        for action in [PointCommand.Action.delete, .setPayload] {
+            rig.apply(PointCommand(action, key, expecting: 1))
+        }
+        #expect(rig.shard.digest() == digest)
+        rig.apply(PointCommand(.delete, key, expecting: rig.shard.records[key]?.payloadHash))
+        #expect(rig.shard.records.isEmpty)
+    }
+}
