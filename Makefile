@@ -40,6 +40,7 @@ BENCH_SECONDS ?= 300
 EXAMPLE_SECONDS ?= 1500
 ROUNDS ?= 5
 PEERS_ARGS ?=
+VECTORS_ARGS ?=
 
 PEERS := .build/peers
 PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
@@ -48,7 +49,7 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
 	chaos-bank chaos-placement soak mutants dialogues check clean \
-	example-cluster clients releases add-release upgrade
+	example-cluster bench-vectors clients releases add-release upgrade
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -112,7 +113,7 @@ format: ## formats the Swift sources in place
 	@swift format -i --parallel --recursive Package.swift Sources Tests/*Tests Tests/BugHunting \
 		Benchmarks $(wildcard Examples/*/*.swift Examples/*/Sources Examples/*/Tests)
 
-clients: build ## Celery and boto3 while leaders are killed, and random calls beside moto
+clients: build ## clients of SQS and Qdrant, at length: Celery, LangChain, random calls
 	@scripts/setup-python Tests/Clients/all-requirements.txt .build/all-clients
 	KRAFT_ALL_CLIENTS=1 swift test $(CONFIG) --skip-build --filter ClientPrograms
 
@@ -158,6 +159,14 @@ bench-peers: setup ## ours beside libraft, etcd, Redis, RabbitMQ: ROUNDS=5 PEERS
 		$(PEERS)/queue-load
 	@Benchmarks/Peers/run --kraft-bench $(BIN)/kraft-bench --kraft-node $(BIN)/kraft-node \
 		--programs $(PEERS) --rounds $(ROUNDS) $(PEERS_ARGS)
+
+bench-vectors: setup ## vector search beside hnswlib, faiss, pgvector: VECTORS_ARGS="--only library"
+	swift build $(CONFIG) --product kraft-bench
+	swift build $(CONFIG) --product kraft-node
+	@scripts/setup-peers vectors
+	@scripts/setup-python Benchmarks/Vectors/requirements.txt .build/vector-peers
+	@PYTHONPATH=Benchmarks/Peers .build/vector-peers/bin/python -B Benchmarks/Vectors/run.py \
+		--programs $(BIN) --folder .build/vectors --postgres $(PEERS)/postgres/bin $(VECTORS_ARGS)
 
 $(PEERS)/libraft-node: $(wildcard Benchmarks/Peers/common/*.[ch] Benchmarks/Peers/libraft/*.[ch])
 	@mkdir -p $(@D)

@@ -1,0 +1,36 @@
+"""Measures vector search beside hnswlib, faiss and pgvector. README.md has the method."""
+
+# The packages that it uses aren't installed where types are checked, or have no annotations.
+# mypy: allow-untyped-calls, disable-error-code="import-not-found"
+
+import argparse
+from pathlib import Path
+
+import data
+import library
+import servers
+from matplotlib.figure import Figure
+
+parser = argparse.ArgumentParser(description=__doc__)
+parser.add_argument("--programs", type=Path, required=True, help="has kraft-bench and kraft-node")
+parser.add_argument("--folder", type=Path, required=True, help="for the data and the plot")
+parser.add_argument("--postgres", type=Path, required=True, help="has its programs")
+parser.add_argument("--only", choices=["library", "servers"])
+arguments = parser.parse_args()
+arguments.folder.mkdir(parents=True, exist_ok=True)
+programs = arguments.programs.resolve()
+figure = Figure(figsize=(10, 4), layout="constrained")
+print("| data | figure | Kraft | peer | ratio | target |\n| --- | --- | --- | --- | --- | --- |")
+for each, axes in zip(data.load(arguments.folder), figure.subplots(1, 2)):
+    rows: list[list[str]] = []
+    if arguments.only != "servers":
+        curves, rows = library.measure(each, str(programs / "kraft-bench"))
+        for (name, curve), marker in zip(curves.items(), "os^"):
+            axes.plot(*zip(*curve), marker=marker, label=name)
+        axes.set(title=each.name, xlabel="recall@10", ylabel="queries a second", yscale="log")
+        axes.legend()
+        figure.savefig(arguments.folder / "recall.svg")
+    if arguments.only != "library":
+        rows += servers.measure(each, str(programs / "kraft-node"), arguments.postgres.resolve())
+    for row in rows:
+        print("|", " | ".join([each.name, *row]), "|", flush=True)
