@@ -48,7 +48,8 @@ function finish_file() {
     if (body != "") printf "%s%s", imports, body >(out "/snippets-" ++files ".swift")
     body = hidden = ""
     imports = "import KraftClient\nimport KraftKeyValue\nimport Kraft\nimport KraftTestKit\n" \
-        "import KraftServer\nimport KraftTLS\nimport KraftTokens\nimport KraftQueueService\n"
+        "import KraftServer\nimport KraftTLS\nimport KraftTokens\nimport KraftQueueService\n" \
+        "import KraftVectorService\n"
     isHidden = isCode = 0
 }
 
