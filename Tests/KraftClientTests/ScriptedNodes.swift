@@ -49,7 +49,7 @@ final class ScriptedNodes: Sendable {
     var sessionCount: Int { state.withLock { $0.sessionCount } }
 
     func client() throws -> KeyValueClient {
-        let nodes = try HTTPNodes(["a:1", "b:1"]) { request, _ throws(HTTPClientError) in
+        let nodes = HTTPNodes(["a:1", "b:1"]) { request, _ throws(HTTPClientError) in
             try self.answer(request).get()
         }
         return KeyValueClient(nodes, requestTimeout: .seconds(20))

@@ -176,8 +176,11 @@ private struct Rig {
 
     @Test func `a saved graph is used again, and a damaged one does no harm`() throws {
         var rig = Rig(count: 1_200)
+        var sources = (rig.shard.records, rig.shard.records)
         var index = PointIndex([rig.spec], like: rig.shard.records)
-        for change in rig.shard.records.changes(since: Records()) { index.apply(change) }
+        for change in rig.shard.records.changes(since: Records()) {
+            index.apply(change, from: &sources.0)
+        }
         func read(_ bytes: [UInt8]) -> PointIndex? {
             bytes.withUnsafeBytes { bytes in
                 var reader = ByteReader(bytes)
@@ -186,7 +189,9 @@ private struct Rig {
         }
         let bytes = collect(index.write)
         var again = try #require(read(bytes))
-        for change in rig.shard.records.changes(since: Records()).reversed() { again.apply(change) }
+        for change in rig.shard.records.changes(since: Records()).reversed() {
+            again.apply(change, from: &sources.1)
+        }
         #expect(collect(again.write) == bytes)
         for _ in 0..<30 {
             var damaged = bytes

@@ -31,7 +31,10 @@ public struct PointID: Hashable, Comparable, Sendable, ExpressibleByIntegerLiter
 
     /// In the order of the ids.
     package var bytes: [UInt8] {
-        [isUUID ? 1 : 0] + withUnsafeBytes(of: value.bigEndian) { Array($0) }
+        // Without spare room, because each point keeps its key.
+        (0..<PointID.sizeBytes).map {
+            $0 == 0 ? (isUUID ? 1 : 0) : UInt8(truncatingIfNeeded: value >> (128 - 8 * $0))
+        }
     }
 
     /// Nil for a UUID.

@@ -47,9 +47,14 @@ struct PointIndex {
 
     /// A point whose vectors are those of its key's last slot gets that slot again. So a new payload costs little, and
     /// so does a restart, after which all slots are without points.
-    mutating func apply(_ change: Records<StoredPoint>.Change) {
+    ///
+    /// - `source`: a copy of the state, out of which the record moves. So it isn't in memory twice.
+    mutating func apply(
+        _ change: Records<StoredPoint>.Change, from source: inout Records<StoredPoint>
+    ) {
         let (key, last) = (change.key, slotsByKey[change.key].map(Int.init))
-        base[key] = change.new
+        base[key] = nil
+        base.absorb(source.split(off: [key]))
         if let last { slots[last].point = nil }
         guard let point = change.new else { return }
         let hash = point.vectorHash

@@ -92,10 +92,11 @@ final class ShardCache: @unchecked Sendable {
         let wasAtStart = next.index.isEmpty
         var changes = ShardCache.step(records, since: index?.base, from: &next.index)[...]
         let isLast = wasAtStart && next.index.isEmpty
+        var source = records
         repeat {
             lock.sync(flags: .barrier) {
                 for _ in 0..<ShardCache.changesInBarrier {
-                    if let change = changes.popFirst() { index?.apply(change) }
+                    if let change = changes.popFirst() { index?.apply(change, from: &source) }
                 }
                 if isLast, changes.isEmpty { index?.share(records) }
             }
@@ -110,8 +111,9 @@ final class ShardCache: @unchecked Sendable {
             successor = PointIndex(vectors, like: records)
         }
         _ = successor?.tendFields(indexes())
+        var source = records
         for change in ShardCache.step(records, since: successor?.base, from: &next.successor) {
-            successor?.apply(change)
+            successor?.apply(change, from: &source)
         }
         // One pass is enough. `follow` adds what has changed behind it.
         guard next.successor.isEmpty else { return true }
