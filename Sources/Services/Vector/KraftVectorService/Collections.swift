@@ -68,6 +68,11 @@ final class Collections: Sendable {
 
     func ifOpen(_ spec: CollectionSpec) -> OpenCollection? { ready.withLock { $0[spec.number] } }
 
+    /// It may have been deleted.
+    func ifOpen(named name: String) -> OpenCollection? {
+        ready.withLock { $0.values.first { $0.spec.name == name } }
+    }
+
     private func openKeyspace(_ spec: CollectionSpec) async -> Result<OpenCollection, KraftError> {
         let indexes = OpenCollection.Indexes()
         indexes.fields = spec.indexes

@@ -4,7 +4,7 @@ import KraftVectorMachine
 import KraftVectors
 
 /// One request in Qdrant's words, whether it has come over HTTP or from this process.
-struct QdrantCall {
+struct QdrantCall: Sendable {
     let collections: Collections
     let operation: VectorOperation
     let name: String
@@ -14,7 +14,7 @@ struct QdrantCall {
     /// The id or the field in the path.
     var subject = ""
     /// Whether the client may know of a collection.
-    var shows: (String) -> Bool = { _ in true }
+    var shows: @Sendable (String) -> Bool = { _ in true }
 
     /// - `refused`: Qdrant has them, and Kraft doesn't.
     func fields(
@@ -31,6 +31,7 @@ struct QdrantCall {
         switch operation {
         case .list, .create, .exists, .drop, .createIndex, .dropIndex:
             return try await CollectionCalls(call: self).result()
+        case .query, .queryBatch: if let result = await guessedResult() { return try result.get() }
         default: break
         }
         let collection = try await collections.existing(
@@ -43,6 +44,28 @@ struct QdrantCall {
         }
         try await WriteCalls(call: self, collection: collection).carryOut()
         return QdrantCall.completed
+    }
+
+    /// Asks the collection that last had this name, and meanwhile the catalog, so that both share a round to the
+    /// other nodes. Nil if the catalog doesn't confirm it.
+    private func guessedResult() async -> Result<JSON, KraftError>? {
+        guard let known = collections.ifOpen(named: name) else { return nil }
+        let asking = Task { () -> Result<JSON, KraftError> in
+            do throws(KraftError) {
+                return .success(try await ReadCalls(call: self, collection: known).result())
+            } catch {
+                return .failure(error)
+            }
+        }
+        defer { asking.cancel() }
+        do throws(KraftError) {
+            guard
+                try await collections.spec(name, consistency, timeout)?.number == known.spec.number
+            else { return nil }
+        } catch {
+            return .failure(error)
+        }
+        return await asking.value
     }
 
     static let completed: JSON = ["status": "completed"]
