@@ -178,6 +178,7 @@ extension ProcessTests {
                         "No point with id 9"
                     ),
                     ("POST c/facet", "{}", 501, "facet"),
+                    ("POST c/points/search", "{}", 501, "use points/query"),
                     ("POST d/points/count", "{}", 404, "doesn't exist"),
                     ("PUT c", #"{"vectors":{"size":2,"distance":"Dot"}}"#, 409, "already exists"),
                 ] {

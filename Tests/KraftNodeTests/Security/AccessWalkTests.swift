@@ -16,7 +16,8 @@ import Testing
             "GET /v1/cluster/policy", "GET /v1/kv/in", "GET /v1/kv?prefix=in", "GET /v1/kv/a/b/c",
             "GET /v1/kv?start=ina&end=io", "GET /v1/kv/%69n", "GET /v1/queues", "GET /v1/queues/",
             "GET /collections", "PATCH /collections/out", "POST /collections/out/facet",
-            "GET /aliases",
+            "GET /aliases", "POST /collections/out/points/search",
+            "POST /collections/out/points/recommend", "POST /collections/out/points/discover",
         ] + services("in", .read),
         .write: [
             "PUT /v1/kv/in 1", "DELETE /v1/kv/in", "POST /v1/kv/in/append 1",

@@ -86,7 +86,11 @@ struct CompanionRestore {
             let cluster = try await ClusterClient(options, keyspace: keyspace)
             let restore = ClusterRestore(
                 contents, into: HTTPBackupNodes(cluster), timeout: .milliseconds(options.timeout))
-            _ = try await restore.check(mayCancel: !isDryRun)
+            do throws(KraftError) { _ = try await restore.check(mayCancel: !isDryRun) } catch {
+                guard error.code == .conflict else { throw error }
+                let advice = keyspace == TaskQueues.keyspace ? "all queues" : "its collection"
+                throw KraftError(.conflict, "\(error.message). Delete \(advice) first")
+            }
             return { try await restore.run(upTo: $0) }
         }
         var steps: [Step] = []

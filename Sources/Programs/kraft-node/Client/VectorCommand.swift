@@ -121,7 +121,7 @@ struct VectorCommand: AsyncParsableCommand {
             }
             do { try await target.send(.upsert, ["points": .array(points)]) } catch {
                 complain(
-                    "\(file): that was in lines \(before + 1) to \(before + lines.count); those before are imported"
+                    "\(file): that was in lines \(before + 1) to \(before + lines.count); the import has stopped there"
                 )
                 throw error
             }
@@ -140,7 +140,8 @@ struct VectorCommand: AsyncParsableCommand {
             guard let condition = try? JSON(parsing: Array((filter ?? "null").utf8)) else {
                 throw ValidationError("filter: must be JSON")
             }
-            let query = (try? JSON(parsing: Array(near.utf8))) ?? .string(near)
+            let text = near.contains(",") && !near.contains("[") ? "[\(near)]" : near
+            let query = (try? JSON(parsing: Array(text.utf8))) ?? .string(near)
             let found = try await target.send(
                 .query,
                 [

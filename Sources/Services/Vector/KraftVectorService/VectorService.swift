@@ -58,15 +58,21 @@ public final class VectorService: KraftService {
             }
             return .json(["title": "kraft", "version": .string(VectorService.qdrantVersion)])
         }
-        let others = [
-            ("PATCH", "/collections/{name}"), ("*", "/collections/{rest...}"), ("*", "/aliases"),
-        ].map { method, path in
-            route(method, path, needs: .read.noKeys) { request in
-                throw HTTPFault(
-                    .notImplemented,
-                    "\(request.method) \(request.path.prefix(300)): isn't supported")
-            }
+        // Otherwise their last words would be taken for the ids of points.
+        let older = ["search", "recommend", "discover"].map {
+            ("POST", "/collections/{name}/points/\($0)", "; use points/query")
         }
+        let others =
+            (older + [
+                ("PATCH", "/collections/{name}", ""), ("*", "/collections/{rest...}", ""),
+                ("*", "/aliases", ""),
+            ]).map { method, path, advice in
+                route(method, path, needs: .read.noKeys) { request in
+                    throw HTTPFault(
+                        .notImplemented,
+                        "\(request.method) \(request.path.prefix(300)): isn't supported\(advice)")
+                }
+            }
         return [version] + VectorOperation.allCases.map { route($0, server) } + others
     }
 
