@@ -80,7 +80,7 @@ isHidden {
 }
 
 # Imports can't be in a function. An empty line keeps the numbers of the others.
-isCode && hidden != "not compiled\n" && /^(@testable )?import / {
+isCode && isSwift && hidden != "not compiled\n" && /^(@testable )?import / {
     imports = imports $0 "\n"
     $0 = ""
 }

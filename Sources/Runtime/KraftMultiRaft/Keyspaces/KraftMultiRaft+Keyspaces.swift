@@ -4,26 +4,32 @@ extension KraftMultiRaft {
         of name: GroupName, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> GroupStatus {
         var pause = GrowingPause()
+        var hasCaughtUp = false
         while true {
             let status = try await status(of: name.string)
             guard status.owned == nil, let table = keyspaces.table(of: name) else { return status }
             var failure = KraftError(.unavailable, "the group's keys aren't known yet", group: name)
             if let part = table.firstPart(of: name) {
-                // Its keys may have gone to other groups before it was removed.
-                guard status.incarnation == 1 else {
+                // The keys of a later incarnation may have gone to other groups before it was removed. But a
+                // recovered group knows them once it has applied its log.
+                guard status.incarnation == 1 || !hasCaughtUp else {
                     throw KraftError(
                         .conflict, "the group was removed and made again, so nobody knows its keys",
                         group: name)
                 }
                 do throws(KraftError) {
-                    try await own(part, by: name.string, timeout: deadline.timeLeft)
+                    if status.incarnation == 1 {
+                        try await own(part, by: name.string, timeout: deadline.timeLeft)
+                    } else {
+                        try await catchUp(with: name, timeout: deadline.timeLeft)
+                        hasCaughtUp = true
+                    }
                 } catch { failure = error.knownToHaveNoEffect }
             }
             // If the group keeps track of its keys already, this node lags behind.
             try await pause.wait(after: failure, deadline: deadline)
         }
     }
-
 }
 
 extension GroupStatus {
