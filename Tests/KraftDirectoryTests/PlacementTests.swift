@@ -34,6 +34,22 @@ import Testing
         #expect(Placement.actions(for: view, policy: policy) == [])
     }
 
+    @Test func `replicas leave a node that is short of memory, only for one with room`() throws {
+        var view = ClusterView.even(nodes: 5, groups: 10)
+        for place in view.groups.indices { view.groups[place].sizeBytes = 10 << 20 }
+        for place in view.nodes.indices { view.nodes[place].spareMemoryBytes = 15 << 20 }
+        view.nodes[0].spareMemoryBytes = -1
+        #expect(Placement.actions(for: view, policy: policy).isEmpty)
+        view.nodes[3].spareMemoryBytes = 25 << 20
+        let action = try #require(Placement.actions(for: view, policy: policy).first)
+        #expect(action.description.hasSuffix("node 1 to node 4, because node 1 is short of memory"))
+        // The balance doesn't bring it back.
+        view.take(effectOf: action)
+        (view.nodes[0].spareMemoryBytes, view.nodes[3].spareMemoryBytes) = (15 << 20, 9 << 20)
+        #expect(
+            Placement.actions(for: view, policy: policy).allSatisfy { !"\($0)".contains("moves") })
+    }
+
     @Test func `nothing happens before all living nodes have reported`() {
         var view = ClusterView.even(nodes: 5, groups: 10)
         view.nodes[3].silence = .seconds(400)

@@ -71,6 +71,10 @@ static inline int kraft_uv_stream_type(void) { return SOCK_STREAM; }
 // ending the process.
 void kraft_block_sigpipe(void);
 
+// Gives the heap's free pages back to the system. Meanwhile other threads may wait to allocate.
+void kraft_release_memory(void);
+void kraft_limit_heaps(int count);
+
 // Files. All return 0 or a negative errno.
 
 // Makes a file's data durable, with the metadata that is needed to read it back.

@@ -91,6 +91,7 @@
 @_exported import protocol KraftMultiRaft.LockingStateMachine
 @_exported import struct KraftMultiRaft.MachineProvider
 @_exported import class KraftMultiRaft.MachineRead
+@_exported import struct KraftMultiRaft.MemoryStatus
 @_exported import struct KraftMultiRaft.NodeStatus
 @_exported import class KraftMultiRaft.OnDemandKeyspace
 @_exported import struct KraftMultiRaft.RestoreReport

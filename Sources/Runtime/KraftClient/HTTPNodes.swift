@@ -157,6 +157,7 @@ package final class HTTPNodes: Sendable {
             case (409, _) where fault != nil: .conflict
             case (413, _): .tooLarge
             case (429, _): .overloaded
+            case (507, _) where fault != nil: .full
             case (501, _): .notImplemented
             case (503, _) where fault != nil: .unavailable
             // Others may come from a proxy, after the node has carried out the request. Some proxies say 503 then.

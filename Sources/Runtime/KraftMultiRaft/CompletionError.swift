@@ -8,6 +8,10 @@ extension KraftError {
         let reason = hindrance.map { ": \($0)" } ?? ""
         switch outcome {
         case .done: return nil
+        case .refused(.diskFull, let node) where !node.isNone:
+            self.init(
+                .full, "the memory of node \(node) is full: delete data, or raise its limit",
+                group: group)
         case .refused(let refusal, let leader):
             self.init(
                 refusal.code, refusal.message + reason, group: group,

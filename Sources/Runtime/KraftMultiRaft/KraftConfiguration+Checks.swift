@@ -26,6 +26,9 @@ extension KraftConfiguration {
                 "clientAdvertise: \(clientAdvertise) is not host:port")
         }
         try check(requestTimeout > .zero, "requestTimeout: must be above zero")
+        try check(
+            maxMemoryBytes ?? .max >= KraftConfiguration.memoryMinimumBytes,
+            "maxMemoryBytes: must be at least 64 MiB")
         try check(submissionLimit > 0, "submissionLimit: must be above zero")
         try check(
             submissionSizeLimitBytes >= limits.commandSizeBytes,

@@ -72,6 +72,11 @@ public struct KraftConfiguration: Sendable {
     /// How fast this node writes snapshots of its own state, in bytes per second for all of them
     /// together. Limited because the log needs the disk too. Nil means as fast as the disk allows.
     public var snapshotWriteBytesPerSecond: Int? = 64 << 20
+    /// How much memory the process may use, at least 64 MiB. Near it, commands that add data to a group on this node
+    /// fail with `full`: see `StateMachine.addsData`. Nil, the default, means no limit.
+    public var maxMemoryBytes: Int?
+    /// Whether the key-value store may evict keys instead.
+    package var evicts = false
     /// The timeout of requests that name none. Above zero.
     public var requestTimeout: Duration = .seconds(5)
     /// How many requests of this process, and how many bytes, may wait for the loop. Further ones

@@ -73,6 +73,7 @@ extension NodeRuntime {
                 peers: driver.engine.peerStatus(now: driver.now),
                 groups: driver.groupStatuses, metrics: driver.engine.nodeMetrics,
                 log: driver.engine.logStatus, disk: driver.engine.diskCondition,
+                memory: driver.memoryStatus,
                 format: driver.engine.format, lagging: driver.engine.nodes(lagging: .newest),
                 info: driver.engine.info)
         }

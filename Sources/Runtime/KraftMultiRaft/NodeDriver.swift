@@ -47,6 +47,8 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// The refusals that were logged in the second before `until`.
     var refusalsLogged: (reasons: Set<String>, until: Instant) = ([], .zero)
     var caches: CacheKeeper?
+    var memory: MemoryWatch?
+    @exclusivity(unchecked) var memoryLooks = MemoryLooks()
     var isFenced = false
     var shutdown = Shutdown.none
     var whenDown: @Sendable () -> Void = {}
@@ -136,6 +138,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         guard shutdown != .done else { return }
         takeSubmissions()
         reportWallClock()
+        watchMemory()
         snapshots.wake()
         var rounds = 0
         repeat {
@@ -204,7 +207,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     }
 
     private func armTimer() {
-        var due = min(engine.nextWakeUp, meter.due)
+        var due = min(engine.nextWakeUp, meter.due, memoryLooks.wakeUp)
         if let deadline = shutdown.deadline { due = min(due, deadline) }
         if let wakeUp = snapshots.nextWakeUp { due = min(due, Instant(nanoseconds: wakeUp)) }
         if let wakeUp = files.nextWakeUp { due = min(due, Instant(nanoseconds: wakeUp)) }

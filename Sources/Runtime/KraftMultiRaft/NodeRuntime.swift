@@ -36,7 +36,7 @@ final class NodeRuntime: Sendable {
     /// Starts a loop and the adapter on it.
     static func start(
         _ configuration: KraftConfiguration, adapter: String?,
-        place: (GroupPlaces, Int)?, hub: EventHub, keyspaces: Keyspaces,
+        place: (GroupPlaces, Int)?, hub: EventHub, keyspaces: Keyspaces, memory: MemoryWatch?,
         whenFenced: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> NodeRuntime {
         let loop: EventLoop
@@ -52,7 +52,7 @@ final class NodeRuntime: Sendable {
                     returning: Result { () throws(KraftError) in
                         try NodeRuntime.boot(
                             configuration, adapter: adapter, place: place, loop: loop, hub: hub,
-                            keyspaces: keyspaces, whenFenced: whenFenced)
+                            keyspaces: keyspaces, memory: memory, whenFenced: whenFenced)
                     })
             }
         }
@@ -67,7 +67,7 @@ final class NodeRuntime: Sendable {
     /// yet.
     private static func boot(
         _ configuration: KraftConfiguration, adapter: String?, place: (GroupPlaces, Int)?,
-        loop: EventLoop, hub: EventHub, keyspaces: Keyspaces,
+        loop: EventLoop, hub: EventHub, keyspaces: Keyspaces, memory: MemoryWatch?,
         whenFenced: @escaping @Sendable () -> Void
     ) throws(KraftError) -> NodeRuntime {
         var logger = configuration.logger
@@ -107,6 +107,7 @@ final class NodeRuntime: Sendable {
                 bytesPerSecond: configuration.snapshotWriteBytesPerSecond),
             traps: traps, queue: queue, hub: hub, adapter: adapter, place: place, logger: logger,
             node: configuration.node, machines: configuration.machines, whenFenced: whenFenced)
+        driver.memory = memory
         driver.claimRecovered()
         let address = try transport.start(
             listen: configuration.listen, loop: loop, delegate: driver)

@@ -34,6 +34,8 @@ public struct NodeStatus: Sendable {
     public var log = LogStatus()
     /// The worst condition of all logs.
     public var disk = DiskCondition.sound
+    /// Nil if the node has no memory limit.
+    public var memory: MemoryStatus? = nil
     /// The format that the cluster uses, as far as this node knows. It rises by itself when all nodes
     /// have been upgraded.
     public var format = FormatVersion.oldest

@@ -13,6 +13,7 @@ public enum Cryptography {
     /// Looked up once, which saves half of the time of each hash. Unsafe, but never changed.
     nonisolated(unsafe) private static let sha256 = made(EVP_MD_fetch(nil, "SHA256", nil))
     nonisolated(unsafe) private static let md5 = EVP_MD_fetch(nil, "MD5", "-fips")
+    nonisolated(unsafe) private static let sha1 = made(EVP_MD_fetch(nil, "SHA1", nil))
 
     /// SHA-256.
     public static func hash(_ bytes: [UInt8]) -> [UInt8] {
@@ -28,6 +29,15 @@ public enum Cryptography {
         var sum = [UInt8](repeating: 0, count: 16)
         guard let md5, EVP_Digest(bytes, bytes.count, &sum, nil, md5, nil) == 1 else { return [] }
         return sum
+    }
+
+    /// SHA-1, by which Redis' clients name their scripts.
+    package static func scriptHash(_ bytes: [UInt8]) -> [UInt8] {
+        var hash = [UInt8](repeating: 0, count: 20)
+        guard EVP_Digest(bytes, bytes.count, &hash, nil, sha1, nil) == 1 else {
+            preconditionFailure("no hash: \(lastOpenSSLError())")
+        }
+        return hash
     }
 
     /// HMAC with SHA-256.

@@ -42,7 +42,7 @@ public struct ServiceMetric: Sendable {
     /// A counter's ends in `_total`.
     public var name: String
     public var help: String
-    /// The name of the label that tells the things apart.
+    /// The name of the label that tells the things apart. Empty if there is only one number.
     public var label: String
     public var values: [(key: String, value: Double)]
 

@@ -98,7 +98,8 @@ public struct Completion {
         case nodeStopped = 8
         /// A transfer's target isn't a voter, or the transfer timed out.
         case transferFailed = 9
-        /// The leader's disk is full and no other replica can lead, so the group is read-only.
+        /// The leader's disk is full and no other replica can lead, so the group is read-only. If a node comes
+        /// with it in place of the leader, that node's memory is full, and the command would add data.
         case diskFull = 10
         /// Nodes disagree about how the cluster or this group was founded. See `Engine+Founding`.
         case divided = 11

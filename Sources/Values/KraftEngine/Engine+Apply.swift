@@ -18,6 +18,7 @@ extension Engine {
                 !groups[slot].isWitness, !groups[slot].isRestoring, !isFenced,
                 !groups[slot].isDamaged
             else { continue }
+            if memory.isCrowded, waitsForCapture(slot) { continue }
             if let work = prepareApply(slot) { return work }
         }
         return nil

@@ -109,7 +109,7 @@ extension Engine {
                 queuedBytes: peer.link.queuedBytes, hasLeft: member.hasLeft,
                 groupsLed: peer.report.groupsLed, groups: peer.report.groups,
                 info: peer.report.info, stranger: isRefused ? peer.report.stranger : nil,
-                newestFormat: peer.report.newestFormat)
+                newestFormat: peer.report.newestFormat, memory: peer.report.memory)
         }
     }
 

@@ -37,6 +37,9 @@ public struct Engine: ~Copyable {
     // The log.
     var log: SharedLog
     var disk: DiskHealth
+    var memory = MemoryLevel()
+    /// Whether the memory of this node or a peer may be short. Asked for each proposal.
+    package internal(set) var isMemoryShort = false
     var durability = DurabilityQueue()
     var declined = DeclinedAppends()
     var reclaim: Reclaim

@@ -123,6 +123,9 @@ public struct EngineConfiguration: Sendable {
         /// A snapshot is due after this many entries, or bytes of entries, since the last one.
         public var entryLimit = 100_000
         public var sizeLimitBytes = 64 << 20
+        /// From this many bytes on, it is due as soon as the entries are larger than the last snapshot. Then a restart
+        /// never replays much more than it restores.
+        package var sizeFloorBytes = Int.max
         /// A snapshot is also due after this time, if there are new entries. Zero: no time limit.
         public var interval = Nanoseconds.zero
         /// What stays in the log before a snapshot, for followers that are slightly behind.

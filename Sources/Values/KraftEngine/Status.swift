@@ -168,6 +168,7 @@ public struct PeerStatus: Sendable {
     /// The newest format that its program reads; nil if it hasn't been connected since this node
     /// started.
     public var newestFormat: FormatVersion? = nil
+    package var memory = MemoryLevel()
 }
 
 /// A node that claims to be another one.

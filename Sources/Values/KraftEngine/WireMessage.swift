@@ -18,6 +18,7 @@ enum NodeMessage {
         var time = GroupTime.zero
         /// The sender's disk is full, slow or hanging: others should lead.
         var isBurdened: Bool
+        var memory = MemoryLevel()
         static let size = 1 + 45
     }
 
@@ -442,10 +443,10 @@ enum WireMessage {
                 leaseMilliseconds: try reader.read(),
                 wallClock: GroupTime(milliseconds: try reader.readNumber()),
                 time: GroupTime(milliseconds: try reader.readNumber()), isBurdened: false)
-            let flags = try reader.readFlags(known: 1)
+            let flags = try reader.read(UInt8.self)
             // No node promises more: see `EngineConfiguration.validate`.
             guard beat.leaseMilliseconds <= 60_000 else { throw ByteReader.Malformed() }
-            beat.isBurdened = flags == 1
+            (beat.isBurdened, beat.memory) = (flags & 1 == 1, MemoryLevel(code: flags >> 1))
             return .beat(beat)
         case .proposal: return try readProposal(from: &reader)
         case .outcome:

@@ -40,6 +40,7 @@ enum HTTPStatus {
         case 501: "Not Implemented"
         case 503: "Service Unavailable"
         case 504: "Gateway Timeout"
+        case 507: "Insufficient Storage"
         default: ""
         }
     }

@@ -36,6 +36,11 @@ public struct StateSize: Hashable, Sendable {
     public var keyCount: Int
     /// The total size of all keys and values. It may be an estimate.
     public var byteCount: Int
+    /// How much memory the state takes, if the machine knows that.
+    package var knownMemoryBytes: Int?
+
+    /// With what a hash table and the allocator usually add.
+    package var memoryBytes: Int { knownMemoryBytes ?? byteCount + byteCount / 4 + 100 * keyCount }
 
     public init(keyCount: Int, byteCount: Int) {
         (self.keyCount, self.byteCount) = (keyCount, byteCount)

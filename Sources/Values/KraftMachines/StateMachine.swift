@@ -43,6 +43,15 @@ public protocol StateMachine: RequestTypes {
     /// and refuses it otherwise. The default tries it.
     static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool
 
+    /// Whether a command may make the state larger. True by default.
+    ///
+    /// Such commands are refused with `full` while a node that holds the group is at its memory limit. Return false for
+    /// deletions, and for all that must go on so that the state can shrink.
+    static func addsData(_ command: Command) -> Bool
+
+    /// The same for the bytes of a command that `canDecode` accepts. The default decodes them.
+    static func addsData(encoded command: UnsafeRawBufferPointer) -> Bool
+
     /// Carries out a run of committed commands. Must append one reply for each, in order. At a
     /// command that can't be decoded, it must call `replies.stop()` and return.
     ///
@@ -117,6 +126,13 @@ extension StateMachine {
         var reader = ByteReader(command)
         do { _ = try Command(from: &reader) } catch { return false }
         return reader.remaining == 0
+    }
+
+    public static func addsData(_ command: Command) -> Bool { true }
+
+    public static func addsData(encoded command: UnsafeRawBufferPointer) -> Bool {
+        var reader = ByteReader(command)
+        return (try? Command(from: &reader)).map { addsData($0) } ?? true
     }
 
     public var nextDeadline: GroupTime? { nil }

@@ -369,6 +369,7 @@ extension TransactionCommand {
         switch self {
         case .atomic: "atomic"
         case .prepare: "prepare"
+        case .enlist: "enlist"
         case .decide: "decide"
         case .conclude: "conclude"
         case .refuse: "refuse"

@@ -46,6 +46,15 @@ package protocol CallNetwork: AnyObject, Sendable {
 
     /// Roughly what the group's clock shows; zero if that isn't known here.
     func time(of group: GroupContact) -> GroupTime
+
+    /// Whether a command that finds the memory full may soon find room.
+    var evicts: Bool { get }
+
+    /// Whether this node or another one has so little memory left that groups may have to evict keys.
+    var isMemoryShort: Bool { get }
+
+    /// How many thousandths of its keys a group should evict now; 0 unless it is led here.
+    func evictionPerMille(of group: GroupContact) -> Int
 }
 
 /// What a node has of a group.
@@ -71,4 +80,7 @@ extension CallNetwork {
     package func claims(in table: KeyspaceTable) -> [Claim] { [] }
     package func sessionStart(in group: GroupContact) -> SessionStart { .unknown }
     package func time(of group: GroupContact) -> GroupTime { .zero }
+    package var evicts: Bool { false }
+    package var isMemoryShort: Bool { false }
+    package func evictionPerMille(of group: GroupContact) -> Int { 0 }
 }

@@ -66,6 +66,7 @@ extension Caller {
             return attempt(call)
         case .sessionExpired where wasPooled: return pause(call, or: failure)
         case .unavailable, .overloaded: if call.isPatient { return pause(call, or: error) }
+        case .full: if network.evicts { return pause(call, or: error) }
         default: break
         }
         giveUp(call, error)

@@ -39,6 +39,16 @@ public final class LoopKeyspace: Sendable {
         return replica == .leader || replica == .follower
     }
 
+    /// The groups that this node leads and that should evict keys now, each with how many thousandths of them.
+    package var evictions: [(route: Route, perMille: Int)] {
+        guard caller.network.isMemoryShort else { return [] }
+        let lane = caller.lane(of: table)
+        return router.owners.compactMap { owner in
+            let share = caller.network.evictionPerMille(of: lane.contact(owner.group))
+            return share > 0 ? (Route(group: owner.group, epoch: owner.epoch), share) : nil
+        }
+    }
+
     // MARK: Calls that follow their key
 
     /// Replicates an encoded command in the group that owns the key.

@@ -23,7 +23,7 @@ package struct SessionRetries {
         // Only the group's log refuses a route. It has looked the command up in its session first, and epochs
         // only rise, so this holds for all attempts. Any other refusal may be one node's opinion.
         case .staleRoute: throw error
-        case .outcomeUnknown, .unavailable, .overloaded: break
+        case .outcomeUnknown, .unavailable, .overloaded, .full: break
         default: throw unknown(error)
         }
         guard rest > nextPause else { throw unknown(error) }

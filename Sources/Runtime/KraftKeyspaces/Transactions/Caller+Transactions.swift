@@ -23,12 +23,15 @@ extension Caller {
         guard transactions.count < Caller.runningLimit else {
             return KraftError(.overloaded, "too many transactions are under way here")
         }
-        guard transaction.conditions.count + transaction.steps.count <= Transaction.partLimit else {
-            return KraftError(.tooLarge, "a transaction has at most \(Transaction.partLimit) parts")
+        let (partLimit, sizeLimit) =
+            transaction.allowsBulk
+            ? (Transaction.bulkPartLimit, Transaction.bulkSizeLimitBytes)
+            : (Transaction.partLimit, Transaction.sizeLimitBytes)
+        guard transaction.partCount <= partLimit else {
+            return KraftError(.tooLarge, "a transaction has at most \(partLimit) parts")
         }
-        guard transaction.sizeBytes <= Transaction.sizeLimitBytes else {
-            return KraftError(
-                .tooLarge, "a transaction has at most \(Transaction.sizeLimitBytes) bytes")
+        guard transaction.sizeBytes <= sizeLimit else {
+            return KraftError(.tooLarge, "a transaction has at most \(sizeLimit) bytes")
         }
         let isQualified =
             transaction.conditions.contains(where: \.key.isQualified)

@@ -84,7 +84,7 @@ extension TransactionCommand {
         }
         func renamed(_ share: Transaction) -> Transaction {
             var result = Transaction()
-            result.needsReplies = share.needsReplies
+            (result.needsReplies, result.allowsBulk) = (share.needsReplies, share.allowsBulk)
             for each in share.conditions { result.require(rename(each.key), version: each.version) }
             for step in share.steps { result.add(step.command, on: rename(step.key)) }
             return result
@@ -96,6 +96,7 @@ extension TransactionCommand {
             .decide(renamed(head), others: others.map(rename), renamed(share))
         case .conclude(let head, let keys, let reply):
             .conclude(renamed(head), locked: keys.map(rename), reply)
+        case .enlist(let head, let keys): .enlist(renamed(head), keys.map(rename))
         case .refuse(let head): .refuse(renamed(head))
         case .finish(let id, let isCommitted, let keys):
             .finish(id, isCommitted: isCommitted, keys.map(rename))

@@ -104,7 +104,7 @@ final class TransactionRun {
         let rest = deadline - caller.network.now
         return switch command {
         case .atomic, .refuse: rest
-        case .prepare, .decide, .conclude: min(rest, TransactionRun.voteTimeout)
+        case .prepare, .enlist, .decide, .conclude: min(rest, TransactionRun.voteTimeout)
         case .finish, .settle, .seal: Caller.endTimeout
         }
     }

@@ -40,12 +40,12 @@ final class RunningNode: Sendable {
     ) async throws(KraftError) -> RunningNode {
         try configuration.refuseForgottenAdapters()
         try configuration.refuseEmptiedAdapters()
-        let parts = configuration.parts
+        let parts = configuration.fittedToMemory.parts
         let places = parts.count > 1 ? GroupPlaces(parts.map(\.adapter)) : nil
         // Must come before the first work on any loop. `FileSnapshots` leaves one of four threads
         // to its own loop's log, but doesn't know about other loops.
         if places != nil { EventLoop.wantPool(threadCount: 4 * parts.count) }
-        let fence = Fence()
+        let (fence, memory) = (Fence(), MemoryWatch(configuration))
         var runtimes: [NodeRuntime] = []
         do throws(KraftError) {
             // One after the other: most of the time goes into reading the same disk.
@@ -54,7 +54,7 @@ final class RunningNode: Sendable {
                     try await NodeRuntime.start(
                         part.configuration, adapter: part.adapter,
                         place: places.map { ($0, place) }, hub: hub, keyspaces: keyspaces,
-                        whenFenced: fence.raise))
+                        memory: memory, whenFenced: fence.raise))
             }
             try configuration.markAdapters()
         } catch {

@@ -43,6 +43,8 @@ public struct ClusterHealth: Hashable, Sendable {
         case .slow: worsen(to: .degraded, "this node's disk is slow; others lead where they can")
         case .stalled: worsen(to: .degraded, "this node's disk hangs; it leads nothing")
         }
+        if let memory = status.memory { judge(memory.level, of: "this node") }
+        for peer in status.peers where peer.isAlive { judge(peer.memory, of: "node \(peer.node)") }
         if let conflict = status.foundingConflict {
             worsen(to: conflict.isOutvoted ? .critical : .degraded, "conflict: \(conflict)")
         }
@@ -62,6 +64,17 @@ public struct ClusterHealth: Hashable, Sendable {
         }
         if let warning = certificate?.warning(atUnixSeconds: Int(unixMilliseconds / 1_000)) {
             worsen(to: warning.isUrgent ? .degraded : .healthy, warning.text)
+        }
+    }
+
+    /// A cache is meant to be nearly full.
+    private mutating func judge(_ level: MemoryLevel, of node: String) {
+        if level.isFull {
+            worsen(to: .degraded, "the memory of \(node) is full; writes that add data are refused")
+        } else if level.percent >= MemoryLevel.tightPercent, !level.evicts {
+            worsen(
+                to: .degraded,
+                "the memory of \(node) is \(level.percent) % full; delete data or add nodes")
         }
     }
 

@@ -41,8 +41,9 @@ struct DirectoryRound {
         var node = Conductor.Observation(
             node: status.node, address: kraft.address ?? "",
             datacenter: kraft.configuration.datacenter, format: status.format,
-            hasRoom: status.disk == .sound && !status.isFenced, peers: status.peers,
-            groups: status.groups)
+            hasRoom: status.disk == .sound && !status.isFenced,
+            peers: status.peers, groups: status.groups)
+        node.spareMemoryBytes = status.memory?.spareBytes
         for (id, info) in status.peers.map({ ($0.node, $0.info) }) + [(status.node, status.info)] {
             let datacenter = info.part("datacenter")
             node.contacts[id] = .init(

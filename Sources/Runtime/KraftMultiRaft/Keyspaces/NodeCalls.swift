@@ -5,6 +5,7 @@ import KraftLoop
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class NodeCalls: CallNetwork, @unchecked Sendable {
     let requestTimeout: Duration
+    let evicts: Bool
     let service: GroupService
     let port: KeyspacePort
     let driver: NodeDriver
@@ -12,7 +13,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
 
     init(_ driver: NodeDriver, _ configuration: KraftConfiguration, _ keyspaces: Keyspaces) {
         (self.driver, self.keyspaces) = (driver, keyspaces)
-        requestTimeout = configuration.requestTimeout
+        (requestTimeout, evicts) = (configuration.requestTimeout, configuration.evicts)
         // The port comes first, because the service ends the pauses that the port's last answers begin.
         port = KeyspacePort(driver, node: configuration.node, keyspaces)
         service = GroupService(driver, node: configuration.node, keyspaces)
@@ -61,6 +62,13 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
         if let birth = driver.engine.sessionBirth(now: driver.now) { return .brief(birth: birth) }
         return service.host(of: group)?.isAdopted == true && driver.speaksEarlierCalls
             ? .impossible : .opened
+    }
+
+    var isMemoryShort: Bool { driver.engine.isMemoryShort }
+
+    func evictionPerMille(of group: GroupContact) -> Int {
+        guard replica(of: group) == .leader else { return 0 }
+        return driver.engine.evictionPerMille(of: GroupSlot(rawValue: group.slot))
     }
 
     func time(of group: GroupContact) -> GroupTime {

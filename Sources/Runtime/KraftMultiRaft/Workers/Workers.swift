@@ -5,14 +5,17 @@ import Synchronization
 
 /// Threads for the long work of state machines, shared by all nodes of the process. They are not those of the log or
 /// of Swift's tasks, so neither waits for them.
-final class Workers: Sendable {
-    typealias Job = @Sendable () -> Void
+package final class Workers: Sendable {
+    package typealias Job = @Sendable () -> Void
 
     private static let coreCount = ProcessInfo.processInfo.activeProcessorCount
     /// One core is left to the loop.
     static let queries = Workers(width: max(1, coreCount - 1), waitingLimit: 256)
     /// Each replica has one job at most.
     static let caches = Workers(width: max(1, coreCount / 2), waitingLimit: .max)
+    static let memory = Workers(width: 1, waitingLimit: .max)
+    /// Two, so that one script that runs into its time limit doesn't hold up all others.
+    package static let scripts = Workers(width: max(2, coreCount / 2), waitingLimit: 4_096)
 
     private let width: Int
     private let waitingLimit: Int
@@ -21,7 +24,7 @@ final class Workers: Sendable {
     init(width: Int, waitingLimit: Int) { (self.width, self.waitingLimit) = (width, waitingLimit) }
 
     /// Jobs begin in their order. False if too many wait.
-    func run(_ job: @escaping Job) -> Bool {
+    package func run(_ job: @escaping Job) -> Bool {
         let (isTaken, needsThread) = state.withLock { state in
             guard state.waiting.count < waitingLimit else { return (false, false) }
             state.waiting.append(job)

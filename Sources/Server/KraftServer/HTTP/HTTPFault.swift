@@ -104,6 +104,7 @@ public struct HTTPFault: Error, Equatable {
         case .overloaded: (429, code.rawValue)
         case .notImplemented: (501, code.rawValue)
         case .outcomeUnknown: (504, code.rawValue)
+        case .full: (507, code.rawValue)
         default: (503, KraftError.Code.unavailable.rawValue)
         }
     }

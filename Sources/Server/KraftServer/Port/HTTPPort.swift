@@ -36,7 +36,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     private var fields: AnswerFields
     private(set) var hasEnded = false
 
-    var budget = BodyBudget(limitBytes: KraftServer.bodyBudgetBytes)
+    var budget: BodyBudget
     private(set) var isStopping = false
     let peers: PeerRequests
 
@@ -47,6 +47,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     ) throws(LoopError) {
         (self.driver, loop, self.whenEnded) = (driver, driver.loop, whenEnded)
         (dispatcher, table, book) = (server.dispatcher, server.dispatcher.table, server.book)
+        budget = BodyBudget(limitBytes: driver.bufferLimit(upTo: KraftServer.bodyBudgetBytes))
         fields = AnswerFields(node: server.kraft.node)
         (doorkeeper, browsers) = (Doorkeeper(server.kraft), server.browsers)
         (peers, delays) = (PeerRequests(driver), Delays(loop))

@@ -72,6 +72,11 @@ public final class ServicePort {
     /// Whether clients wait because the port has ``KraftServer/connectionLimit`` connections.
     public var hasWaiting: Bool { listener?.hasWaiting == true }
 
+    /// Nil if the node has no memory limit.
+    public var memory: MemoryStatus? { driver.memoryStatus }
+    /// How much the handler should keep of all clients' requests, and again of their answers.
+    public var bufferLimitBytes: Int { driver.bufferLimit(upTo: KraftServer.bodyBudgetBytes) }
+
     /// Calls `then` once, and never before this call returns.
     public func after(milliseconds: UInt64, then: @escaping () -> Void) {
         delays.add(milliseconds, then: then)

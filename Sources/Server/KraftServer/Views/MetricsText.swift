@@ -37,7 +37,8 @@ struct MetricsText {
             let escaped = key.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing(
                 "\n", with: "\\n")
             let number = Int64(exactly: value).map { "\($0)" } ?? "\(value)"
-            text += "\(metric.name){\(metric.label)=\"\(escaped)\"} \(number)\n"
+            let label = metric.label.isEmpty ? "" : "{\(metric.label)=\"\(escaped)\"}"
+            text += "\(metric.name)\(label) \(number)\n"
         }
     }
 
@@ -72,6 +73,17 @@ struct MetricsText {
             gauge(
                 "kraft_disk_\(name)", "1 when the disk is \(name), and others should lead.",
                 status.disk == condition ? 1 : 0)
+        }
+        if let memory = status.memory {
+            gauge("kraft_memory_limit_bytes", "The node's memory limit.", memory.limitBytes)
+            gauge("kraft_memory_resident_bytes", "What the process has.", memory.residentBytes)
+            gauge("kraft_memory_data_bytes", "What the state machines take.", memory.dataBytes)
+            gauge(
+                "kraft_memory_data_limit_bytes", "What the state machines may take.",
+                memory.dataLimitBytes)
+            gauge(
+                "kraft_memory_full", "1 while writes that add data are refused.",
+                memory.isFull ? 1 : 0)
         }
         let node = status.metrics
         counter("kraft_frames_sent_total", "Frames sent to peers.", node.framesSent)

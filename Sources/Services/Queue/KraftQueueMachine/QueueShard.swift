@@ -58,6 +58,15 @@ public struct QueueShard: KeyedStateMachine, Sendable {
 
     // MARK: Commands
 
+    /// Workers go on while the memory is full.
+    public static func addsData(_ command: QueueCommand) -> Bool {
+        switch command.action {
+        case .enqueue, .arrive: true
+        case .configure(_, let version): version == 0
+        case .lease, .settle, .purge, .delete, .redrive, .depart, .stay: false
+        }
+    }
+
     public mutating func apply(_ command: QueueCommand, at context: ApplyContext) -> QueueReply {
         let (name, now) = (command.queue, context.time.milliseconds)
         var reply: QueueReply?

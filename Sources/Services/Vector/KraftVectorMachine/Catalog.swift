@@ -38,6 +38,10 @@ package struct Catalog: RecordStateMachine {
 
     package var records = Records<State>()
 
+    package static func addsData(_ command: Command) -> Bool {
+        if case .delete = command { false } else { true }
+    }
+
     package init() {}
 
     package var state: State { records[Catalog.key] ?? State() }

@@ -23,6 +23,8 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine {
     package static func key(of command: PointCommand) -> [UInt8] { command.key }
     package static func key(of query: ShardQuery) -> [UInt8]? { nil }
 
+    package static func addsData(_ command: PointCommand) -> Bool { command.action != .delete }
+
     /// False if the point doesn't have the expected payload.
     package mutating func apply(_ command: PointCommand, at context: ApplyContext) -> Bool {
         if let expected = command.expectedPayload, records[command.key]?.payloadHash != expected {

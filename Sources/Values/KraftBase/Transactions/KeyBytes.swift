@@ -15,6 +15,12 @@ public struct KeyBytes: Hashable, Sendable {
 
     public init?(_ string: String) { self.init(string.utf8) }
 
+    /// An array would hash each byte by itself.
+    public func hash(into hasher: inout Hasher) {
+        hasher.combine(bytes.count)
+        bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
+    }
+
     /// Like the first one, but fast without specialization.
     package init?(copying bytes: UnsafeRawBufferPointer) {
         guard (1...KeyBytes.sizeLimitBytes).contains(bytes.count) else { return nil }

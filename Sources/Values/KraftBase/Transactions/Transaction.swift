@@ -38,6 +38,14 @@ public struct Transaction: Hashable, Sendable {
     /// reads. Without this, the reply is left out, although the step takes effect. Earlier versions can't
     /// read such commands.
     package var needsReplies = false
+    /// It may exceed `partLimit` and `sizeLimitBytes`, up to the limits below, and then reaches its groups in pieces.
+    /// Values that it only replaces don't count for `valueLimitBytes`. Not in a session, and from format 4 on.
+    package var allowsBulk = false
+
+    /// Keys may be used several times, as by a write and its expiry.
+    package static let bulkKeyLimit = 65_536
+    package static let bulkPartLimit = 4 * bulkKeyLimit
+    package static let bulkSizeLimitBytes = 96 << 20
 
     public init() {}
 
@@ -80,6 +88,8 @@ public struct Transaction: Hashable, Sendable {
 }
 
 extension Transaction {
+    package var partCount: Int { conditions.count + steps.count }
+
     /// All keys, ascending, each once.
     package var keys: [KeyBytes] { Transaction.distinct(conditions.map(\.key) + steps.map(\.key)) }
 

@@ -35,10 +35,6 @@ package struct TransactionCleaner: Hashable, Sendable {
     private var open = 0
     private var isClean = true
 
-    /// The limit of the keys in one command. An attempt may have more in a group that others were merged
-    /// into.
-    private static let pieceSizeBytes = 256 << 10
-
     package init(_ leftover: TransactionLeftover) {
         switch leftover {
         case .locks(let head, let keys): (self.head, self.keys, isOfLocks) = (head, keys, true)
@@ -82,6 +78,8 @@ package struct TransactionCleaner: Hashable, Sendable {
     private mutating func finish(isCommitted: Bool, _ router: some KeyOwners) -> [Order] {
         stage = .finishing(isCommitted: isCommitted)
         var orders: [Order] = []
+        // An attempt may have more keys than fit into a command.
+        let pieces = Transaction.lists(of: keys)
         for route in router.routes(of: keys) {
             for piece in pieces {
                 orders.append((route, .finish(head.id, isCommitted: isCommitted, piece)))
@@ -89,20 +87,6 @@ package struct TransactionCleaner: Hashable, Sendable {
         }
         open = orders.count
         return orders
-    }
-
-    private var pieces: [[KeyBytes]] {
-        var pieces: [[KeyBytes]] = []
-        var room = 0
-        for key in keys {
-            if key.bytes.count > room {
-                pieces.append([])
-                room = TransactionCleaner.pieceSizeBytes
-            }
-            pieces[pieces.count - 1].append(key)
-            room -= key.bytes.count
-        }
-        return pieces
     }
 }
 

@@ -16,6 +16,10 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
         (a.process, a.number) < (b.process, b.number)
     }
 
+    /// The attempt reaches its groups in many pieces, so it takes longer and locks more keys than others may.
+    package var isBulk: Bool { number >> 32 == UInt32.max }
+    var bulk: TransactionID { TransactionID(process: process, number: number | 0xFFFF_FFFF << 32) }
+
     /// 32 hex digits.
     package var description: String {
         [process, number].map { number in
@@ -45,6 +49,8 @@ package enum TransactionCommand: Hashable, Sendable {
     /// This group's share. Its keys are locked until `finish`. Must be sent at most once, or a late copy
     /// could lock them again.
     case prepare(TransactionHead, Transaction)
+    /// To home, before `decide`: some of its `others`, if they don't fit into one command. Since format 4.
+    case enlist(TransactionHead, [KeyBytes])
     /// To home, when all others have voted yes: commits the attempt, and carries out home's share. Must be
     /// sent at most once.
     ///
@@ -71,15 +77,20 @@ package enum TransactionCommand: Hashable, Sendable {
     package var share: Transaction? {
         switch self {
         case .atomic(let share), .prepare(_, let share), .decide(_, _, let share): share
-        case .conclude, .refuse, .finish, .settle, .seal: nil
+        case .enlist, .conclude, .refuse, .finish, .settle, .seal: nil
         }
+    }
+
+    /// Whether one of its steps may make the state larger. What is prepared must be able to end.
+    package func addsData(_ isAdding: (UnsafeRawBufferPointer) -> Bool) -> Bool {
+        share?.steps.contains { $0.command.withUnsafeBytes(isAdding) } ?? false
     }
 
     /// Whether home remembers the reply if the transaction belongs to a session.
     package var endsTransaction: Bool {
         switch self {
         case .atomic, .conclude: true
-        case .prepare, .decide, .refuse, .finish, .settle, .seal: false
+        case .prepare, .enlist, .decide, .refuse, .finish, .settle, .seal: false
         }
     }
 }
@@ -118,7 +129,7 @@ extension TransactionCommand {
         switch self {
         case .atomic(let share), .prepare(_, let share): share.keys
         case .decide(let head, _, let share): share.keys + [head.home]
-        case .conclude(let head, _, _), .refuse(let head): [head.home]
+        case .enlist(let head, _), .conclude(let head, _, _), .refuse(let head): [head.home]
         case .finish, .settle, .seal: []
         }
     }
@@ -133,6 +144,7 @@ extension TransactionCommand {
             .decide(bounded(head), others: others, share)
         case .conclude(let head, let keys, let reply):
             .conclude(bounded(head), locked: keys, reply)
+        case .enlist(let head, let keys): .enlist(bounded(head), keys)
         case .refuse(let head): .refuse(bounded(head))
         case .atomic, .prepare, .finish, .settle, .seal: self
         }
@@ -152,14 +164,15 @@ extension TransactionCommand {
 //     22  settle   1 if over (1 byte), ids
 //     23  conclude head, locked keys, reply
 //     24  seal     nothing; only in keyspaces that can be deleted
+//     25  enlist   head, keys
 //
 // A transaction is a list of conditions (key, version: 8 bytes), then a list of steps (key, command: a blob).
-// The highest bit of the steps' count says `needsReplies`.
+// The highest bit of the steps' count says `needsReplies`, and that of the conditions' count `allowsBulk`.
 
 extension TransactionCommand: BinaryCodable {
     private enum Mark: UInt8 {
         case atomic = 17
-        case prepare, decide, refuse, finish, settle, conclude, seal
+        case prepare, decide, refuse, finish, settle, conclude, seal, enlist
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -195,6 +208,10 @@ extension TransactionCommand: BinaryCodable {
             writer.write(keys)
             reply.encode(into: &writer)
         case .seal: writer.write(Mark.seal.rawValue)
+        case .enlist(let head, let keys):
+            writer.write(Mark.enlist.rawValue)
+            writer.write(head)
+            writer.write(keys)
         }
     }
 
@@ -224,6 +241,7 @@ extension TransactionCommand: BinaryCodable {
             let keys = try reader.readKeys()
             self = .conclude(head, locked: keys, try TransactionReply(from: &reader))
         case .seal: self = .seal
+        case .enlist: self = .enlist(try reader.readHead(), try reader.readKeys())
         }
     }
 
@@ -322,7 +340,7 @@ extension ByteWriter {
     }
 
     fileprivate mutating func write(_ transaction: Transaction) {
-        write(UInt16(transaction.conditions.count))
+        write(UInt16(transaction.conditions.count) | (transaction.allowsBulk ? 0x8000 : 0))
         for condition in transaction.conditions {
             write(condition.key)
             write(condition.version.rawValue)
@@ -368,7 +386,9 @@ extension ByteReader {
 
     fileprivate mutating func readTransaction() throws(Malformed) -> Transaction {
         var transaction = Transaction()
-        for _ in 0..<(try read(UInt16.self)) {
+        let conditionCount = try read(UInt16.self)
+        transaction.allowsBulk = conditionCount & 0x8000 != 0
+        for _ in 0..<(conditionCount & 0x7FFF) {
             let key = try readKey()
             transaction.conditions.append(.init(key: key, version: LogIndex(try read())))
         }
@@ -378,7 +398,7 @@ extension ByteReader {
             let key = try readKey()
             transaction.add(Array(try readBlob()), on: key)
         }
-        guard transaction.conditions.count + transaction.steps.count <= Transaction.partLimit
+        guard transaction.allowsBulk || transaction.partCount <= Transaction.partLimit
         else { throw .init() }
         return transaction
     }

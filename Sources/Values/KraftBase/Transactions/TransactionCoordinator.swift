@@ -54,23 +54,14 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case over
     }
 
-    /// A group's share in the current attempt.
-    private struct Part: Hashable {
-        var route: Route
-        /// Places in the transaction.
-        var conditions: [Int] = []
-        var steps: [Int] = []
-        /// Nil until it has voted yes.
-        var replies: [[UInt8]]?
-        /// It may have locked its keys.
-        var isLocked = false
-    }
-
     private let transaction: Transaction
     private let isInSession: Bool
+    private let isBulk: Bool
+    /// The key whose group decides.
+    package let home: KeyBytes?
     private var stage = Stage.idle
     /// The first one is home.
-    private var parts: [Part] = []
+    private var parts: [TransactionPiece] = []
     private var head: TransactionHead?
     /// Some group can't do its share.
     private var isDoomed = false
@@ -85,6 +76,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private var trouble: KraftError?
     /// The commands that haven't been answered.
     private var open = 0
+    /// The parts for which they haven't been sent, the next one last.
+    private var held: [Int] = []
     /// Whether home may forget the attempt.
     private var isClean = true
     /// What the clock of home, or of another group, has shown if it refused an attempt as too late.
@@ -92,6 +85,12 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     /// How long an attempt can be committed, on home's clock. Usually it takes milliseconds.
     private static let patience = Duration.seconds(10)
+    /// So many pieces of a bulk transaction are under way at a time. Other commands pass between them.
+    private static let pieceWindow = 4
+    private static let replyLimitBytes = 32 << 20
+    private static let tooManyKeys = KraftError(
+        .tooLarge,
+        "a transaction has at most \(Transaction.bulkKeyLimit) keys, and 1 MiB of commands on each")
     private static let tooLarge = KraftError(
         .tooLarge,
         "the values that a transaction uses in a group, or returns, are too long together")
@@ -111,18 +110,17 @@ package struct TransactionCoordinator: Hashable, Sendable {
         _ transaction: Transaction, isInSession: Bool = false, isRepeated: Bool = false
     ) {
         (self.transaction, self.isInSession) = (transaction, isInSession)
-        self.isRepeated = isRepeated
+        (self.isRepeated, isBulk) = (isRepeated, transaction.isBulk)
+        precondition(!isBulk || !isInSession, "a session's outcome must fit into one command")
+        // A caller's session is in the keyspace whose keys aren't qualified.
+        home = (transaction.conditions.map(\.key) + transaction.steps.map(\.key)).min { a, b in
+            a.isQualified == b.isQualified
+                ? a.bytes.lexicographicallyPrecedes(b.bytes) : b.isQualified
+        }
     }
 
     /// Whether everything has been done. Then the value isn't needed any more.
     package var isOver: Bool { stage == .over }
-
-    /// The key whose group decides.
-    package var home: KeyBytes? {
-        // A caller's session is in the keyspace whose keys aren't qualified.
-        let keys = transaction.keys
-        return keys.first { !$0.isQualified } ?? keys.first
-    }
 
     // MARK: Beginning
 
@@ -135,9 +133,15 @@ package struct TransactionCoordinator: Hashable, Sendable {
     ) -> [Order] {
         precondition(stage == .idle, "the last attempt isn't over")
         guard let home else { return answer(.committed(replies: [])) }
-        (parts, isDoomed, isClean, objection) = (divide(by: router), false, true, nil)
+        let pieces =
+            isBulk
+            ? transaction.pieces(home: home, by: router)
+            : transaction.shares(home: home, by: router)
+        guard let pieces else { return answer(.failed(TransactionCoordinator.tooManyKeys)) }
+        (parts, isDoomed, isClean, objection) = (pieces, false, true, nil)
         let head = TransactionHead(
-            id: id, home: home, deadline: max(time, homeTime) + TransactionCoordinator.patience)
+            id: isBulk ? id.bulk : id, home: home,
+            deadline: max(time, homeTime) + TransactionCoordinator.patience)
         self.head = head
         if parts.count == 1 {
             stage = .atomic
@@ -145,12 +149,29 @@ package struct TransactionCoordinator: Hashable, Sendable {
             return [.send(0, to: parts[0].route, .atomic(transaction))]
         }
         // In a session home votes like the others. Its second part only keeps the outcome.
-        if isInSession { parts.insert(Part(route: parts[0].route), at: 0) }
+        if isInSession { parts.insert(TransactionPiece(route: parts[0].route), at: 0) }
         stage = .voting
-        open = parts.count - 1
-        return parts.indices.dropFirst().map { place in
-            .send(place, to: parts[place].route, .prepare(head, share(of: place)))
+        return send(to: Array(parts.indices.dropFirst()))
+    }
+
+    /// Returns those of a stage's commands that are sent at once. Each answer lets another one go.
+    private mutating func send(to places: [Int]) -> [Order] {
+        open = places.count
+        let window = isBulk ? TransactionCoordinator.pieceWindow : places.count
+        held = places.dropFirst(window).reversed()
+        return places.prefix(window).map(order)
+    }
+
+    private func order(for place: Int) -> Order {
+        guard let head else { preconditionFailure("no attempt is under way") }
+        let part = parts[place]
+        if case .finishing(let isCommitted) = stage {
+            return .send(
+                place, to: part.route, .finish(head.id, isCommitted: isCommitted, keys(of: place)))
         }
+        return .send(
+            place, to: part.route,
+            part.isForHome ? .enlist(head, part.keys) : .prepare(head, share(of: place)))
     }
 
     /// The caller doesn't want to wait any longer. Only between attempts.
@@ -164,32 +185,17 @@ package struct TransactionCoordinator: Hashable, Sendable {
             ?? KraftError(.unavailable, "other transactions have locked the keys for too long")
     }
 
-    private func divide(by router: some KeyOwners) -> [Part] {
-        var parts: [Part] = []
-        func place(of key: KeyBytes) -> Int {
-            let route = router.route(key.bytes)
-            if let known = parts.firstIndex(where: { $0.route == route }) { return known }
-            parts.append(Part(route: route))
-            return parts.count - 1
-        }
-        if let home { _ = place(of: home) }
-        for (number, condition) in transaction.conditions.enumerated() {
-            let owner = place(of: condition.key)
-            parts[owner].conditions.append(number)
-        }
-        for (number, step) in transaction.steps.enumerated() {
-            let owner = place(of: step.key)
-            parts[owner].steps.append(number)
-        }
-        return parts
-    }
-
     private func share(of place: Int) -> Transaction {
         var share = Transaction()
         share.conditions = parts[place].conditions.map { transaction.conditions[$0] }
         share.steps = parts[place].steps.map { transaction.steps[$0] }
         share.needsReplies = transaction.needsReplies
+        share.allowsBulk = transaction.allowsBulk
         return share
+    }
+
+    private func keys(of place: Int) -> [KeyBytes] {
+        isBulk ? parts[place].keys : share(of: place).keys
     }
 
     // MARK: Answers
@@ -200,6 +206,16 @@ package struct TransactionCoordinator: Hashable, Sendable {
         _ answer: Answer, for number: Int, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
         open -= 1
+        // If none is held, the stage may end, and those that are held then belong to the next one.
+        let isHolding = !held.isEmpty
+        let orders = advance(answer, for: number, router, hasTime: hasTime)
+        guard isHolding, let next = held.popLast() else { return orders }
+        return orders + [order(for: next)]
+    }
+
+    private mutating func advance(
+        _ answer: Answer, for number: Int, _ router: some KeyOwners, hasTime: Bool
+    ) -> [Order] {
         switch stage {
         case .atomic: return takeAtomic(answer, hasTime: hasTime)
         case .voting: return takeVote(answer, of: number)
@@ -210,7 +226,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .finishing(let isCommitted):
             if answer == .stale, hasTime, let head {
                 // The keys may now be in several groups.
-                let keys = share(of: number).keys
+                let keys = keys(of: number)
                 let routes = router.routes(of: keys)
                 open += routes.count
                 return routes.map {
@@ -247,6 +263,9 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .reply(.done(let replies)):
             parts[place].replies = replies
             parts[place].isLocked = true
+            if isBulk, replySizeBytes > TransactionCoordinator.replyLimitBytes {
+                orders = object(.tooLarge)
+            }
         case .reply(.refused(let refusal)):
             orders = object(.refused(original(refusal, of: place)))
         case .reply(.tooLarge): orders = object(.tooLarge)
@@ -264,16 +283,24 @@ package struct TransactionCoordinator: Hashable, Sendable {
                 .unavailable, "a group has not answered in time", group: error.group,
                 leader: error.leader)
         }
+        if isDoomed {
+            open -= held.count
+            held = []
+        }
         guard open == 0 else { return orders }
         if let objection, !hasAnswered { return conclude(objection) }
         guard !isDoomed, let head else { return orders + release() }
         if isInSession { return conclude(.done(replies)) }
         stage = .deciding
         open = 1
-        let others = parts.indices.dropFirst().flatMap { share(of: $0).keys }
+        let others = isBulk ? [] : parts.indices.dropFirst().flatMap { keys(of: $0) }
         return orders + [
             .send(0, to: parts[0].route, .decide(head, others: others, share(of: 0)))
         ]
+    }
+
+    private var replySizeBytes: Int {
+        parts.reduce(0) { $0 + ($1.replies ?? []).reduce(0) { $0 + $1.count } }
     }
 
     /// A group can't do its share, and another attempt wouldn't change that.
@@ -407,14 +434,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     private mutating func finish(isCommitted: Bool) -> [Order] {
         stage = .finishing(isCommitted: isCommitted)
-        guard let id = head?.id else { return [] }
-        let locked = parts.indices.dropFirst().filter { parts[$0].isLocked }
-        open = locked.count
-        return locked.map { place in
-            .send(
-                place, to: parts[place].route,
-                .finish(id, isCommitted: isCommitted, share(of: place).keys))
-        }
+        return send(
+            to: parts.indices.dropFirst().filter { parts[$0].isLocked && !parts[$0].isForHome })
     }
 
     /// A committed attempt is over.

@@ -12,6 +12,7 @@ extension Conductor {
         package var format: FormatVersion
         /// Whether its disk can take more replicas.
         package var hasRoom: Bool
+        package var spareMemoryBytes: Int64?
         package var peers: [PeerStatus]
         package var groups: [GroupStatus]
         /// What nodes have said when they connected. This node may be among them.
@@ -68,7 +69,8 @@ extension Conductor.Observation {
             // ordered: sorted at once
             let names = Set(serves).sorted()
             report.profile = .init(
-                serves: names, http: contacts[node]?.http ?? "", datacenter: datacenter)
+                serves: names, http: contacts[node]?.http ?? "", datacenter: datacenter,
+                spareMemoryBytes: spareMemoryBytes)
         }
         let told = groups.filter { $0.role == .leader || $0.leader.isNone }
         return NodeNews(

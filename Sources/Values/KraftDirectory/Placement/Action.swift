@@ -45,6 +45,7 @@ public struct Action: Hashable, Sendable {
         case small(sizeBytes: UInt64)
         /// The node has so many percent of the replicas' mean weight, and would get rid of some.
         case heavy(NodeID, percent: Int)
+        case shortOfMemory(NodeID)
         /// The other node would be a better leader by so many points.
         case betterLeader(points: Int)
     }
@@ -102,6 +103,7 @@ extension Action.Reason: CustomStringConvertible {
         case .hot(let load): "it gets \(load) requests a second"
         case .small(let size): "both are small, with \(size >> 10) KiB and little load"
         case .heavy(let node, let percent): "node \(node) bears \(percent) % of the mean weight"
+        case .shortOfMemory(let node): "node \(node) is short of memory"
         case .betterLeader(let points): "that node's score is better by \(points)"
         }
     }

@@ -27,6 +27,8 @@ public struct ClusterView: Hashable, Sendable {
         public var hasReported: Bool
         /// False if its disk is nearly full or fails: it gets no new replicas.
         public var hasRoom = true
+        /// How much more data it can take before its memory is tight; negative if it is. Nil without a limit.
+        package var spareMemoryBytes: Int64?
         /// In how many migrations the node takes part now. Their groups are busy, and listed as if these
         /// were over.
         public var migrations = 0

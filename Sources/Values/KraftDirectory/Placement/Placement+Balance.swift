@@ -32,6 +32,44 @@ extension Placement {
         }
     }
 
+    /// Moves a replica from each node whose memory is tight to a node that has room for it: the largest that fits.
+    mutating func relieveMemory() {
+        let tight = nodes.indices.filter {
+            (view.nodes[$0].spareMemoryBytes ?? 0) < 0 && isAtRest($0) && nodes[$0].isAlive
+        }
+        guard !tight.isEmpty else { return }
+        let lists = groupsByNode()
+        for source in tight {
+            let largest = lists[source].filter { view.groups[$0].sizeBytes > 0 }
+                .sorted { (view.groups[$1].sizeBytes, $0) < (view.groups[$0].sizeBytes, $1) }
+            let free = targets.free.joined().sorted().map(\.node).filter { isAtRest($0) }
+            search: for group in largest where !groups[group].isTaken {
+                for target in free {
+                    guard kind(of: group, from: source, to: target) == .voter else {
+                        continue
+                    }
+                    shift(target, by: groups[group].weight)
+                    move(
+                        group, from: [source], to: [(target, .voter)],
+                        because: .shortOfMemory(view.nodes[source].id))
+                    break search
+                }
+            }
+        }
+    }
+
+    /// A node's spare memory doesn't show replicas that are on their way.
+    private func isAtRest(_ node: Int) -> Bool {
+        nodes[node].freeMigrations == policy.migrationsAtOnce
+    }
+
+    /// Whether a node's memory wouldn't be tight with another replica. A small key takes twice its size, or more.
+    func hasMemory(for group: Int, on node: Int) -> Bool {
+        let coming = UInt64(max(1, policy.migrationsAtOnce - nodes[node].freeMigrations + 1))
+        let need = Int64(clamping: view.groups[group].sizeBytes * 2 * coming)
+        return need == 0 || view.nodes[node].spareMemoryBytes.map { $0 > need } ?? true
+    }
+
     /// For each node the groups that could move away from it.
     private func groupsByNode() -> [[Int]] {
         var lists = [[Int]](repeating: [], count: nodes.count)
@@ -85,6 +123,7 @@ extension Placement {
 
     /// What the replica is, if it may move from one node to another.
     private func kind(of group: Int, from source: Int, to target: Int) -> MemberKind? {
+        guard hasMemory(for: group, on: target) else { return nil }
         var (here, there) = (0, 0)
         var kind: MemberKind?
         for place in range(of: group) {

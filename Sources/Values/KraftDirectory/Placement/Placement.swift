@@ -24,6 +24,8 @@ public struct Placement {
     let meanWeight: Int
     /// How much heavier than another a node must be before it gives replicas away.
     let tolerance: Int
+    /// Whether some node may have no memory for some replica.
+    private let isMemoryLimited: Bool
     var targets: Targets
     private(set) var actions: [Action] = []
 
@@ -36,6 +38,7 @@ public struct Placement {
         placement.replaceLostReplicas()
         placement.meetConstraints()
         placement.leaveRestToPlans()
+        placement.relieveMemory()
         placement.divide()
         if policy.isBalancing {
             placement.balanceReplicas()
@@ -92,6 +95,10 @@ public struct Placement {
     init(_ view: ClusterView, _ policy: PlacementPolicy) {
         self.view = view
         self.policy = policy
+        let largest = view.groups.lazy.map(\.sizeBytes).max() ?? 0
+        isMemoryLimited = view.nodes.contains {
+            $0.spareMemoryBytes ?? .max <= largest * 2 * UInt64(policy.migrationsAtOnce + 1)
+        }
         var datacenters: [String] = []
         for name in view.nodes.map(\.datacenter).sorted() where datacenters.last != name {
             datacenters.append(name)
@@ -220,6 +227,9 @@ public struct Placement {
         }
         if !view.groups[group].barred.isEmpty {
             taken += nodes.indices.filter { !canOpen(group, on: $0) && !taken.contains($0) }
+        }
+        if isMemoryLimited {
+            taken += nodes.indices.filter { !hasMemory(for: group, on: $0) && !taken.contains($0) }
         }
         var holders = [Int](repeating: 0, count: datacenters.count)
         for node in taken where nodes[node].canHold { holders[nodes[node].datacenter] += 1 }

@@ -22,6 +22,7 @@ extension ClusterView {
                 record.id, datacenter: record.datacenter, mode: record.mode,
                 silence: report?.silence, hasReported: report.map { !$0.isPresumed } ?? false)
             node.hasRoom = report?.hasRoom ?? false
+            node.spareMemoryBytes = report?.profile?.spareMemoryBytes
             return node
         }
         var (groups, parts) = (

@@ -30,6 +30,7 @@ extension NodeNews: BinaryCodable {
         writer.write(list: profile.serves) { $0.write($1) }
         writer.write(compact: profile.http)
         writer.write(optional: profile.datacenter) { $0.write(compact: $1) }
+        if let spare = profile.spareMemoryBytes { writer.write(spare) }
     }
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
@@ -55,6 +56,7 @@ extension NodeNews: BinaryCodable {
                     try reader.readText(upTo: DirectoryLimits.datacenterBytes)
                 })
         }
+        if reader.remaining > 0 { node.profile?.spareMemoryBytes = try reader.read(Int64.self) }
         guard node.saysMore else { throw ByteReader.Malformed() }
     }
 }

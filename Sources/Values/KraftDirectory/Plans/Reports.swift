@@ -106,6 +106,8 @@ public struct NodeReport: Hashable, Sendable {
         /// Empty if it has none.
         public var http = ""
         public var datacenter: String?
+        /// See `ClusterView.Node`.
+        var spareMemoryBytes: Int64?
     }
 
     func holds(_ group: GroupName) -> Bool { groups.containsAscending(group) }

@@ -25,6 +25,8 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     package static var converted: FormatVersion { FormatVersion(4) }
     /// The first format in which nodes remember how far each other's logs are durable.
     static var withDurableBatches: FormatVersion { FormatVersion(4) }
+    /// The first format in which beats tell how full a node is, and keys can be evicted.
+    static var withMemoryLevels: FormatVersion { FormatVersion(4) }
 
     public static func < (a: FormatVersion, b: FormatVersion) -> Bool { a.rawValue < b.rawValue }
 

@@ -49,6 +49,10 @@ public struct CommandCheck {
         return type.canDecode(command)
     }
 
+    fileprivate func addsData(_ command: UnsafeRawBufferPointer) -> Bool {
+        type.addsData(encoded: command)
+    }
+
     /// Nil if the command isn't an enum.
     private static func caseName(of command: Any) -> String? {
         let mirror = Mirror(reflecting: command)
@@ -84,6 +88,10 @@ struct CommandChecks {
     func allows(_ command: UnsafeRawBufferPointer, _ slot: Int) -> Bool {
         guard slot < places.count, places[slot] >= 0 else { return true }
         return checks[Int(places[slot])].canDecode(command)
+    }
+
+    func addsData(_ command: UnsafeRawBufferPointer, _ slot: Int) -> Bool {
+        check(of: slot)?.addsData(command) ?? true
     }
 
     func name(_ slot: Int) -> String { check(of: slot)?.name ?? "command" }

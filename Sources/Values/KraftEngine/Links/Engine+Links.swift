@@ -80,13 +80,16 @@ extension Engine {
         out.put(lives.record.leaseMilliseconds)
         out.put((clock.wall?.time(at: now) ?? .zero).milliseconds)
         out.put((clock.isSettled ? clock.time(at: now) : .zero).milliseconds)
-        out.put(UInt8(disk.isBurdened ? 1 : 0))
+        let level = formats.inUse >= .withMemoryLevels ? memory.code : 0
+        out.put(UInt8(disk.isBurdened ? 1 : 0) | level << 1)
     }
 
     mutating func onBeat(_ place: Int, _ beat: NodeMessage.Beat, now: Instant) {
         peers[place].report.groupsLed = Int(beat.groupsLed)
         peers[place].report.groups = Int(beat.groups)
         peers[place].report.isBurdened = beat.isBurdened
+        peers[place].report.memory = beat.memory
+        if isMemoryShort || beat.memory.isShort { memoryChanged() }
         timeHeard(beat, from: place, now: now)
         if now >= peers[place].nextDurableRecord { recordDurable(of: place, now: now) }
         peers[place].liveness.receive(

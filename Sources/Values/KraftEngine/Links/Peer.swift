@@ -117,6 +117,7 @@ struct PeerReport {
     var groups = 0
     /// Others should lead instead, because the peer's disk is full, slow or hanging.
     var isBurdened = false
+    var memory = MemoryLevel()
     /// The nodes that it hears from and whose disks take writes. Sent only if some are missing.
     var reach: [NodeID] = []
     var reachReceivedAt = Instant.zero

@@ -52,6 +52,9 @@ struct LogReadBack {
         requests.contains { $0.start.segment == segment }
     }
 
+    /// What is needed is read again.
+    mutating func releaseWindows() { if requests.isEmpty { windows = [] } }
+
     /// Drops the windows of segments before this one.
     mutating func forget(before segment: UInt64) {
         windows.removeAll { $0.start.segment < segment }
@@ -87,12 +90,15 @@ struct LogReadBack {
         guard let place = requests.firstIndex(where: { $0.id == id }) else { return true }
         let request = requests.remove(at: place)
         guard bytes.count >= request.needed else { return false }
-        let block = Block(capacity: max(1, min(bytes.count, request.count)))
+        let count = min(bytes.count, request.count)
+        // Aligned blocks that come and go between a growing state's allocations would fragment the heap.
+        let oldest = windows.count == LogReadBack.windowLimit ? windows.removeFirst().block : nil
+        let block =
+            oldest.flatMap { $0.capacity >= count ? $0 : nil } ?? Block(capacity: max(1, count))
         block.load { target in
-            target.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes[..<target.count]))
-            return target.count
+            target.copyMemory(from: UnsafeRawBufferPointer(rebasing: bytes[..<count]))
+            return count
         }
-        if windows.count == LogReadBack.windowLimit { windows.removeFirst() }
         windows.append(Window(start: request.start, block: block))
         readsDone += 1
         return true

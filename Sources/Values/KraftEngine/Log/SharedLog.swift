@@ -475,10 +475,22 @@ struct SharedLog {
 
     /// Drops the oldest cached blocks that exceed the budget, but never one that isn't durable yet.
     mutating func trim() {
-        guard cachedBytes > limits.cacheSizeBytes else { return }
+        if cachedBytes > limits.cacheSizeBytes { trim(to: limits.cacheSizeBytes) }
+    }
+
+    /// Returns whether much was freed.
+    mutating func releaseCache() -> Bool {
+        let before = cachedBytes
+        trim(to: 0)
+        spare = []
+        readBack.releaseWindows()
+        return before - cachedBytes > blockSizeBytes
+    }
+
+    private mutating func trim(to budgetBytes: Int) {
         let waiting = underWay?.start ?? closed.first?.position ?? open?.position
         var dropped = 0
-        while cachedBytes > limits.cacheSizeBytes, dropped < blocks.count - 1 {
+        while cachedBytes > budgetBytes, dropped < blocks.count - 1 {
             if let waiting, blocks[dropped + 1].start > waiting { break }
             cachedBytes -= blocks[dropped].block.capacity
             if blocks[dropped].block.capacity == blockSizeBytes,

@@ -51,6 +51,9 @@ extension Engine {
                 let objection = kind == .shape ? objection(toOrder: command, slot) : nil
                 return refuse(origin, objection ?? .malformed)
             }
+            if isMemoryShort, let node = fullNode(for: command, kind, slot) {
+                return refuse(origin, .diskFull, leader: node)
+            }
         }
         requests.admit()
         groups[slot].proposals.admit(command.count)

@@ -152,6 +152,7 @@ extension Engine {
             return
         }
         groups[slot].capture = nil
+        if memory.isCrowded { queueApply(slot) }
         let reference = SnapshotReference(name: name, byteCount: byteCount)
         guard name.position.index >= groups[slot].raft.snapshot.index else {
             // In the meantime a newer snapshot of another replica was installed.
@@ -187,6 +188,7 @@ extension Engine {
         snapshots.captures.ended(name)
         guard let slot = groups.slot(of: name.group), groups[slot].capture == name else { return }
         groups[slot].captureFailed(name, snapshotPolicy(of: slot), retry: now + .seconds(1))
+        if memory.isCrowded { queueApply(slot) }
         noteDeadline(groups[slot].nextCapture, slot)
         for waiter in groups[slot].takeSnapshotWaiters(for: name) {
             settle(.local(waiter.token), .unavailable)

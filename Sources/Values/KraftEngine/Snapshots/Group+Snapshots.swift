@@ -17,8 +17,11 @@ extension Group {
         guard applied > held else { return false }
         return isSnapshotWanted || applied - held >= policy.entryLimit
             || bytesSinceCapture >= policy.sizeLimitBytes
+            || bytesSinceCapture >= policy.sizeFloorBytes && hasOutgrownSnapshot
             || policy.interval > .zero && now >= lastCapture + policy.interval
     }
+
+    private var hasOutgrownSnapshot: Bool { bytesSinceCapture >= snapshot?.byteCount ?? 0 }
 
     /// When to check the group again because its snapshot interval has passed.
     @inline(__always)

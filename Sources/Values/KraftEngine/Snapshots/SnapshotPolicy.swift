@@ -12,6 +12,7 @@ public struct SnapshotPolicy: Hashable, Sendable {
     /// After this many entries, or bytes of them, since the last snapshot. At least 1.
     public var entryLimit: Int
     public var sizeLimitBytes: Int
+    var sizeFloorBytes: Int
     /// After this long since the last snapshot, if there are new entries. Zero: never.
     public var interval: Nanoseconds
 
@@ -22,6 +23,7 @@ public struct SnapshotPolicy: Hashable, Sendable {
     init(_ limits: EngineConfiguration.Snapshots) {
         entryLimit = limits.entryLimit
         sizeLimitBytes = limits.sizeLimitBytes
+        sizeFloorBytes = limits.sizeFloorBytes
         interval = limits.interval
     }
 }

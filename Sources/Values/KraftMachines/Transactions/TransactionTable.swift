@@ -31,10 +31,12 @@ package struct TransactionTable: Sendable {
         fileprivate var sizeBytes: Int { key.bytes.count + effect.sizeBytes }
     }
 
-    /// Write-once: what was decided about an attempt never changes.
+    /// What was decided about an attempt never changes. Only `undecided` becomes something else.
     package struct Decision: Hashable, Sendable {
         package enum Outcome: Hashable, Sendable {
             case aborted
+            /// Home has been told these keys in other groups, for the decision that may follow.
+            case undecided(open: [KeyBytes])
             /// - `open`: keys in other groups that may still be locked.
             /// - `replies`: those to home's steps, for a coordinator that lost them.
             case committed(open: [KeyBytes], replies: [[UInt8]])
@@ -53,8 +55,12 @@ package struct TransactionTable: Sendable {
         }
 
         fileprivate var sizeBytes: Int {
-            guard case .committed(let open, let replies) = outcome else { return 0 }
-            return open.reduce(0) { $0 + $1.bytes.count } + replies.reduce(0) { $0 + $1.count }
+            switch outcome {
+            case .aborted: 0
+            case .undecided(let open): open.reduce(0) { $0 + $1.bytes.count }
+            case .committed(let open, let replies):
+                open.reduce(0) { $0 + $1.bytes.count } + replies.reduce(0) { $0 + $1.count }
+            }
         }
     }
 
@@ -70,6 +76,8 @@ package struct TransactionTable: Sendable {
     package private(set) var decisions: [Decision] = []
     /// The total size of the locks, and of the decisions' keys and replies.
     package private(set) var sizeBytes = 0
+    /// The locks of bulk transactions. They have limits of their own, so that they keep no others waiting.
+    private var bulk = (count: 0, sizeBytes: 0)
     /// No decision can be forgotten before the clock has passed this.
     private var quietUntil = GroupTime.never
 
@@ -77,10 +85,18 @@ package struct TransactionTable: Sendable {
 
     package var isEmpty: Bool { locks.isEmpty && decisions.isEmpty }
     var isFull: Bool {
-        locks.count >= TransactionTable.countLimit
+        locks.count - bulk.count >= TransactionTable.countLimit
             || decisions.count >= TransactionTable.countLimit
-            || sizeBytes >= TransactionTable.sizeLimitBytes
+            || sizeBytes - bulk.sizeBytes >= TransactionTable.sizeLimitBytes
     }
+
+    func isFull(for id: TransactionID) -> Bool {
+        guard id.isBulk else { return isFull }
+        return bulk.count >= 2 * Transaction.bulkKeyLimit
+            || decisions.count >= TransactionTable.countLimit
+            || sizeBytes >= Transaction.bulkSizeLimitBytes + TransactionTable.sizeLimitBytes
+    }
+
     /// Refusals release locks in other groups. So they have room when nothing else has.
     var hasRoomForRefusals: Bool { decisions.count < 4 * TransactionTable.countLimit }
 
@@ -108,16 +124,66 @@ package struct TransactionTable: Sendable {
         precondition(
             index == locks.count || locks[index].key != lock.key, "a key has one lock at a time")
         locks.insert(lock, at: index)
-        sizeBytes += lock.sizeBytes
+        count(lock, by: 1)
+    }
+
+    private mutating func count(_ lock: Lock, by sign: Int) {
+        sizeBytes += sign * lock.sizeBytes
+        guard lock.head.id.isBulk else { return }
+        bulk = (bulk.count + sign, bulk.sizeBytes + sign * lock.sizeBytes)
+    }
+
+    /// Adds locks that are in the order of their keys. Each lock that is here moves once at most.
+    mutating func add(ascending new: [Lock]) {
+        guard new.count > TransactionTable.fewLocks else {
+            for lock in new { add(lock) }
+            return
+        }
+        let places = new.map { lock in lock.key.bytes.withUnsafeBytes { place(of: $0) } }
+        var end = locks.count
+        locks += new
+        for number in new.indices.reversed() {
+            for old in (places[number]..<end).reversed() { locks.swapAt(old, old + number + 1) }
+            end = places[number]
+            locks[end + number] = new[number]
+            count(new[number], by: 1)
+        }
+    }
+
+    /// So many are faster added or removed one by one.
+    private static let fewLocks = 16
+
+    /// Removes the attempt's locks on these keys, and returns them.
+    mutating func unlock(_ keys: [KeyBytes], of id: TransactionID) -> [Lock] {
+        guard keys.count > TransactionTable.fewLocks else {
+            return keys.compactMap { unlock($0, of: id) }
+        }
+        var isLeaving = [Bool](repeating: false, count: locks.count)
+        for key in keys {
+            if let index = place(of: key, lockedBy: id) { isLeaving[index] = true }
+        }
+        var end = 0
+        for index in locks.indices where !isLeaving[index] {
+            locks.swapAt(end, index)
+            end += 1
+        }
+        let removed = Array(locks[end...])
+        locks.removeSubrange(end...)
+        if locks.isEmpty { locks = [] }
+        for lock in removed { count(lock, by: -1) }
+        return removed
+    }
+
+    private func place(of key: KeyBytes, lockedBy id: TransactionID) -> Int? {
+        let index = key.bytes.withUnsafeBytes { place(of: $0) }
+        return index < locks.count && locks[index].key == key && locks[index].head.id == id
+            ? index : nil
     }
 
     /// Removes the attempt's lock on a key, if there is one, and returns it.
     mutating func unlock(_ key: KeyBytes, of id: TransactionID) -> Lock? {
-        let index = key.bytes.withUnsafeBytes { place(of: $0) }
-        guard index < locks.count, locks[index].key == key, locks[index].head.id == id else {
-            return nil
-        }
-        sizeBytes -= locks[index].sizeBytes
+        guard let index = place(of: key, lockedBy: id) else { return nil }
+        count(locks[index], by: -1)
         return locks.remove(at: index)
     }
 
@@ -152,6 +218,13 @@ package struct TransactionTable: Sendable {
         decisions.insert(decision, at: place)
         sizeBytes += decision.sizeBytes
         quietUntil = min(quietUntil, decision.head.deadline)
+    }
+
+    /// Removes what home was told about an attempt that isn't decided, and returns those keys.
+    mutating func takeUndecided(_ id: TransactionID) -> [KeyBytes]? {
+        guard case .undecided(let open)? = decision(on: id)?.outcome else { return nil }
+        sizeBytes -= decisions.remove(at: place(of: id)).sizeBytes
+        return open
     }
 
     /// No key is locked for the attempt any more.
@@ -221,10 +294,10 @@ package struct TransactionTable: Sendable {
     /// - `effect`: postpones what a lock will write.
     package mutating func postpone(by span: Duration, effect: (Effect) -> Effect) {
         for place in locks.indices {
-            sizeBytes -= locks[place].sizeBytes
+            count(locks[place], by: -1)
             locks[place].time = locks[place].time + span
             locks[place].effect = effect(locks[place].effect)
-            sizeBytes += locks[place].sizeBytes
+            count(locks[place], by: 1)
         }
         for place in decisions.indices { decisions[place].time = decisions[place].time + span }
     }
@@ -232,9 +305,7 @@ package struct TransactionTable: Sendable {
     /// Keeps what is here already. Only a client that breaks the rules can have locked the same key in two groups,
     /// or have two of them decide about the same attempt. Then all replicas must do the same, and none may trap.
     package mutating func absorb(_ part: TransactionTable) {
-        for new in part.locks where new.key.bytes.withUnsafeBytes({ lock(on: $0) }) == nil {
-            add(new)
-        }
+        add(ascending: part.locks.filter { $0.key.bytes.withUnsafeBytes { lock(on: $0) } == nil })
         for new in part.decisions where decision(on: new.head.id) == nil { add(new) }
     }
 }
@@ -263,6 +334,11 @@ extension TransactionTable: BinaryCodable {
         for decision in decisions {
             writer.write(decision.head)
             writer.write(decision.time.milliseconds)
+            if case .undecided(let open) = decision.outcome {
+                writer.write(UInt8(2))
+                writer.write(open)
+                continue
+            }
             guard case .committed(let open, let replies) = decision.outcome else {
                 writer.write(UInt8(0))
                 continue
@@ -290,7 +366,10 @@ extension TransactionTable: BinaryCodable {
             let head = try reader.readHead()
             let time = GroupTime(milliseconds: try reader.read())
             var outcome = Decision.Outcome.aborted
-            if try reader.readFlag() {
+            let kind = try reader.read(UInt8.self)
+            guard kind <= 2 else { throw .init() }
+            if kind == 2 { outcome = .undecided(open: try reader.readKeys()) }
+            if kind == 1 {
                 let open = try reader.readKeys()
                 var replies: [[UInt8]] = []
                 for _ in 0..<(try reader.read(UInt16.self)) {

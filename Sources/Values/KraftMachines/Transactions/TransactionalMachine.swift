@@ -73,6 +73,11 @@ extension TransactionalMachine: SplittableStateMachine {
             ? transaction(command) != nil : Machine.canDecode(command)
     }
 
+    package static func addsData(encoded command: UnsafeRawBufferPointer) -> Bool {
+        guard TransactionMark.begins(command) else { return Machine.addsData(encoded: command) }
+        return transaction(command)?.addsData { Machine.addsData(encoded: $0) } ?? true
+    }
+
     package mutating func apply(_ command: Command, at context: ApplyContext) -> Reply {
         switch command {
         case .transaction(let command): return .transaction(take(command, at: context))
@@ -120,7 +125,7 @@ extension TransactionalMachine: SplittableStateMachine {
         var command = command.remembered(until: limit)
         switch command {
         case .seal: isSealed = true
-        case .atomic, .prepare: if isSealed { return .locked }
+        case .atomic, .prepare, .enlist: if isSealed { return .locked }
         case .decide(let head, _, _), .conclude(let head, _, .done):
             if isSealed { command = .refuse(head) }
         default: break

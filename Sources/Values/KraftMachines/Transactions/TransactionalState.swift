@@ -63,16 +63,18 @@ extension TransactionalState {
             }
         case .prepare(let head, let share): return prepare(head, share, at: context)
         case .decide(let head, let others, let share):
-            return decide(head, others, share, at: context)
+            guard let enlisted = transactions.takeUndecided(head.id) else {
+                return decide(head, others, share, at: context)
+            }
+            // A list's count has 16 bits.
+            guard enlisted.count + others.count < Transaction.bulkKeyLimit else { return .tooLarge }
+            return decide(head, enlisted + others, share, at: context)
+        case .enlist(let head, let keys): return enlist(head, keys)
         case .conclude(let head, let keys, let reply): return conclude(head, keys, reply)
         case .refuse(let head): return refuse(head)
         case .finish(let id, let isCommitted, let keys):
-            var changes: [TransactionResult.Change] = []
-            for key in keys {
-                guard let lock = transactions.unlock(key, of: id) else { continue }
-                changes.append(.init(key: key, effect: lock.effect))
-            }
-            if isCommitted { carryOut(changes) }
+            let locks = transactions.unlock(keys, of: id)
+            if isCommitted { carryOut(locks.map { .init(key: $0.key, effect: $0.effect) }) }
             return .finished
         case .settle(let ids, let isOver):
             for id in ids { transactions.settle(id, isOver: isOver) }
@@ -92,7 +94,7 @@ extension TransactionalState {
         _ head: TransactionHead, _ share: Transaction, at context: ApplyContext
     ) -> TransactionReply {
         guard !isLocked(share) else { return .locked }
-        guard !transactions.isFull else { return .full }
+        guard !transactions.isFull(for: head.id) else { return .full }
         // Only home's clock counts, and another one may be days ahead. In a session, home votes, too, so a
         // coordinator that doesn't know the time learns it here.
         guard time <= head.deadline || !share.contains(head.home) else { return .late(time) }
@@ -102,14 +104,26 @@ extension TransactionalState {
             // Keys that only have a condition are locked, too, so that it still holds when the outcome
             // is decided.
             var changes = result.changes[...]
-            for key in share.keys {
+            let locks = share.keys.map { key in
                 let effect = changes.first?.key == key ? changes.removeFirst().effect : .none
-                transactions.add(
-                    .init(
-                        key: key, head: head, index: context.index, time: time, effect: effect))
+                return TransactionTable.Lock(
+                    key: key, head: head, index: context.index, time: time, effect: effect)
             }
+            transactions.add(ascending: locks)
             return .done(result.replies)
         }
+    }
+
+    private mutating func enlist(_ head: TransactionHead, _ keys: [KeyBytes]) -> TransactionReply {
+        guard time <= head.deadline else { return .late(time) }
+        guard !transactions.isFull(for: head.id) else { return .full }
+        let open = (transactions.takeUndecided(head.id) ?? []) + keys
+        guard transactions.decision(on: head.id) == nil else { return .aborted }
+        // Without all its keys, the attempt must never be committed.
+        let isWhole = open.count < Transaction.bulkKeyLimit
+        transactions.add(
+            .init(head: head, time: time, outcome: isWhole ? .undecided(open: open) : .aborted))
+        return isWhole ? .done([]) : .tooLarge
     }
 
     private mutating func decide(
@@ -119,7 +133,7 @@ extension TransactionalState {
         if let decision = transactions.decision(on: head.id) { return decision.reply }
         guard time <= head.deadline else { return .late(time) }
         guard !isLocked(share) else { return .locked }
-        guard !transactions.isFull else { return .full }
+        guard !transactions.isFull(for: head.id) else { return .full }
         switch attempt(share, at: context) {
         case .failure(let reply): return reply
         case .success(let result):
@@ -146,6 +160,9 @@ extension TransactionalState {
     }
 
     private mutating func refuse(_ head: TransactionHead) -> TransactionReply {
+        if transactions.takeUndecided(head.id) != nil {
+            transactions.add(.init(head: head, time: time, outcome: .aborted))
+        }
         if let decision = transactions.decision(on: head.id) { return decision.reply }
         // From now on nobody can commit it, so nothing needs to be remembered.
         guard time <= head.deadline else { return .late(time) }
@@ -166,7 +183,9 @@ extension TransactionalState {
 
     /// The attempts that were committed here, as far as they are remembered.
     package var committedTransactions: [TransactionID] {
-        transactions.decisions.filter { $0.outcome != .aborted }.map(\.head.id)
+        transactions.decisions.compactMap { decision in
+            if case .committed = decision.outcome { decision.head.id } else { nil }
+        }
     }
 
     /// The attempts that have locked keys here, once for each key.
@@ -182,7 +201,7 @@ extension TransactionalState {
         carryOut(changes)
     }
 
-    /// What attempts have left behind, if it is older than this.
+    /// What attempts have left behind, if it is older than this. Bulk transactions have twenty times as long.
     ///
     /// - `now`: on the group's clock.
     /// - `start`: where to begin. Some may stay for hours, because their homes can't answer. If each search
@@ -192,20 +211,24 @@ extension TransactionalState {
         at now: GroupTime, olderThan age: Duration, from start: Int = 0, limit: Int
     ) -> [TransactionLeftover] {
         guard !transactions.isEmpty else { return [] }
-        var found: [TransactionLeftover] = []
-        for lock in transactions.locks.rotated(by: start) where lock.time + age <= now {
-            let known = found.firstIndex {
-                if case .locks(let head, _) = $0 { head == lock.head } else { false }
-            }
-            if let known, case .locks(let head, let keys) = found[known] {
-                found[known] = .locks(head, keys + [lock.key])
-            } else if found.count < limit {
-                found.append(.locks(lock.head, [lock.key]))
+        func isOld(_ head: TransactionHead, _ time: GroupTime) -> Bool {
+            time + (head.id.isBulk ? age * 20 : age) <= now
+        }
+        var locked: [(head: TransactionHead, keys: [KeyBytes])] = []
+        let (locks, decisions) = (transactions.locks, transactions.decisions)
+        for place in locks.indices(from: start) where isOld(locks[place].head, locks[place].time) {
+            let lock = locks[place]
+            if let known = locked.firstIndex(where: { $0.head == lock.head }) {
+                locked[known].keys.append(lock.key)
+            } else if locked.count < limit {
+                locked.append((lock.head, [lock.key]))
             }
         }
+        var found = locked.map { TransactionLeftover.locks($0.head, $0.keys) }
         var room = limit
-        for decision in transactions.decisions.rotated(by: start)
-        where room > 0 && decision.time + age <= now {
+        for place in decisions.indices(from: start)
+        where room > 0 && isOld(decisions[place].head, decisions[place].time) {
+            let decision = decisions[place]
             guard case .committed(let open, _) = decision.outcome, !open.isEmpty else { continue }
             found.append(.decision(decision.head, open: open))
             room -= 1
@@ -215,18 +238,18 @@ extension TransactionalState {
 }
 
 extension Array {
-    /// The same elements, beginning with another one.
-    fileprivate func rotated(by count: Int) -> [Element] {
-        guard !isEmpty, count > 0 else { return self }
-        let start = count % self.count
-        return Array(self[start...] + self[..<start])
+    /// All indices, beginning with another one.
+    fileprivate func indices(from start: Int) -> some Sequence<Int> {
+        let first = isEmpty ? 0 : start % count
+        return [first..<count, 0..<first].joined()
     }
 }
 
 extension TransactionTable.Decision {
     fileprivate var reply: TransactionReply {
         switch outcome {
-        case .aborted: .aborted
+        // Only `decide` and `refuse` follow `enlist`, and they take it away first.
+        case .aborted, .undecided: .aborted
         case .committed(_, let replies): .done(replies)
         }
     }

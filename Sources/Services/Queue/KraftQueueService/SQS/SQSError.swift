@@ -48,7 +48,7 @@ struct SQSError: Error {
             self.init(
                 fault.code == "forbidden" ? "AccessDenied" : fault.code, fault.message, status: 403)
         case 404: self.init("QueueDoesNotExist", fault.message)
-        case 409: self.init("OverLimit", fault.message, status: 403)
+        case 409, 507: self.init("OverLimit", fault.message, status: 403)
         case 429: self.init("RequestThrottled", fault.message, status: 503)
         default: self.init("ServiceUnavailable", fault.message, status: 503)
         }

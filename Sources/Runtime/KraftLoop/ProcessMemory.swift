@@ -1,0 +1,16 @@
+import CKraftUV
+
+/// The memory of the whole process. For any thread.
+package enum ProcessMemory {
+    /// Nil if the system can't tell, as when there is no file descriptor left.
+    package static var residentBytes: Int? {
+        var size = 0
+        return uv_resident_set_memory(&size) == 0 ? size : nil
+    }
+
+    /// Lets threads share two heaps, because each one reserves 64 MiB of addresses.
+    package static func saveAddresses() { kraft_limit_heaps(2) }
+
+    /// Gives freed memory back to the system. Takes milliseconds for each hundred megabytes.
+    package static func release() { kraft_release_memory() }
+}

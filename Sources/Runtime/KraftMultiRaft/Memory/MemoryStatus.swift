@@ -1,0 +1,54 @@
+/// How much memory a node uses, and may use. See `KraftConfiguration.maxMemoryBytes`.
+public struct MemoryStatus: Hashable, Sendable {
+    public var limitBytes: Int
+    /// What the whole process has in memory.
+    public var residentBytes = 0
+    /// What the state machines take, as far as they tell their `stateSize`.
+    public var dataBytes = 0
+    /// Whether keys are evicted to make room.
+    public package(set) var evicts = false
+
+    /// How much data the node takes. The rest of the limit is for the program, the log, requests in flight, and what
+    /// changes while a snapshot is written.
+    public var dataLimitBytes: Int {
+        max(limitBytes / 5 * 2, limitBytes / 10 * 7 - (48 << 20))
+    }
+
+    /// Whether commands that add data are refused.
+    public var isFull: Bool { level.isFull }
+
+    package init(limitBytes: Int) { self.limitBytes = limitBytes }
+
+    /// Below 128 MiB, this leaves out some of the program's code, which the system can read again.
+    private var residentLimitBytes: Int { max(limitBytes / 10 * 9, dataLimitBytes + 64 << 20) }
+
+    var level: MemoryLevel {
+        MemoryLevel(
+            percent: dataBytes / max(1, dataLimitBytes / 100),
+            isCrowded: residentBytes > residentLimitBytes, evicts: evicts)
+    }
+
+    /// How much more data the node can take before its memory is tight, in whole MiB. A cache is meant to be full.
+    var spareBytes: Int64? {
+        let spare = dataLimitBytes / 100 * MemoryLevel.tightPercent - dataBytes
+        return evicts ? nil : (Int64(spare) >> 20) << 20
+    }
+}
+
+extension KraftConfiguration {
+    /// With less, the log and the ports would leave no room for data.
+    package static let memoryMinimumBytes = 64 << 20
+
+    /// The same, with buffers that fit into the memory limit.
+    var fittedToMemory: KraftConfiguration {
+        guard let limit = maxMemoryBytes else { return self }
+        let share = limit / 16 / (adapters.count + 1) / 4_096 * 4_096
+        let large = max(share, 8 << 20, (4 * limits.commandSizeBytes + 4_095) / 4_096 * 4_096)
+        var fitted = self
+        fitted.log.cacheSizeBytes = min(log.cacheSizeBytes, max(share / 2, 2 << 20))
+        // A start reads whole segments.
+        fitted.log.segmentSizeBytes = min(log.segmentSizeBytes, large)
+        fitted.limits.logQueueBytes = min(limits.logQueueBytes, 2 * large)
+        return fitted
+    }
+}

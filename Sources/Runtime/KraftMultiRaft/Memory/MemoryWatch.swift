@@ -1,0 +1,86 @@
+import KraftLoop
+import Synchronization
+
+/// Measures a node's memory, and gives what is free back to the system. All its adapters share one.
+///
+/// The data is counted, because the process doesn't shrink at once when keys go. The process is measured, because the
+/// count misses much.
+final class MemoryWatch: Sendable {
+    private struct State {
+        var status: MemoryStatus
+        /// By adapter.
+        var dataBytes: [Int: Int] = [:]
+        var releases = MemoryReleases()
+    }
+
+    private let state: Mutex<State>
+
+    /// Nil without a limit.
+    init?(_ configuration: KraftConfiguration) {
+        guard let limit = configuration.maxMemoryBytes else { return nil }
+        var status = MemoryStatus(limitBytes: limit)
+        status.evicts = configuration.evicts
+        state = Mutex(State(status: status))
+    }
+
+    var status: MemoryStatus { state.withLock(\.status) }
+
+    /// Memory that isn't data has been freed.
+    func noteFreed() { state.withLock { $0.releases.followUp() } }
+
+    /// - `dataBytes`: those of the adapter at this place.
+    func measure(dataBytes: Int, at place: Int, now: Instant) -> MemoryStatus {
+        let resident = ProcessMemory.residentBytes
+        let (status, isDue) = state.withLock { state in
+            state.dataBytes[place] = dataBytes
+            state.status.dataBytes = state.dataBytes.values.reduce(0, +)
+            state.status.residentBytes = resident ?? state.status.residentBytes
+            return (state.status, state.releases.begin(state.status, now: now))
+        }
+        if isDue {
+            _ = Workers.memory.run { [self] in
+                let start = Instant.loopClock
+                ProcessMemory.release()
+                state.withLock { $0.releases.end(begunAt: start, now: .loopClock) }
+            }
+        }
+        return status
+    }
+}
+
+/// When freed memory is given back. That costs time, and so does getting it again.
+struct MemoryReleases {
+    /// The least that the process has had beside its data since the last release.
+    private var leastOverheadBytes = 0
+    private var next = Instant.zero
+    private var isUnderWay = false
+    /// Snapshots and deleted groups are freed some time after the count has dropped.
+    private var followUpCount = 0
+    private var nextFollowUp = Instant.zero
+
+    /// Whether a release should begin now.
+    mutating func begin(_ status: MemoryStatus, now: Instant) -> Bool {
+        guard !isUnderWay else { return false }
+        let overhead = status.residentBytes - status.dataBytes
+        leastOverheadBytes = min(leastOverheadBytes, overhead)
+        guard now >= next else { return false }
+        if overhead - leastOverheadBytes > max(16 << 20, status.dataBytes / 8) {
+            followUpCount = 3
+        } else if followUpCount > 0, now >= nextFollowUp {
+            followUpCount -= 1
+        } else if !status.level.isCrowded {
+            return false
+        }
+        isUnderWay = true
+        next = now + (status.level.isCrowded ? .milliseconds(50) : .seconds(1))
+        return true
+    }
+
+    mutating func followUp() { followUpCount = max(followUpCount, 1) }
+
+    mutating func end(begunAt start: Instant, now: Instant) {
+        (isUnderWay, leastOverheadBytes) = (false, .max)
+        next = max(next, now + Nanoseconds((now - start).rawValue * 20))
+        nextFollowUp = now + .seconds(4)
+    }
+}

@@ -1,0 +1,71 @@
+import KraftLoop
+
+/// When one adapter looks at the node's memory.
+struct MemoryLooks {
+    fileprivate var next = Instant.zero
+    /// The next look if nothing else wakes the loop.
+    fileprivate(set) var wakeUp = Instant.never
+    /// The last count of the data, which takes a while with thousands of groups.
+    fileprivate var count = (bytes: 0, at: Instant.zero, took: Nanoseconds.zero)
+    /// Since when the log has had so many entries.
+    fileprivate var quiet = (entryCount: UInt64(0), since: Instant.zero)
+    fileprivate var wasFull = false
+}
+
+extension NodeDriver {
+    /// After so long without entries, followers have what they need of the log.
+    private static let quietTime = Nanoseconds.seconds(3)
+
+    @inline(__always)
+    func watchMemory() {
+        if let memory, now >= memoryLooks.next { look(at: memory) }
+    }
+
+    private func look(at memory: MemoryWatch) {
+        let (now, last) = (now, memory.status)
+        let isNear = last.residentBytes > last.limitBytes / 4
+        let pause = memoryLooks.count.took.rawValue * (isNear ? 100 : 2_000)
+        if now >= memoryLooks.count.at + Nanoseconds(pause) {
+            let start = EventLoop.clock
+            var bytes = 0
+            for case let group? in groups where group.box.readiness == .ready {
+                bytes += group.box.size?.memoryBytes ?? 0
+            }
+            // The thread may have lost its core meanwhile.
+            let took = min(EventLoop.clock - start, 500 * UInt64(groups.count))
+            memoryLooks.count = (bytes, now, Nanoseconds(took))
+        }
+        let status = memory.measure(dataBytes: memoryLooks.count.bytes, at: place, now: now)
+        engine.setMemory(status.level, now: now)
+        memoryLooks.next = now + .milliseconds(isNear ? 10 : 25)
+        memoryLooks.wakeUp = now + .milliseconds(status.level.isShort ? 20 : 1_000)
+
+        let entryCount = engine.nodeMetrics.entriesAppended
+        // The directory and expiring keys write a little all the time.
+        if entryCount > memoryLooks.quiet.entryCount + 100 {
+            memoryLooks.quiet = (entryCount, now)
+        } else if now >= memoryLooks.quiet.since + NodeDriver.quietTime {
+            memoryLooks.quiet = (entryCount, now)
+            if engine.releaseLogCache() { memory.noteFreed() }
+        }
+
+        // A cache is full for moments whenever clients write faster than it evicts.
+        guard place == 0, !status.evicts, status.isFull != memoryLooks.wasFull else { return }
+        memoryLooks.wasFull = status.isFull
+        logger.log(
+            level: status.isFull ? .warning : .notice,
+            status.isFull
+                ? "the memory is full; writes that add data are refused" : "there is memory again",
+            metadata: [
+                "data_bytes": "\(status.dataBytes)", "resident_bytes": "\(status.residentBytes)",
+                "limit_bytes": "\(status.limitBytes)",
+            ])
+    }
+
+    /// How much a port may keep of requests, and again of answers.
+    package func bufferLimit(upTo byteCount: Int) -> Int {
+        min(byteCount, (memory?.status.limitBytes ?? .max) / 8)
+    }
+
+    package var memoryStatus: MemoryStatus? { memory?.status }
+}

@@ -1,0 +1,119 @@
+import KraftRouting
+
+/// A group's share in an attempt, or a piece of that.
+struct TransactionPiece: Hashable {
+    var route: Route
+    /// Places in the transaction.
+    var conditions: [Int] = []
+    var steps: [Int] = []
+    /// Only of the pieces of a bulk transaction: their keys, each once.
+    var keys: [KeyBytes] = []
+    /// It isn't a share, but tells home these keys of other pieces.
+    var isForHome = false
+    /// Nil until it has voted yes.
+    var replies: [[UInt8]]?
+    /// It may have locked its keys.
+    var isLocked = false
+}
+
+extension Transaction {
+    /// A piece takes a few milliseconds to apply, and leaves room in its command for the key that ends it.
+    private static let piecePartLimit = 2_048
+    private static let pieceSizeBytes = 256 << 10
+    /// What a command's lists can count.
+    private static let keyPartLimit = 0x7FFF
+    /// What a part takes in a command beside its key and its own bytes, at most.
+    private static let partSizeBytes = 10
+
+    /// Whether it has to be sent in pieces.
+    package var isBulk: Bool {
+        allowsBulk
+            && (partCount > Transaction.partLimit || sizeBytes > 2 * Transaction.pieceSizeBytes)
+    }
+
+    /// The share of each group. The first one has `home`.
+    func shares(home: KeyBytes, by router: some KeyOwners) -> [TransactionPiece] {
+        var shares: [TransactionPiece] = []
+        func place(of key: KeyBytes) -> Int {
+            let route = router.route(key.bytes)
+            if let known = shares.firstIndex(where: { $0.route == route }) { return known }
+            shares.append(TransactionPiece(route: route))
+            return shares.count - 1
+        }
+        _ = place(of: home)
+        for (number, condition) in conditions.enumerated() {
+            let owner = place(of: condition.key)
+            shares[owner].conditions.append(number)
+        }
+        for (number, step) in steps.enumerated() {
+            let owner = place(of: step.key)
+            shares[owner].steps.append(number)
+        }
+        return shares
+    }
+
+    /// The same in pieces that each fit into a command. All parts on a key are in one piece. Nil if there are too
+    /// many keys, or too many parts on one.
+    func pieces(home: KeyBytes, by router: some KeyOwners) -> [TransactionPiece]? {
+        typealias Load = (partCount: Int, byteCount: Int)
+        var numbers: [KeyBytes: Int] = [home: 0]  // ordered: looked up only
+        numbers.reserveCapacity(min(partCount, Transaction.bulkKeyLimit))
+        var keys: [(key: KeyBytes, load: Load)] = [(home, (0, 0))]
+        func count(_ key: KeyBytes, _ byteCount: Int) -> Int {
+            var number = keys.count
+            if let known = numbers.updateValue(number, forKey: key) {
+                (number, numbers[key]) = (known, known)
+            } else {
+                keys.append((key, (0, 0)))
+            }
+            keys[number].load.partCount += 1
+            keys[number].load.byteCount += key.bytes.count + byteCount + Transaction.partSizeBytes
+            return number
+        }
+        let conditionKeys = conditions.map { count($0.key, 0) }
+        let stepKeys = steps.map { count($0.key, $0.command.count) }
+        guard keys.count <= Transaction.bulkKeyLimit,
+            keys.allSatisfy({ $0.load.partCount <= Transaction.keyPartLimit })
+        else { return nil }
+
+        var pieces: [TransactionPiece] = []
+        var open: [Route: (place: Int, load: Load)] = [:]  // ordered: looked up only
+        let places = keys.map { key, load -> Int in
+            let route = router.route(key.bytes)
+            var last = open[route] ?? (-1, (0, 0))
+            last.load = (last.load.partCount + load.partCount, last.load.byteCount + load.byteCount)
+            if last.place < 0 || last.load.partCount > Transaction.piecePartLimit
+                || last.load.byteCount > Transaction.pieceSizeBytes
+            {
+                last = (pieces.count, load)
+                pieces.append(TransactionPiece(route: route))
+            }
+            open[route] = last
+            pieces[last.place].keys.append(key)
+            return last.place
+        }
+        for (number, key) in conditionKeys.enumerated() {
+            pieces[places[key]].conditions.append(number)
+        }
+        for (number, key) in stepKeys.enumerated() { pieces[places[key]].steps.append(number) }
+        // Last, so that a doomed attempt rarely leaves them behind.
+        let lists = Transaction.lists(of: pieces.dropFirst().flatMap(\.keys))
+        return pieces
+            + lists.map { TransactionPiece(route: pieces[0].route, keys: $0, isForHome: true) }
+    }
+
+    /// Divides keys among several commands.
+    static func lists(of keys: [KeyBytes]) -> [[KeyBytes]] {
+        var lists: [[KeyBytes]] = []
+        var room = 0
+        for key in keys {
+            if key.bytes.count > room || lists.last?.count == 4 * piecePartLimit {
+                lists.append([])
+                room = pieceSizeBytes
+            }
+            lists[lists.count - 1].append(key)
+            room -= key.bytes.count
+        }
+        return lists
+    }
+}

@@ -1,0 +1,77 @@
+import RaftCore
+
+/// A group takes no more data while the node of one of its replicas is full. Only its leader decides that, before a
+/// command is in the log: what is committed is applied everywhere.
+extension Engine {
+    package mutating func setMemory(_ level: MemoryLevel, now: Instant) {
+        guard level != memory else { return }
+        let isNews = level.isShort || memory.isShort
+        if memory.isCrowded, !level.isCrowded {
+            for slot in groups.indices where groups.isLive(slot) { queueApply(slot) }
+        }
+        memory = level
+        memoryChanged()
+        guard isNews else { return }
+        for place in peers.indices { peers[place].liveness.beatSoon(now: now) }
+        updateNodeDeadline()
+    }
+
+    mutating func memoryChanged() {
+        isMemoryShort =
+            memory.isShort
+            || peers.indices.contains {
+                peers[$0].liveness.isAlive && peers[$0].report.memory.isShort
+            }
+    }
+
+    /// The levels of the nodes that have a group's data. One that is away takes up nothing, and keeps its setting.
+    private func levels(of slot: Int) -> [(node: NodeID, level: MemoryLevel)] {
+        let membership = groups[slot].raft.membership
+        return membership.members.indices.filter { !membership.witnesses.contains($0) }.map {
+            position in
+            let member = membership.members[position]
+            guard member.node != configuration.node else { return (member.node, memory) }
+            guard let place = peers.place(of: member.node) else {
+                return (member.node, MemoryLevel())
+            }
+            let told = peers[place].report.memory
+            let isAlive = peers[place].liveness.isAlive
+            return (member.node, isAlive ? told : MemoryLevel(percent: 0, evicts: told.evicts))
+        }
+    }
+
+    /// The node that has no room for a proposal; nil if all have.
+    @inline(never)
+    func fullNode(
+        for payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: Int
+    ) -> NodeID? {
+        guard kind != .session, kind != .shape,
+            let full = levels(of: slot).first(where: \.level.isFull),
+            // Without the directory and the tokens, nobody could help.
+            !groups[slot].name.string.hasPrefix("kraft.")
+        else { return nil }
+        let command = UnsafeRawBufferPointer(rebasing: payload[kind.proposalHeaderSize...])
+        return checks.addsData(command, slot) ? full.node : nil
+    }
+
+    /// How many thousandths of its keys a group should evict now. 0 unless this node leads it, and the nodes of all its
+    /// replicas allow that.
+    package func evictionPerMille(of slot: GroupSlot) -> Int {
+        guard isMemoryShort, groups[slot.rawValue].raft.isLeader, formats.inUse >= .withMemoryLevels
+        else { return 0 }
+        let levels = levels(of: slot.rawValue).map(\.level)
+        return levels.allSatisfy(\.evicts) ? levels.map(\.evictionPerMille).max() ?? 0 : 0
+    }
+
+    /// While a snapshot is written, what is overwritten stays in memory. A replica that replays its log or catches up
+    /// can't refuse commands, so on a crowded node it applies them when the snapshot is done.
+    @inline(never)
+    func waitsForCapture(_ slot: Int) -> Bool {
+        groups[slot].capture != nil
+            && !(groups[slot].raft.isLeader && groups[slot].hasAppliedOwnTerm)
+    }
+
+    /// Frees the part of the log that is in memory only to save reading it again. For a node that has little to do.
+    /// Returns whether that was much.
+    package mutating func releaseLogCache() -> Bool { log.releaseCache() }
+}
