@@ -124,8 +124,8 @@ struct CommandLayoutTests {
         try fuzzRounds(150_000).run { mutator in
             var bytes = mutator.random.pick(samples)
             mutator.mutate(&bytes, others: samples)
-            // Edits have a test of their own, in KraftRedisTests.
-            guard bytes.first != EditView.mark else { return }
+            // Edits and evictions have tests of their own.
+            guard bytes.first != EditView.mark, bytes.first != Store.evictionMark else { return }
             index += 1
             let accepted = store.applyBatch([bytes], from: index)[0] != nil
             let decoded = bytes.withUnsafeBytes {
@@ -133,7 +133,9 @@ struct CommandLayoutTests {
                 let command = try? Store.Command(from: &reader)
                 return reader.remaining == 0 ? command : nil
             }
-            let isSame = decoded.map { encoded($0) == bytes } ?? true
+            var marked = decoded.map(encoded) ?? bytes
+            decoded?.markLock(in: &marked)
+            let isSame = marked == bytes || decoded.map(encoded) == bytes
             if accepted != (decoded != nil) || !isSame { throw Found(seed: mutator.seed) }
         }
     }

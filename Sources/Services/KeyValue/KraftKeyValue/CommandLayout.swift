@@ -7,7 +7,8 @@ import RaftCore
 //     0       1     operation: 1 put, 2 delete, 3 append, 4 increment, 5 expire
 //     1       1     flags: bit 0, an if_version follows (put, delete and expire only); bits 1 and 2,
 //                   the expiry (put and expire only): 0 never, 1 after, 2 at, 3 unchanged; bits 3 to
-//                   5, when it applies (expire only): the raw value of `ExpiryCondition`
+//                   5, when it applies (expire only): the raw value of `ExpiryCondition`; bit 6, the
+//                   key is a lock (a put with if_version 0 and `after`; since format 4)
 //     2       2     key length, 1...4,096
 //     4       4     value length; 0 for all but put and append
 //     8       8     if_version, when bit 0 of the flags is set
@@ -30,6 +31,7 @@ struct CommandView {
     var by: Int64 = 0
     var expiry = KeyValueStore.Expiry.never
     var condition = KeyValueStore.ExpiryCondition.always
+    var isLock = false
     var key: UnsafeRawBufferPointer
     var value: UnsafeRawBufferPointer
 
@@ -37,6 +39,7 @@ struct CommandView {
     /// The position of the expiry's lowest bit.
     static let expiryShift: UInt8 = 1
     static let conditionShift: UInt8 = 3
+    static let lockFlag: UInt8 = 64
     static let headerSize = 8
 
     /// Nil for bytes that aren't exactly one command.
@@ -50,7 +53,8 @@ struct CommandView {
         guard bytes.count >= headerSize, let operation = Operation(rawValue: bytes[0]) else {
             return nil
         }
-        let flags = bytes[1]
+        let isLock = operation == .put && bytes[1] & lockFlag != 0
+        let flags = isLock ? bytes[1] & ~lockFlag : bytes[1]
         let keyCount = Int(
             UInt16(littleEndian: bytes.loadUnaligned(fromByteOffset: 2, as: UInt16.self)))
         let valueCount = Int(
@@ -87,13 +91,14 @@ struct CommandView {
                 view.by = Int64(bitPattern: number)
             }
         }
-        view.condition = condition
+        (view.condition, view.isLock) = (condition, isLock)
         var time: UInt64 = 0
         if hasTime {
             time = UInt64(
                 littleEndian: bytes.loadUnaligned(fromByteOffset: keyStart - 8, as: UInt64.self))
         }
         view.expiry = KeyValueStore.Expiry(kind: expiry, milliseconds: time)
+        guard !isLock || view.ifVersion == .zero && expiry == 1 else { return nil }
         return (view, end)
     }
 
@@ -126,6 +131,13 @@ extension KeyValueStore.Command: BinaryCodable {
         case .increment(let key, let by):
             writeHeader(.increment, key, valueCount: 0, number: UInt64(bitPattern: by), to: &writer)
         }
+    }
+
+    /// If the command puts a missing key with an expiry, marks the key as a lock, so that it is never evicted. Nodes of
+    /// format 3 can't decode that.
+    package func markLock(in encoded: inout [UInt8]) {
+        guard case .put(_, _, .zero?, .after) = self else { return }
+        encoded[1] |= CommandView.lockFlag
     }
 
     private func writeHeader(

@@ -6,11 +6,13 @@ import RaftCore
 //     offset  size
 //     0       1     operation, see `EditOperation`
 //     1       1     bits 0 to 3: `EditFlags`, but 0 to 2 of an expire are its `ExpiryCondition`;
-//                   bits 4 and 5, for set and expire: the expiry, as in other commands
+//                   bits 4 and 5, for set and expire: the expiry, as in other commands; bit 6, for set:
+//                   the key is a lock (since format 4)
 //     2       2     key length, 1...4,096; 0 for removeAll
 //     4       4     value length; 0 for delete, increment, expire and removeAll
 //     8       4     length of the expected value; 0 without the flag
-//     12      8     by, the offset of an overwrite, or the expiry's milliseconds; otherwise 0
+//     12      8     by, the offset of an overwrite, or the expiry's milliseconds; for a removeAll
+//                   of one database, its number plus 1 (since format 4); otherwise 0
 //     20      …     the key, the value, the expected value
 //
 // The reply has one part for each edit, see `EditReply`.
@@ -101,6 +103,8 @@ public struct EditFlags: OptionSet, Sendable {
     public static let ifEqual = EditFlags(rawValue: 4)
     /// The reply is the value before the edit, even if its conditions aren't met.
     public static let returnsOld = EditFlags(rawValue: 8)
+    /// For a `set` with an expiry: the key is never evicted.
+    package static let isLock = EditFlags(rawValue: 64)
 }
 
 /// An edit read in place. Borrows the log's memory.
@@ -137,6 +141,8 @@ struct EditView {
         key = UnsafeRawBufferPointer(rebasing: rest[..<keyEnd])
         value = UnsafeRawBufferPointer(rebasing: rest[keyEnd..<valueEnd])
         expected = UnsafeRawBufferPointer(rebasing: rest[valueEnd...])
+        let isLock = operation == .set && bits & EditFlags.isLock.rawValue != 0
+        if isLock { bits &= ~EditFlags.isLock.rawValue }
         let kind = bits >> EditView.expiryShift
         expiry = .init(kind: kind, milliseconds: UInt64(bitPattern: number))
         let hasTime = kind == 1 || kind == 2
@@ -147,7 +153,7 @@ struct EditView {
             self.condition = condition
             bits &= EditFlags.returnsOld.rawValue
         }
-        flags = EditFlags(rawValue: bits & 15)
+        flags = EditFlags(rawValue: bits & 15).union(isLock ? .isLock : [])
         guard isValid(hasNumber: number != 0 && !hasTime),
             kind == 0 || kind <= 3 && (operation == .set || operation == .expire)
         else { throw ByteReader.Malformed() }
@@ -164,7 +170,9 @@ struct EditView {
         case .append, .addFraction: flags.isEmpty && !hasNumber
         case .increment: flags.isEmpty && value.isEmpty
         case .overwrite: flags.isEmpty && number >= 0
-        case .removeAll, .read: flags.isEmpty && value.isEmpty && !hasNumber
+        case .removeAll:
+            flags.isEmpty && value.isEmpty && (0...KeyDatabase.count).contains(Int(number))
+        case .read: flags.isEmpty && value.isEmpty && !hasNumber
         case .readExpiry: flags.isEmpty && value.isEmpty && (0...1).contains(number)
         }
     }
@@ -250,7 +258,7 @@ extension KeyValueStore {
 
     /// Applies a command of edits, and writes their replies. Returns false, and nothing is changed, if it
     /// is malformed.
-    mutating func applyEdits(
+    package mutating func applyEdits(
         _ bytes: UnsafeRawBufferPointer, at context: ApplyContext, _ replies: inout ByteWriter
     ) -> Bool {
         guard KeyValueStore.canDecodeEdits(bytes) else { return false }
@@ -285,7 +293,9 @@ extension KeyValueStore {
                 if isAllowed {
                     write(
                         edit.key, edit.value, hash: hash, place: place, version: index,
-                        expiry: expiry(edit.expiry, at: place))
+                        expiry: expiry(
+                            edit.expiry, at: place, isLock: edit.flags.contains(.isLock),
+                            keepsLock: !edit.flags.isDisjoint(with: [.ifPresent, .ifEqual])))
                 }
                 if hasReplied { return }
                 reply = isAllowed ? .done : .none
@@ -318,7 +328,7 @@ extension KeyValueStore {
         case .addFraction:
             return addFraction(edit, hash: hash, place: place, at: index, &replies)
         case .removeAll:
-            removeAll()
+            if edit.number == 0 { removeAll() } else { removeAll(inDatabase: Int(edit.number) - 1) }
             reply = .done
         case .read: return writeValue(at: place, &replies)
         case .readExpiry:

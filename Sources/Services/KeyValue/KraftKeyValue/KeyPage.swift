@@ -81,28 +81,23 @@ extension KeyValueStore {
         var hasMore = false
         request.start.withUnsafeBytes { start in
             table.readInOrder(from: start, at: time) { record in
-                let (keyCount, version) = (record.keyCount, record.version)
-                return record.bytes.withUnsafeBytes { bytes in
-                    let key = UnsafeRawBufferPointer(rebasing: bytes[..<keyCount])
-                    let value = UnsafeRawBufferPointer(rebasing: bytes[keyCount...])
-                    if let end = request.end,
-                        !end.withUnsafeBytes({ SortedKeys.isBefore(key, $0) })
-                    {
-                        return false
-                    }
-                    (count, size) = (count + 1, size + bytes.count)
-                    guard count <= request.limit, size <= request.sizeLimitBytes else {
-                        hasMore = true
-                        writer.write(UInt8(2))
-                        writer.writeBlob(key)
-                        return false
-                    }
-                    writer.write(UInt8(1))
-                    writer.write(version.rawValue)
-                    writer.writeBlob(key)
-                    writer.writeBlob(value)
-                    return true
+                if let end = request.end,
+                    !end.withUnsafeBytes({ SortedKeys.isBefore(record.key, $0) })
+                {
+                    return false
                 }
+                (count, size) = (count + 1, size + record.bytes.count)
+                guard count <= request.limit, size <= request.sizeLimitBytes else {
+                    hasMore = true
+                    writer.write(UInt8(2))
+                    writer.writeBlob(record.key)
+                    return false
+                }
+                writer.write(UInt8(1))
+                writer.write(record.version.rawValue)
+                writer.writeBlob(record.key)
+                writer.writeBlob(record.value)
+                return true
             }
         }
         if !hasMore { writer.write(UInt8(0)) }

@@ -19,11 +19,6 @@ extension KeyValueStore {
     package func walkKeys(
         from position: UInt32, _ body: (UnsafeRawBufferPointer) -> Bool
     ) -> UInt32? {
-        table.walk(from: position, at: time) { record in
-            let keyCount = record.keyCount
-            return record.bytes.withUnsafeBytes {
-                body(UnsafeRawBufferPointer(rebasing: $0[..<keyCount]))
-            }
-        }
+        table.walk(from: position, at: time) { body($0.key) }
     }
 }

@@ -26,6 +26,13 @@ public struct KeyValueStore: StateMachine, Sendable {
     /// The longest value in bytes, including after an append.
     public static let valueSizeLimitBytes = 1 << 20
 
+    /// About how much memory a key takes beside its bytes and its value.
+    package static let keyOverheadBytes = 44
+    /// The latest expiry, in the year 10889. Later ones count as this.
+    package static let expiryLimitMilliseconds = RecordTable.Expiry.limit - 1
+    /// The longest time to live that stays below it for centuries.
+    package static let lifeLimitMilliseconds = expiryLimitMilliseconds - 1 << 44
+
     /// The limit of expired keys that are removed at once, because other groups have to wait.
     private static let removalLimit = 4_096
 
@@ -75,6 +82,7 @@ public struct KeyValueStore: StateMachine, Sendable {
 
     public static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
         if command.first == EditView.mark { return canDecodeEdits(command) }
+        if command.first == evictionMark { return forEachVictim(in: command) { _, _ in } }
         return CommandView(command) != nil || TransactionCommand(ofStore: command) != nil
             || GuardedCommand.view(command) != nil
     }
@@ -95,6 +103,11 @@ public struct KeyValueStore: StateMachine, Sendable {
                 replies.append(apply(command, at: context))
             } else if let (condition, view) = GuardedCommand.view(bytes) {
                 replies.append(apply(view, if: condition, at: context))
+            } else if bytes.first == KeyValueStore.evictionMark, let count = evict(bytes) {
+                _ = replies.append {
+                    $0.write(count)
+                    return true
+                }
             } else {
                 return replies.stop()
             }
@@ -149,8 +162,19 @@ public struct KeyValueStore: StateMachine, Sendable {
         guard command.value.count <= KeyValueStore.valueSizeLimitBytes else { return .tooLarge }
         write(
             command.key, command.value, hash: hash, place: place, version: index,
-            expiry: expiry(command.expiry, at: place))
+            expiry: expiry(
+                command.expiry, at: place, isLock: command.isLock,
+                keepsLock: command.ifVersion != nil))
         return .written(version: index)
+    }
+
+    /// - `keepsLock`: a lock stays one, as when its holder renews it.
+    func expiry(
+        _ wish: Expiry, at place: RecordTable.Place?, isLock: Bool = false, keepsLock: Bool
+    ) -> RecordTable.Expiry {
+        let new = expiry(wish, at: place)
+        guard new != .never, !new.isLock else { return new }
+        return new.locking(isLock || keepsLock && place.map { table.expiry(at: $0).isLock } == true)
     }
 
     func expiry(_ wish: Expiry, at place: RecordTable.Place?) -> RecordTable.Expiry {
@@ -168,7 +192,7 @@ public struct KeyValueStore: StateMachine, Sendable {
         _ wish: Expiry, _ condition: ExpiryCondition, at place: RecordTable.Place?
     ) -> Bool {
         guard let place else { return false }
-        let (old, new) = (table.expiry(at: place), expiry(wish, at: place))
+        let (old, new) = (table.expiry(at: place), expiry(wish, at: place, keepsLock: true))
         guard condition.allows(new, insteadOf: old) else { return false }
         if new.isOver(at: time) { table.remove(at: place) } else { table.setExpiry(new, at: place) }
         return true
@@ -227,7 +251,7 @@ public struct KeyValueStore: StateMachine, Sendable {
         place: RecordTable.Place?, version: LogIndex, expiry: RecordTable.Expiry
     ) {
         if let place {
-            table.replace(value, at: place, version: version, expiry: expiry)
+            table.replace(key, value, at: place, version: version, expiry: expiry)
         } else {
             table.insert(key, value, hash: hash, version: version, expiry: expiry)
         }

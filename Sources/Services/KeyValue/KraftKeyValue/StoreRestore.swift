@@ -89,8 +89,8 @@ struct StoreRestore {
         var expiry = RecordTable.Expiry.never
         if head & StoreSnapshot.expiryFlag != 0 {
             let time = GroupTime(milliseconds: try reader.read())
-            expiry = RecordTable.Expiry(time)
-            guard expiry.time == time else { throw .init() }
+            expiry = RecordTable.Expiry(stored: time)
+            guard expiry.stored == time else { throw .init() }
         }
         let key = try reader.read(count: keyCount)
         guard reader.remaining < valueCount else {

@@ -18,7 +18,7 @@ import RaftCore
 //     0       2     key length, 1...4,096; plus 32,768 if the key expires
 //     2       4     value length, at most 1 MiB
 //     6       8     version, above 0
-//     14      8     when it expires on the group's clock (only if it does)
+//     14      8     when it expires on the group's clock (only if it does); plus 2^62 for a lock
 //     …             the key, then the value
 //
 // A record is in one piece up to the end of its key; its value may continue in the next ones.
@@ -88,7 +88,8 @@ public struct StoreSnapshot: StateSnapshot {
             return true
         }
         while writer.count < StoreSnapshot.pieceSizeBytes, chunk < chunks.count {
-            guard writeRecord(chunks[chunk][page][offset], into: &writer) else { break }
+            let current = chunks[chunk][page]
+            guard current.withRecord(at: offset, { writeRecord($0, into: &writer) }) else { break }
             goOn()
         }
         return writer.count > 0
@@ -97,7 +98,7 @@ public struct StoreSnapshot: StateSnapshot {
     private mutating func goOn() {
         offset += 1
         guard offset == chunks[chunk][page].count else { return }
-        chunks[chunk][page] = []
+        chunks[chunk][page] = StorePage()
         (page, offset) = (page + 1, 0)
         guard page == chunks[chunk].count else { return }
         chunks[chunk] = []
@@ -106,12 +107,12 @@ public struct StoreSnapshot: StateSnapshot {
 
     /// Writes the rest of the record. Returns false if the piece has room for only a part of it.
     private mutating func writeRecord(
-        _ record: RecordTable.Record, into writer: inout ByteWriter
+        _ record: StoreRecord, into writer: inout ByteWriter
     ) -> Bool {
         let size = record.bytes.count
         guard size > 0 else { return true }
         if written == 0 {
-            let expiry = record.expiry.time
+            let expiry = record.expiry.stored
             writer.write(UInt16(record.keyCount) | (expiry == nil ? 0 : StoreSnapshot.expiryFlag))
             writer.write(UInt32(size - record.keyCount))
             writer.write(record.version.rawValue)
@@ -119,9 +120,7 @@ public struct StoreSnapshot: StateSnapshot {
         }
         let room = StoreSnapshot.pieceSizeBytes - writer.count
         let end = min(size, max(written + room, record.keyCount))
-        record.bytes.withUnsafeBytes { bytes in
-            writer.write(raw: UnsafeRawBufferPointer(rebasing: bytes[written..<end]))
-        }
+        writer.write(raw: UnsafeRawBufferPointer(rebasing: record.bytes[written..<end]))
         written = end == size ? 0 : end
         return end == size
     }

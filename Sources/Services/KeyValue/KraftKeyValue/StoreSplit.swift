@@ -18,7 +18,11 @@ extension KeyValueStore: SplittableStateMachine {
         if !part.transactions.isEmpty { transactions.absorb(part.transactions) }
     }
 
-    public var stateSize: StateSize? { StateSize(keyCount: keyCount, byteCount: contentSizeBytes) }
+    public var stateSize: StateSize? {
+        var size = StateSize(keyCount: keyCount, byteCount: contentSizeBytes)
+        size.knownMemoryBytes = table.memoryBytes + transactions.sizeBytes
+        return size
+    }
 
     /// The median of a sample of keys, each of which counts as much as its record is large.
     public func middle(of part: KeyPart) -> [UInt8]? { sample(of: part).middle }
@@ -42,7 +46,8 @@ extension KeyValueStore: PostponableStateMachine {
         transactions.postpone(by: span) { effect in
             guard case .record(let value, let version, let expiry?) = effect else { return effect }
             return .record(
-                value: value, version: version, expiry: RecordTable.Expiry(expiry + span).time)
+                value: value, version: version,
+                expiry: RecordTable.Expiry(stored: expiry).postponed(by: span).stored)
         }
     }
 }

@@ -44,6 +44,22 @@ extension KeyValueStore: TransactionalState {
         return table.version(at: place)
     }
 
+    /// Like a key's version, but it changes with the key's expiry too. A condition may have it in place of the version,
+    /// from format 4 on. Its highest bit tells it from one.
+    package func fingerprint(of key: UnsafeRawBufferPointer) -> LogIndex {
+        guard let expiry = expiry(of: key) else { return .zero }
+        var hash = StableHash(seed: version(of: key).rawValue)
+        hash.combine(expiry.milliseconds)
+        return LogIndex(hash.value | 1 << 63)
+    }
+
+    package func meets(_ condition: Transaction.Condition) -> Bool {
+        condition.key.bytes.withUnsafeBytes { key in
+            condition.version
+                == (condition.version.rawValue >> 63 == 1 ? fingerprint(of: key) : version(of: key))
+        }
+    }
+
     /// Whether some edit is on a locked key. The bytes must be valid.
     func areLocked(edits bytes: UnsafeRawBufferPointer) -> Bool {
         var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes.dropFirst()))
@@ -62,11 +78,9 @@ extension KeyValueStore: TransactionalState {
     package func attempt(
         _ transaction: Transaction, at context: ApplyContext
     ) -> Result<TransactionResult, TransactionReply> {
-        for (place, condition) in transaction.conditions.enumerated() {
+        for (place, condition) in transaction.conditions.enumerated() where !meets(condition) {
             let actual = condition.key.bytes.withUnsafeBytes { version(of: $0) }
-            guard actual == condition.version else {
-                return .failure(.refused(.condition(place, actual: actual)))
-            }
+            return .failure(.refused(.condition(place, actual: actual)))
         }
         // The steps are carried out on a copy of their keys, because a later one may fail.
         let keys = Transaction.distinct(transaction.steps.map(\.key))
@@ -75,7 +89,19 @@ extension KeyValueStore: TransactionalState {
         // All replicas do this, and other groups have to wait. So the values are limited, not only the
         // commands.
         var valueSize = 0
-        for key in keys {
+        if transaction.allowsBulk {
+            for step in transaction.steps {
+                step.key.bytes.withUnsafeBytes { key in
+                    guard copy.table.find(key, hash: table.hash(of: key)) == nil else { return }
+                    copy.take(key, from: self, withValue: !step.isBlind)
+                }
+                guard copy.contentSizeBytes <= Transaction.valueLimitBytes else {
+                    return .failure(.tooLarge)
+                }
+            }
+            valueSize = copy.contentSizeBytes
+        }
+        for key in keys where !transaction.allowsBulk {
             key.bytes.withUnsafeBytes { copy.take($0, from: self) }
             valueSize += copy.valueCount(of: key)
             guard valueSize <= Transaction.valueLimitBytes else { return .failure(.tooLarge) }
@@ -116,14 +142,17 @@ extension KeyValueStore: TransactionalState {
     }
 
     /// Copies a key from another store.
-    private mutating func take(_ key: UnsafeRawBufferPointer, from other: KeyValueStore) {
+    private mutating func take(
+        _ key: UnsafeRawBufferPointer, from other: KeyValueStore, withValue: Bool = true
+    ) {
         let hash = other.table.hash(of: key)
         guard let place = other.table.find(key, hash: hash),
             !other.table.expiry(at: place).isOver(at: time)
         else { return }
         let (version, expiry) = (other.table.version(at: place), other.table.expiry(at: place))
         other.table.withValue(at: place) {
-            table.insert(key, $0, hash: hash, version: version, expiry: expiry)
+            let value = withValue ? $0 : UnsafeRawBufferPointer(start: nil, count: 0)
+            table.insert(key, value, hash: hash, version: version, expiry: expiry)
         }
     }
 
@@ -161,7 +190,7 @@ extension KeyValueStore: TransactionalState {
         }
         return .record(
             value: table.withValue(at: place) { [UInt8]($0) }, version: version,
-            expiry: expiry.time)
+            expiry: expiry.stored)
     }
 
     package mutating func carryOut(_ changes: [TransactionResult.Change]) {
@@ -179,7 +208,7 @@ extension KeyValueStore: TransactionalState {
                 value.withUnsafeBytes {
                     write(
                         key, $0, hash: hash, place: place, version: version,
-                        expiry: expiry.map { RecordTable.Expiry($0) } ?? .never)
+                        expiry: RecordTable.Expiry(stored: expiry))
                 }
             }
         }
@@ -265,6 +294,18 @@ extension Transaction.Step {
         command.starts(with: [EditView.mark, EditOperation.read.rawValue])
     }
 
+    /// Whether it certainly replaces or deletes its key's value, without looking at it.
+    fileprivate var isBlind: Bool {
+        command.withUnsafeBytes { bytes in
+            var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes.dropFirst()))
+            guard bytes.first == EditView.mark, let edit = try? EditView(from: &reader) else {
+                return false
+            }
+            return edit.flags.isEmpty && (edit.operation == .set || edit.operation == .delete)
+                && edit.value.count <= KeyValueStore.valueSizeLimitBytes
+        }
+    }
+
     /// Whether this is a command, or edits, on the step's own key.
     fileprivate var isOfStore: Bool {
         command.withUnsafeBytes { bytes in
@@ -287,6 +328,6 @@ extension TransactionTable.Effect {
     var isOfStore: Bool {
         guard case .record(let value, _, let expiry) = self else { return true }
         return value.count <= KeyValueStore.valueSizeLimitBytes
-            && (expiry.map { RecordTable.Expiry($0).time == $0 } ?? true)
+            && RecordTable.Expiry(stored: expiry).stored == expiry
     }
 }

@@ -4,7 +4,7 @@ import KraftRouting
 import RaftCore
 
 /// Keys with values and versions in an open-addressing table. A lookup reads the key in place and
-/// allocates nothing. A write to an existing key allocates only if its value grows.
+/// allocates nothing. A write to an existing key allocates only if its value changes its size.
 ///
 /// The table uses linear probing at a load of at most 3/4. A removal closes the gap by moving later
 /// records back (Knuth, The Art of Computer Programming, volume 3, section 6.4, algorithm R), so
@@ -28,58 +28,12 @@ struct RecordTable: Sendable {
         var offset: Int { Int(rawValue) & RecordTable.pageMask }
     }
 
-    /// A free record is empty.
-    struct Record: Sendable {
-        /// The key, then the value. They share one allocation, and are hashed in one run.
-        var bytes: [UInt8]
-        /// The key's length in the low 16 bits, and the expiry above them. Packed because there may
-        /// be millions of records.
-        private var packed: UInt64
-        var version: LogIndex
-        /// The record's contribution to the digest.
-        var share: UInt64 = 0
-
-        init(bytes: [UInt8], keyCount: Int, version: LogIndex, expiry: Expiry) {
-            self.bytes = bytes
-            self.version = version
-            packed = expiry.rawValue << 16 | UInt64(keyCount)
-        }
-
-        static var free: Record {
-            Record(bytes: [], keyCount: 0, version: .zero, expiry: .never)
-        }
-
-        var keyCount: Int { Int(packed & 0xFFFF) }
-        var expiry: Expiry {
-            get { Expiry(rawValue: packed >> 16) }
-            set { packed = newValue.rawValue << 16 | packed & 0xFFFF }
-        }
-    }
-
-    /// When a record expires: milliseconds on the group's clock, in 48 bits; 0 for never.
-    struct Expiry: Hashable {
-        fileprivate(set) var rawValue: UInt64
-
-        static var never: Expiry { Expiry(rawValue: 0) }
-        static let limit: UInt64 = 1 << 48
-
-        fileprivate init(rawValue: UInt64) { self.rawValue = rawValue }
-        init(_ time: GroupTime) {
-            rawValue = min(max(1, time.milliseconds), Expiry.limit - 1)
-        }
-
-        /// The order of expiry; records that never expire come last.
-        var order: UInt64 { rawValue == 0 ? .max : rawValue }
-        /// Nil if the record never expires.
-        var time: GroupTime? { rawValue == 0 ? nil : GroupTime(milliseconds: rawValue) }
-        func isOver(at time: GroupTime) -> Bool { rawValue != 0 && rawValue <= time.milliseconds }
-    }
+    typealias Expiry = StoreRecord.Expiry
 
     /// 0 for an empty slot. Otherwise the low half is the record's number plus one, and the high
     /// half is 32 bits of the key's hash, whose low bits are the key's preferred slot.
     private var slots: [UInt64]
-    typealias Page = [Record]
-    typealias Chunk = [Page]
+    typealias Chunk = [StorePage]
     /// All pages and chunks except the last are full. Snapshots share these, but not `slots`.
     private(set) var chunks: [Chunk] = []
     /// With free ones.
@@ -87,17 +41,23 @@ struct RecordTable: Sendable {
     private var freeRecords: [UInt32] = []
     /// The first entry is always current.
     private var expiries = ExpiryQueue()
-    /// The number of records that expire.
-    private var expiringCount = 0
+    /// For each record, how often it was used since `hand` came by, up to 3. Replicas differ in this.
+    private var uses: [UInt8] = []
+    private var hand: UInt32 = 0
     /// Nil unless keys are being read in order.
     private var sorted: SortedKeys?
     /// With old entries.
     var queuedExpiryCount: Int { expiries.count }
     let seed: UInt64
-    private var sum: UInt64 = 0
+    private(set) var sums = TableSums()
 
-    private(set) var count = 0
-    private(set) var contentSizeBytes = 0
+    var count: Int { sums.all.keyCount }
+    var contentSizeBytes: Int { sums.contentSizeBytes }
+    /// With what pages leave unused, and what the allocator adds.
+    var memoryBytes: Int {
+        contentSizeBytes + contentSizeBytes / 32 + 27 * recordCount + 56 * sums.largeCount
+            + 8 * slots.count + 4 * freeRecords.capacity + 24 * expiries.count
+    }
     /// Changes when records get other numbers. Not the same on all replicas.
     let layout: UInt32
     /// How many records have been removed, without those before the layout changed.
@@ -126,13 +86,7 @@ struct RecordTable: Sendable {
         slots = Array(repeating: 0, count: RecordTable.initialSlotCount)
     }
 
-    /// A sum over all records, mixed with their number. Equal for equal content, whatever the order
-    /// of the writes.
-    var digest: UInt64 {
-        withUnsafeBytes(of: (sum.littleEndian, UInt64(count).littleEndian)) {
-            XXH3_64bits($0.baseAddress, $0.count)
-        }
-    }
+    var digest: UInt64 { sums.digest }
 
     func hash(of key: UnsafeRawBufferPointer) -> Hash {
         Hash(rawValue: XXH3_64bits_withSeed(key.baseAddress, key.count, seed))
@@ -154,36 +108,28 @@ struct RecordTable: Sendable {
         return nil
     }
 
-    func version(at place: Place) -> LogIndex {
-        withRecord(place.record) { $0.version }
-    }
+    func version(at place: Place) -> LogIndex { head(place.record).version }
 
-    func expiry(at place: Place) -> Expiry {
-        withRecord(place.record) { $0.expiry }
-    }
+    func expiry(at place: Place) -> Expiry { head(place.record).expiry }
 
-    func valueCount(at place: Place) -> Int {
-        withRecord(place.record) { $0.bytes.count - $0.keyCount }
+    func valueCount(at place: Place) -> Int { withRecord(place.record) { $0.value.count } }
+
+    @inline(__always)
+    private func head(_ number: Number) -> StoreRecord.Head {
+        chunks[number.chunk][number.page].head(at: number.offset)
     }
 
     @inline(__always)
-    private func withRecord<R>(_ number: Number, _ body: (borrowing Record) -> R) -> R {
-        body(chunks[number.chunk][number.page][number.offset])
+    private func withRecord<R>(_ number: Number, _ body: (StoreRecord) -> R) -> R {
+        chunks[number.chunk][number.page].withRecord(at: number.offset, body)
     }
 
     func withValue<R>(at place: Place, _ body: (UnsafeRawBufferPointer) -> R) -> R {
-        withRecord(place.record) { record in
-            record.bytes.withUnsafeBytes {
-                body(UnsafeRawBufferPointer(rebasing: $0[record.keyCount...]))
-            }
-        }
+        withRecord(place.record) { body($0.value) }
     }
 
     private func hasKey(_ key: UnsafeRawBufferPointer, _ record: Number) -> Bool {
-        withRecord(record) { record in
-            record.keyCount == key.count
-                && record.bytes.withUnsafeBytes { RecordTable.begins($0, with: key) }
-        }
+        withRecord(record) { $0.keyCount == key.count && RecordTable.begins($0.bytes, with: key) }
     }
 
     private static func begins(
@@ -223,10 +169,7 @@ struct RecordTable: Sendable {
                 numbers.initializeElement(at: count, to: recordNumber(slots[slot]))
                 count += 1
             }
-            for number in numbers[..<count] { loaded &+= withRecord(number) { $0.share } }
-            for number in numbers[..<count] {
-                loaded &+= withRecord(number) { UInt64($0.bytes.count) }
-            }
+            for number in numbers[..<count] { loaded &+= head(number).version.rawValue }
             for number in numbers[..<count] {
                 withRecord(number) { record in
                     // The processor follows longer values by itself.
@@ -250,104 +193,81 @@ struct RecordTable: Sendable {
         _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, hash: Hash,
         version: LogIndex, expiry: Expiry = .never
     ) {
-        let bytes = [UInt8](unsafeUninitializedCapacity: key.count + value.count) { buffer, count in
-            let raw = UnsafeMutableRawBufferPointer(buffer)
-            raw.copyMemory(from: key)
-            UnsafeMutableRawBufferPointer(rebasing: raw[key.count...]).copyMemory(from: value)
-            count = key.count + value.count
+        let head = StoreRecord.Head(keyCount: key.count, version: version, expiry: expiry)
+        insert(hash: hash, byteCount: key.count + value.count) {
+            $0.write(key, value, head, at: $1)
         }
-        var record = Record(
-            bytes: bytes, keyCount: key.count, version: version, expiry: expiry)
-        record.share = RecordTable.share(of: record)
-        insert(record, hash: hash)
     }
 
+    /// Adds the record of another table, if it isn't free.
+    private mutating func insert(from page: StorePage, at offset: Int) {
+        guard page.head(at: offset).keyCount > 0 else { return }
+        let (hash, size) = page.withRecord(at: offset) { (self.hash(of: $0.key), $0.bytes.count) }
+        insert(hash: hash, byteCount: size) { $0.adopt(from: page, at: offset, to: $1) }
+    }
+
+    /// - `fill`: writes the record at an offset of a page.
     @inline(__always)
-    private mutating func insert(_ record: consuming Record, hash: Hash) {
+    private mutating func insert(hash: Hash, byteCount: Int, _ fill: (inout StorePage, Int) -> Void)
+    {
         if (count + 1) * 4 > slots.count * 3 { grow() }
-        sum &+= record.share
-        contentSizeBytes += record.bytes.count
-        count += 1
-        let expiry = record.expiry
-        let number = place(record)
+        let number = freeRecords.popLast().map(Number.init) ?? addRecord(byteCount: byteCount)
+        fill(&chunks[number.chunk][number.page], number.offset)
+        count(number, 1)
+        uses[Int(number.rawValue)] = 0
         occupy(tag: hash.rawValue >> 32, number: number)
         if sorted != nil { changeSorted { $0.insert(number.rawValue, of: $1) } }
-        if expiry != .never { noteExpiry(of: number, from: .never, to: expiry) }
+        if head(number).expiry != .never { noteExpiry(of: number) }
     }
 
-    /// Stores a record in a free place.
-    private mutating func place(_ record: consuming Record) -> Number {
-        if let free = freeRecords.popLast() {
-            let number = Number(rawValue: free)
-            chunks[number.chunk][number.page][number.offset] = record
-            return number
-        }
+    /// Adds a free record.
+    private mutating func addRecord(byteCount: Int) -> Number {
         precondition(recordCount < RecordTable.recordLimit, "more keys than a group can hold")
         let number = Number(rawValue: UInt32(recordCount))
         recordCount += 1
+        uses.append(0)
         if number.offset == 0 {
             if number.page == 0 { chunks.append([]) }
-            var page: Page = []
-            // The first page grows with its records, because there may be thousands of small
-            // stores.
-            if number.rawValue > 0 { page.reserveCapacity(1 << RecordTable.pageBits) }
-            chunks[number.chunk].append(page)
+            chunks[number.chunk].append(
+                StorePage(recordSizeBytes: number.rawValue > 0 ? byteCount : nil))
         }
-        chunks[number.chunk][number.page].append(record)
+        chunks[number.chunk][number.page].extend()
         return number
     }
 
+    @inline(__always)
+    private mutating func count(_ number: Number, _ sign: Int) {
+        chunks[number.chunk][number.page].withRecord(at: number.offset) { sums.count($0, sign) }
+    }
+
     mutating func replace(
-        _ value: UnsafeRawBufferPointer, at place: Place, version: LogIndex, expiry: Expiry
+        _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, at place: Place,
+        version: LogIndex, expiry: Expiry
     ) {
-        let old = self.expiry(at: place)
-        change(place, version: version) { record in
-            record.expiry = expiry
-            let keyCount = record.keyCount
-            if record.bytes.count == keyCount + value.count {
-                record.bytes.withUnsafeMutableBytes {
-                    UnsafeMutableRawBufferPointer(rebasing: $0[keyCount...])
-                        .copyMemory(from: value)
-                }
-            } else {
-                record.bytes.replaceSubrange(keyCount..., with: value)
-            }
-        }
-        if old != expiry { noteExpiry(of: place.record, from: old, to: expiry) }
+        change(place, version: version, expiry: expiry) { $0.write(key, value, $1, at: $2) }
     }
 
     mutating func setExpiry(_ expiry: Expiry, at place: Place) {
-        let old = self.expiry(at: place)
-        guard old != expiry else { return }
-        change(place, version: version(at: place)) { $0.expiry = expiry }
-        noteExpiry(of: place.record, from: old, to: expiry)
+        guard expiry != self.expiry(at: place) else { return }
+        change(place, version: version(at: place), expiry: expiry) { $0.setHead($1, at: $2) }
     }
 
     mutating func append(_ value: UnsafeRawBufferPointer, at place: Place, version: LogIndex) {
-        change(place, version: version) { $0.bytes.append(contentsOf: value) }
-    }
-
-    private mutating func change(
-        _ place: Place, version: LogIndex, _ body: (inout Record) -> Void
-    ) {
-        let number = place.record
-        // Checks only once whether the page is shared, however often `body` uses the record.
-        let change = RecordTable.change(&chunks[number.chunk][number.page][number.offset]) {
-            body(&$0)
-            $0.version = version
-        }
-        sum &+= change.share
-        contentSizeBytes += change.size
+        change(place, version: version, expiry: expiry(at: place)) { $0.append(value, $1, at: $2) }
     }
 
     @inline(__always)
-    private static func change(
-        _ record: inout Record, _ body: (inout Record) -> Void
-    ) -> (share: UInt64, size: Int) {
-        let old = (share: record.share, size: record.bytes.count)
-        body(&record)
-        record.share = share(of: record)
-        return (record.share &- old.share, record.bytes.count - old.size)
+    private mutating func change(
+        _ place: Place, version: LogIndex, expiry: Expiry,
+        _ body: (inout StorePage, StoreRecord.Head, _ offset: Int) -> Void
+    ) {
+        let (number, old) = (place.record, head(place.record))
+        count(number, -1)
+        let head = StoreRecord.Head(keyCount: old.keyCount, version: version, expiry: expiry)
+        body(&chunks[number.chunk][number.page], head, number.offset)
+        count(number, 1)
+        if version != old.version { noteUse(at: place) }
+        if expiry.rawValue != old.expiry.rawValue { noteExpiry(of: number) }
     }
 
     mutating func remove(at place: Place) {
@@ -355,21 +275,32 @@ struct RecordTable: Sendable {
         releaseRoom()
     }
 
-    private mutating func vacate(_ place: Place) {
-        let expiry = self.expiry(at: place)
-        if sorted != nil { changeSorted { $0.remove(place.record.rawValue, of: $1) } }
-        let change = RecordTable.change(
-            &chunks[place.record.chunk][place.record.page][place.record.offset]
-        ) {
-            $0 = .free
+    mutating func removeAll(where isLeaving: (_ key: UnsafeRawBufferPointer) -> Bool) {
+        removeAll(where: isLeaving) { _, _ in }
+    }
+
+    /// - `take`: gets each record before it goes.
+    private mutating func removeAll(
+        where isLeaving: (_ key: UnsafeRawBufferPointer) -> Bool, _ take: (StorePage, Int) -> Void
+    ) {
+        for raw in 0..<UInt32(recordCount) {
+            let number = Number(rawValue: raw)
+            guard withRecord(number, { !$0.isFree && isLeaving($0.key) }) else { continue }
+            take(chunks[number.chunk][number.page], number.offset)
+            vacate(number)
         }
-        sum &+= change.share
-        contentSizeBytes += change.size
-        count -= 1
+        releaseRoom()
+    }
+
+    private mutating func vacate(_ place: Place) {
+        let (number, expiry) = (place.record, expiry(at: place))
+        if sorted != nil { changeSorted { $0.remove(number.rawValue, of: $1) } }
+        count(number, -1)
+        chunks[number.chunk][number.page].free(at: number.offset)
         removalCount &+= 1
-        freeRecords.append(place.record.rawValue)
+        freeRecords.append(number.rawValue)
         closeGap(at: place.slot)
-        if expiry != .never { noteExpiry(of: place.record, from: expiry, to: .never) }
+        if expiry != .never { noteExpiry(of: number) }
     }
 
     private mutating func releaseRoom() {
@@ -379,52 +310,48 @@ struct RecordTable: Sendable {
     /// Gives back the room of removed records. Not often: seven eighths must be gone again first.
     private mutating func shrink() {
         var smaller = RecordTable(replacing: self)
-        for page in chunks.joined() {
-            for record in page where !record.bytes.isEmpty {
-                let hash = record.bytes.withUnsafeBytes {
-                    self.hash(of: UnsafeRawBufferPointer(rebasing: $0[..<record.keyCount]))
-                }
-                smaller.insert(record, hash: hash)
+        smaller.absorb(self)
+        self = smaller
+    }
+
+    // MARK: Use
+
+    mutating func noteUse(at place: Place) {
+        let number = Int(place.record.rawValue)
+        uses[number] = min(uses[number] + 1, 3)
+    }
+
+    /// Goes round the records, from where the last call has stopped, and takes one use from each (the CLOCK
+    /// algorithm). Calls `body` with those that have none, until it returns false. A key that takes the place of one of
+    /// these has a whole round to be used.
+    ///
+    /// - `limit`: how many records it looks at.
+    mutating func findUnused(among limit: Int, _ body: (StoreRecord) -> Bool) {
+        for _ in 0..<min(limit, recordCount) {
+            let number = Number(rawValue: hand < recordCount ? hand : 0)
+            hand = number.rawValue + 1
+            if uses[Int(number.rawValue)] > 0 {
+                uses[Int(number.rawValue)] -= 1
+            } else if !withRecord(number, { $0.isFree || body($0) }) {
+                return
             }
         }
-        self = smaller
     }
 
     // MARK: Splitting
 
-    /// Moves the records whose keys are in the part to a table of their own, without copying their
-    /// bytes. Looks at every key, but changes and allocates only for what moves.
+    /// Moves the records whose keys are in the part to a table of their own. Looks at every key, but changes and
+    /// allocates only for what moves, and copies no large record.
     mutating func split(off part: KeyPart) -> RecordTable {
         var other = RecordTable(seed: seed)
-        for raw in 0..<UInt32(recordCount) {
-            let number = Number(rawValue: raw)
-            let isMoving = withRecord(number) { record in
-                record.keyCount > 0
-                    && record.bytes.withUnsafeBytes {
-                        part.contains(UnsafeRawBufferPointer(rebasing: $0[..<record.keyCount]))
-                    }
-            }
-            guard isMoving else { continue }
-            let record = chunks[number.chunk][number.page][number.offset]
-            vacate(number)
-            let hash = record.bytes.withUnsafeBytes {
-                self.hash(of: UnsafeRawBufferPointer(rebasing: $0[..<record.keyCount]))
-            }
-            other.insert(record, hash: hash)
-        }
-        releaseRoom()
+        removeAll(where: part.contains) { other.insert(from: $0, at: $1) }
         return other
     }
 
     /// Adds the records of another table, which has none of the keys that are here.
     mutating func absorb(_ other: RecordTable) {
         for page in other.chunks.joined() {
-            for record in page where record.keyCount > 0 {
-                let hash = record.bytes.withUnsafeBytes {
-                    self.hash(of: UnsafeRawBufferPointer(rebasing: $0[..<record.keyCount]))
-                }
-                insert(record, hash: hash)
-            }
+            for offset in 0..<page.count { insert(from: page, at: offset) }
         }
     }
 
@@ -432,11 +359,8 @@ struct RecordTable: Sendable {
     func sample(_ limit: Int, _ body: (UnsafeRawBufferPointer, _ byteCount: Int) -> Void) {
         let step = max(1, recordCount / limit)
         for raw in stride(from: 0, to: recordCount, by: step) {
-            withRecord(Number(rawValue: UInt32(raw))) { record in
-                guard record.keyCount > 0 else { return }
-                record.bytes.withUnsafeBytes {
-                    body(UnsafeRawBufferPointer(rebasing: $0[..<record.keyCount]), $0.count)
-                }
+            withRecord(Number(rawValue: UInt32(raw))) {
+                if !$0.isFree { body($0.key, $0.bytes.count) }
             }
         }
     }
@@ -465,32 +389,28 @@ struct RecordTable: Sendable {
 
     /// Every record that expires does so later by this much.
     mutating func postpone(by span: Duration) {
-        guard expiringCount > 0 else { return }
+        guard sums.all.expiringCount > 0 else { return }
         for raw in 0..<UInt32(recordCount) {
             let number = Number(rawValue: raw)
-            guard let time = withRecord(number, { $0.expiry.time }) else { continue }
-            setExpiry(Expiry(time + span), at: place(ofRecord: number))
+            guard case let expiry = head(number).expiry, expiry != .never else { continue }
+            setExpiry(expiry.postponed(by: span), at: place(ofRecord: number))
         }
     }
 
     private mutating func vacate(_ number: Number) { vacate(place(ofRecord: number)) }
 
     private func place(ofRecord number: Number) -> Place {
-        let (bytes, keyCount) = withRecord(number) { ($0.bytes, $0.keyCount) }
-        let place = bytes.withUnsafeBytes { bytes in
-            let key = UnsafeRawBufferPointer(rebasing: bytes[..<keyCount])
-            return find(key, hash: hash(of: key))
-        }
+        let place = withRecord(number) { find($0.key, hash: hash(of: $0.key)) }
         guard let place else { preconditionFailure("no slot refers to the record") }
         return place
     }
 
-    private mutating func noteExpiry(of number: Number, from old: Expiry, to new: Expiry) {
-        expiringCount += (new == .never ? 0 : 1) - (old == .never ? 0 : 1)
-        if new != .never {
+    /// The record's expiry has changed, or the record is gone.
+    private mutating func noteExpiry(of number: Number) {
+        if case let new = head(number).expiry, new != .never {
             expiries.add(.init(time: new.rawValue, tie: tie(of: number), record: number.rawValue))
         }
-        if expiries.count > 2 * expiringCount + ExpiryQueue.room {
+        if expiries.count > 2 * sums.all.expiringCount + ExpiryQueue.room {
             var all = ExpiryQueue()
             swap(&all, &expiries)
             all.keep { isCurrent($0) }
@@ -503,16 +423,14 @@ struct RecordTable: Sendable {
     private func isCurrent(_ entry: ExpiryQueue.Entry) -> Bool {
         // The record may have been reused for another key.
         let number = Number(rawValue: entry.record)
-        return withRecord(number) { $0.expiry.rawValue == entry.time }
+        return head(number).expiry.rawValue == entry.time
             && tie(of: number) == entry.tie
     }
 
     /// A hash of the record's key, equal on all replicas.
     private func tie(of number: Number) -> UInt32 {
-        withRecord(number) { record in
-            record.bytes.withUnsafeBytes {
-                UInt32(truncatingIfNeeded: XXH3_64bits($0.baseAddress, record.keyCount))
-            }
+        withRecord(number) {
+            UInt32(truncatingIfNeeded: XXH3_64bits($0.bytes.baseAddress, $0.keyCount))
         }
     }
 
@@ -529,7 +447,7 @@ struct RecordTable: Sendable {
     /// Calls `body` with the records that haven't expired, from a key on and in the order of their keys,
     /// until it returns false. All keys must be sorted.
     mutating func readInOrder(
-        from key: UnsafeRawBufferPointer, at time: GroupTime, _ body: (borrowing Record) -> Bool
+        from key: UnsafeRawBufferPointer, at time: GroupTime, _ body: (StoreRecord) -> Bool
     ) {
         changeSorted { sorted, table in
             sorted.read(from: key, of: table) { number in
@@ -551,15 +469,11 @@ struct RecordTable: Sendable {
     }
 
     func isInUse(_ number: UInt32) -> Bool {
-        withRecord(Number(rawValue: number)) { !$0.bytes.isEmpty }
+        head(Number(rawValue: number)).keyCount > 0
     }
 
     func withKey<R>(of number: UInt32, _ body: (UnsafeRawBufferPointer) -> R) -> R {
-        withRecord(Number(rawValue: number)) { record in
-            record.bytes.withUnsafeBytes {
-                body(UnsafeRawBufferPointer(rebasing: $0[..<record.keyCount]))
-            }
-        }
+        withRecord(Number(rawValue: number)) { body($0.key) }
     }
 
     // MARK: All records
@@ -567,12 +481,12 @@ struct RecordTable: Sendable {
     /// Calls `body` with the records that haven't expired, from this number on and in their order, until
     /// it returns false. Returns the number to go on with; nil after the last one.
     func walk(
-        from first: UInt32, at time: GroupTime, _ body: (borrowing Record) -> Bool
+        from first: UInt32, at time: GroupTime, _ body: (StoreRecord) -> Bool
     ) -> UInt32? {
         var number = Number(rawValue: first)
         while number.rawValue < recordCount {
             let isWanted = withRecord(number) { record in
-                record.bytes.isEmpty || record.expiry.isOver(at: time) || body(record)
+                record.isFree || record.expiry.isOver(at: time) || body(record)
             }
             number.rawValue += 1
             if !isWanted { return number.rawValue < recordCount ? number.rawValue : nil }
@@ -609,17 +523,6 @@ struct RecordTable: Sendable {
         slots = Array(repeating: 0, count: old.count * 2)
         for slot in old where slot != 0 {
             occupy(tag: slot >> 32, number: recordNumber(slot))
-        }
-    }
-
-    private static func share(of record: borrowing Record) -> UInt64 {
-        if record.bytes.isEmpty { return 0 }
-        // The seed makes the hash depend on the version, the expiry and the end of the key.
-        let seed =
-            record.version.rawValue &* 0x9E37_79B9_7F4A_7C15 ^ UInt64(record.keyCount)
-            ^ record.expiry.rawValue &* 0xC2B2_AE3D_27D4_EB4F
-        return record.bytes.withUnsafeBytes {
-            XXH3_64bits_withSeed($0.baseAddress, $0.count, seed)
         }
     }
 }

@@ -1,0 +1,97 @@
+import KraftMachines
+import RaftCore
+
+// A command that evicts keys, little-endian: the byte 14, then for each key its version (8 bytes), its length (2 bytes)
+// and its bytes. The reply is the number of keys that were removed (4 bytes). Nodes of format 3 can't decode it.
+
+/// Only the leader knows which keys were used. So it names its victims, and all replicas remove the same ones.
+extension KeyValueStore {
+    static let evictionMark: UInt8 = 14
+    /// Other groups wait while they are picked, and while they are removed.
+    private static let victimLimit = 4_096
+    private static let victimSizeLimitBytes = 256 << 10
+
+    /// Notes that a key was read. This changes neither the content nor the digest.
+    package mutating func noteUse(of key: UnsafeRawBufferPointer) {
+        if let place = table.find(key, hash: table.hash(of: key)) { table.noteUse(at: place) }
+    }
+
+    /// A command that evicts about so many thousandths of the content, in the keys that were used least. Empty if none
+    /// was found. This changes neither the content nor the digest.
+    package mutating func eviction(perMille: Int) -> [UInt8] {
+        var writer = ByteWriter()
+        writer.write(KeyValueStore.evictionMark)
+        var (count, wantedBytes) = (0, contentSizeBytes / 1_000 * perMille + 1)
+        let transactions = transactions
+        table.findUnused(among: 16 * KeyValueStore.victimLimit) { record in
+            guard !record.expiry.isLock, transactions.lock(on: record.key) == nil else {
+                return true
+            }
+            writer.write(record.version.rawValue)
+            writer.write(UInt16(record.keyCount))
+            writer.write(raw: record.key)
+            (count, wantedBytes) = (count + 1, wantedBytes - record.bytes.count)
+            return wantedBytes > 0 && count < KeyValueStore.victimLimit
+                && writer.count < KeyValueStore.victimSizeLimitBytes
+        }
+        return count == 0 ? [] : writer.bytes
+    }
+
+    /// Calls `body` with the victims of a command, up to a malformed one. Returns whether there is none such.
+    @discardableResult
+    static func forEachVictim(
+        in command: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer, LogIndex) -> Void
+    ) -> Bool {
+        var reader = ByteReader(UnsafeRawBufferPointer(rebasing: command.dropFirst()))
+        repeat {
+            guard let version = try? reader.read(UInt64.self),
+                let count = try? reader.read(UInt16.self),
+                let key = try? reader.read(count: Int(count))
+            else { return false }
+            body(key, LogIndex(version))
+        } while reader.remaining > 0
+        return true
+    }
+
+    /// Keys stay that were written or locked since they were picked. Nil for a malformed command.
+    mutating func evict(_ command: UnsafeRawBufferPointer) -> UInt32? {
+        guard KeyValueStore.forEachVictim(in: command, { _, _ in }) else { return nil }
+        var count: UInt32 = 0
+        KeyValueStore.forEachVictim(in: command) { key, version in
+            guard let place = table.find(key, hash: table.hash(of: key)),
+                table.version(at: place) == version, !table.expiry(at: place).isLock,
+                lock(on: key) == nil
+            else { return }
+            table.remove(at: place)
+            count += 1
+        }
+        return count
+    }
+
+    // MARK: When the memory is full
+
+    public static func addsData(_ command: Command) -> Bool {
+        switch command {
+        case .put, .append, .increment: true
+        case .delete, .expire: false
+        }
+    }
+
+    public static func addsData(encoded command: UnsafeRawBufferPointer) -> Bool {
+        if command.first == evictionMark { return false }
+        if command.first == EditView.mark {
+            var reader = ByteReader(UnsafeRawBufferPointer(rebasing: command.dropFirst()))
+            while reader.remaining > 0, let edit = try? EditView(from: &reader) {
+                switch edit.operation {
+                case .set, .append, .increment, .overwrite, .addFraction: return true
+                case .delete, .expire, .removeAll, .read, .readExpiry: continue
+                }
+            }
+            return false
+        }
+        if let view = CommandView(command) ?? GuardedCommand.view(command)?.1 {
+            return view.operation != .delete && view.operation != .expire
+        }
+        return TransactionCommand(command)?.addsData { addsData(encoded: $0) } ?? true
+    }
+}
