@@ -78,12 +78,15 @@ demo-build: setup
 ARCHIVES := $(CURDIR)/.build/archives
 release: setup ## one file that needs no Swift toolchain to run: .build/kraft-node
 	@mkdir -p $(ARCHIVES)
-	@for name in stdc++ xxhash ssl crypto; do \
+	@for name in stdc++ xxhash ssl crypto lua5.1; do \
 		ln -sf "$$(clang -print-file-name=lib$$name.a)" $(ARCHIVES)/ || exit 1; done
 	@printf '%s\n' 'Name: xxhash' 'Description: static' 'Version: 0.8' \
 		'Libs: -L$(ARCHIVES) -lxxhash' > $(ARCHIVES)/libxxhash.pc
 	@printf '%s\n' 'Name: openssl' 'Description: static' 'Version: 3' \
 		'Libs: -L$(ARCHIVES) -lssl -lcrypto' > $(ARCHIVES)/openssl.pc
+	@printf '%s\n' 'Name: lua5.1' 'Description: static' 'Version: 5.1' \
+		"Cflags: $$(pkg-config --cflags lua5.1)" \
+		'Libs: -L$(ARCHIVES) -llua5.1' > $(ARCHIVES)/lua5.1.pc
 	PKG_CONFIG_PATH=$(ARCHIVES) swift build -c release $(STRICT) --product kraft-node \
 		--static-swift-stdlib -Xswiftc -Xclang-linker -Xswiftc -static-libgcc \
 		-Xlinker --strip-debug --scratch-path .build/static
@@ -113,7 +116,8 @@ format: ## formats the Swift sources in place
 	@swift format -i --parallel --recursive Package.swift Sources Tests/*Tests Tests/BugHunting \
 		Benchmarks $(wildcard Examples/*/*.swift Examples/*/Sources Examples/*/Tests)
 
-clients: build ## clients of SQS and Qdrant, at length: Celery, LangChain, random calls
+clients: build ## clients of Redis, SQS and Qdrant, at length: Django, PHP, Celery, LangChain
+	@php -m 2>/dev/null | grep -qx redis || scripts/apt-install php-cli php-redis
 	@scripts/setup-python Tests/Clients/all-requirements.txt .build/all-clients
 	KRAFT_ALL_CLIENTS=1 swift test $(CONFIG) --skip-build --filter ClientPrograms
 

@@ -89,6 +89,12 @@ let package = Package(
         .systemLibrary(
             name: "COpenSSL", path: "CSources/COpenSSL", pkgConfig: "openssl",
             providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
+        .systemLibrary(
+            name: "CLua", path: "CSources/CLua", pkgConfig: "lua5.1",
+            providers: [.apt(["liblua5.1-0-dev"])]),
+        .target(
+            name: "CKraftLua", dependencies: ["CLua"], path: "CSources/CKraftLua",
+            exclude: ["README.md"]),
         .target(
             name: "CKraftUV", dependencies: ["CLibuv"], path: "CSources/CKraftUV",
             exclude: ["README.md"]),
@@ -132,7 +138,9 @@ let package = Package(
 
         module("Sources/Services/KeyValue/KraftKeyValue", ["KraftMachines"], busy),
         module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"], busy),
-        module("Sources/Services/KeyValue/KraftKeyValueService", ["KraftServer", "KraftRedis"]),
+        module(
+            "Sources/Services/KeyValue/KraftKeyValueService",
+            ["KraftServer", "KraftRedis", "KraftTLS", "CKraftLua"]),
 
         module("Sources/Services/Queue/KraftQueueMachine", ["KraftMachines"]),
         module("Sources/Services/Queue/KraftQueue", ["KraftQueueMachine", "KraftClient"]),

@@ -23,11 +23,14 @@ struct LocalRedis: ~Copyable {
     var failure: String?
     /// Called before each run, with the stores: something may happen between the steps of a command.
     var beforeRun: ((inout [KeyValueStore]) -> Void)?
+    /// Called once, before the next transaction.
+    var beforeCommit: ((inout [KeyValueStore]) -> Void)?
     /// The groups that have keys, if these aren't all.
     var holders: (() -> RedisGroups)?
 
-    init(groups: Int = 1) {
+    init(groups: Int = 1, isUpgraded: Bool = true) {
         stores = (0..<groups).map { KeyValueStore(tableSeed: UInt64($0) &* 7_919) }
+        stream.isUpgraded = isUpgraded
     }
 
     var isEnding: Bool { stream.isEnding }
@@ -52,6 +55,9 @@ struct LocalRedis: ~Copyable {
                 })
             guard hasBegun else { break }
             runCount += 1
+            if let computation = stream.computation {
+                stream.computed(computation.run(with: ListInterpreter()))
+            }
             guard let kind = stream.kind else { continue }
             if let transaction = stream.calls.first?.transaction {
                 carryOut(transaction)
@@ -74,6 +80,7 @@ struct LocalRedis: ~Copyable {
     /// At once, because there are no other clients.
     private mutating func carryOut(_ transaction: Transaction) {
         transactionCount += 1
+        beforeCommit.take()?(&stores)
         if let failure {
             self.failure = nil
             return stream.fail(call: 0, failure)
@@ -84,8 +91,7 @@ struct LocalRedis: ~Copyable {
         let groups = stores.count
         let isRefused = transaction.conditions.contains { condition in
             let group = LocalRedis.group(of: condition.key.bytes, among: groups)
-            return condition.key.bytes.withUnsafeBytes { stores[group].version(of: $0) }
-                != condition.version
+            return !stores[group].meets(condition)
         }
         guard !isRefused else { return stream.refuseTransaction() }
         var replies: [[UInt8]] = []

@@ -27,7 +27,7 @@ struct RedisServerStreamTests {
             ("MSET a 1 b 2", "+OK|"), ("MGET a x b", "*3|$1|1|$-1|$1|2|"), ("TYPE a", "+string|"),
             ("EXISTS a a x", ":2|"), ("DEL a x b", ":2|"), ("DBSIZE", ":0|"),
             ("SET a 1 NX XX", "-ERR syntax error|"), ("SET a 1 IFEQ", "-ERR syntax error|"),
-            ("RENAME a b", "-ERR not_implemented RENAME|"),
+            ("HSET a b c", "-ERR not_implemented HSET|"),
         ])
     }
 
@@ -110,7 +110,8 @@ struct RedisServerStreamTests {
         #expect(server.receive("RESET\r\n") == "+RESET\r\n")
         #expect(server.receive("GET a\r\n") == "$-1\r\n")
         #expect(
-            server.receive("SELECT 1\r\nSELECT 0\r\n") == "-ERR DB index is out of range\r\n+OK\r\n"
+            server.receive("SELECT 16\r\nSELECT 0\r\n")
+                == "-ERR DB index is out of range\r\n+OK\r\n"
         )
         #expect(server.receive("TIME\r\n") == "*2\r\n$4\r\n1000\r\n$1\r\n0\r\n")
         #expect(server.receive("AUTH default x\r\nAUTH me x\r\n").hasPrefix("+OK\r\n-WRONGPASS"))
@@ -350,15 +351,15 @@ struct RedisServerStreamTests {
         let nothing = RedisReader.Event.none
         let value = [UInt8](repeating: 7, count: 1_000_000)
         let argument = Array("$1000000\r\n".utf8) + value + [13, 10]
-        var events = [next(Array("*20\r\n".utf8), &reader)]
-        for _ in 0..<19 {
+        var events = [next(Array("*50\r\n".utf8), &reader)]
+        for _ in 0..<49 {
             // In two parts, because they arrive so.
             events.append(next(Array(argument[..<600_000]), &reader))
             events.append(next(Array(argument[600_000...]), &reader))
             let count = reader.count
-            #expect(count <= 8)
+            #expect(count <= 33)
         }
-        #expect(events == Array(repeating: nothing, count: 39))
+        #expect(events == Array(repeating: nothing, count: 99))
         let end = next(argument + resp("PING"), &reader)
         #expect(end == RedisReader.Event.tooLarge)
         let following = next([], &reader)

@@ -267,26 +267,28 @@ struct RedisTransactionTests {
         #expect(server.receive("UNWATCH\r\nMULTI\r\nEXEC\r\n").hasSuffix("*0\r\n"))
     }
 
-    @Test("the queue is bounded")
-    func bounds() {
+    @Test(
+        "the queue is bounded, more tightly until all nodes are upgraded", arguments: [true, false])
+    func bounds(isUpgraded: Bool) {
         let tooLarge = "-ERR too_large"
-        var server = LocalRedis(groups: 2)
+        let (parts, keys, mebibytes) = isUpgraded ? (262_144, 65_536, 32) : (1_024, 1_024, 4)
+        var server = LocalRedis(groups: 2, isUpgraded: isUpgraded)
         _ = server.receive("MULTI\r\n")
-        let commands = server.receive(String(repeating: "PING\r\n", count: 1_025))
-        #expect(commands.ranges(of: "+QUEUED").count == 1_024 && commands.contains(tooLarge))
+        let commands = server.receive(String(repeating: "PING\r\n", count: parts + 1))
+        #expect(commands.utf8.dropFirst(9 * parts).starts(with: tooLarge.utf8))
         #expect(server.receive("EXEC\r\n").hasPrefix("-EXECABORT"))
 
         let long = [UInt8](repeating: 7, count: 1 << 20)
         _ = server.receive("MULTI\r\n")
-        let values = (0..<5).map { _ in
+        let values = (0..<mebibytes).map { _ in
             String(decoding: server.receive(resp([Array("SET".utf8), [1], long])), as: UTF8.self)
         }
-        #expect(values.prefix(3) == ["+QUEUED\r\n", "+QUEUED\r\n", "+QUEUED\r\n"])
-        #expect(values[3].hasPrefix(tooLarge))
+        #expect(values.dropLast().allSatisfy { $0 == "+QUEUED\r\n" })
+        #expect(values[mebibytes - 1].hasPrefix(tooLarge))
         #expect(server.receive("DISCARD\r\n") == "+OK\r\n")
 
         // Refused before a step is made of each key.
-        let deleted = resp([Array("DEL".utf8)] + (0..<1_025).map { Array("k\($0)".utf8) })
+        let deleted = resp([Array("DEL".utf8)] + (0...parts).map { Array("k\($0)".utf8) })
         let runs = server.transactionCount
         #expect(String(decoding: server.receive(deleted), as: UTF8.self).hasPrefix(tooLarge))
         _ = server.receive("MULTI\r\n")
@@ -294,7 +296,7 @@ struct RedisTransactionTests {
         #expect(server.receive("EXEC\r\n").hasPrefix("-EXECABORT"))
         #expect(server.transactionCount == runs)
 
-        let watched = resp([Array("WATCH".utf8)] + (0..<600).map { Array("k\($0)".utf8) })
+        let watched = resp([Array("WATCH".utf8)] + (0...keys / 2).map { Array("k\($0)".utf8) })
         #expect(server.receive(watched) == Array("+OK\r\n".utf8))
         #expect(String(decoding: server.receive(watched), as: UTF8.self).hasPrefix(tooLarge))
     }

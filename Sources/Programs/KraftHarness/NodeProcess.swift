@@ -114,6 +114,8 @@ package final class NodeProcess: Sendable {
     /// Whether everything is here that the process wrote.
     private var hasOutputEnded: Bool { streams.withLock { $0.openCount == 0 } }
 
+    package var pid: Int32 { process.processIdentifier }
+
     /// Does nothing once the process has ended, because its number may then be another's.
     package func send(signal: Int32) {
         if exitStatus == nil { kill(process.processIdentifier, signal) }

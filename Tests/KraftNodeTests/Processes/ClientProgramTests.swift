@@ -33,6 +33,43 @@ extension ProcessTests {
             }
         }
 
+        @Test func `redis-py works with its default settings`() async throws {
+            try await TestCluster.with(flags: RedisProcessTests.redis) { cluster in
+                let ports = try (1...3).map { "\(try cluster.port("redis", of: $0))" }
+                try await Python.finish(Python.start("redis_quick.py", ports))
+                if Python.isThorough {
+                    try await Python.finish(Python.start("redis_frameworks.py", ports))
+                }
+                try await cluster.waitForEqualDigests()
+            }
+        }
+
+        @Test func `locks and counting scripts hold while leaders are killed`() async throws {
+            try await TestCluster.with(started: []) { cluster in
+                let ports = FreePorts.find(3).map { "\($0)" }
+                func start(_ id: Int) async throws {
+                    let redis = ["--redis", "127.0.0.1:\(ports[id - 1])"]
+                    try await cluster.start(id, arguments: cluster.arguments(id) + redis)
+                }
+                for id in 1...3 { try await start(id) }
+                try await cluster.waitUntilReady()
+                let stop = "\(cluster.directory)/stop"
+                let script = try Python.start("redis_under_kills.py", [stop] + ports)
+                defer { script.destroy() }
+                _ = try await script.line(startingWith: "working", .seconds(60))
+                for round in 0..<(Python.isThorough ? 12 : 3) {
+                    try await Task.sleep(for: .seconds(2))
+                    let leader = try await cluster.leader(of: "kv-\(round % 4)", seenFrom: 1)
+                    try cluster.kill9(leader)
+                    try await Task.sleep(for: .seconds(1))
+                    try await start(leader)
+                }
+                try await Task.sleep(for: .seconds(2))
+                try Data().write(to: URL(fileURLWithPath: stop))
+                try await Python.finish(script)
+            }
+        }
+
         @Test func `random calls of Qdrant's client get the answers of its model`() async throws {
             try await TestCluster.with(groups: 1, flags: ["--placement", "automatic"]) { cluster in
                 let urls = try (1...3).map(cluster.url)

@@ -85,9 +85,9 @@ extension ProcessTests {
             guard random.chance(100) else { return [randomCommand(&random)] }
             // Their answers may differ.
             let differing = ["TTL", "PTTL", "KEYS", "SCAN"]
-            // `WATCH` doesn't notice these here.
-            let unnoticed = ["EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT", "PERSIST", "GETEX"]
-            let refused = ["DBSIZE", "FLUSHDB", "FLUSHALL", "MSETNX"]
+            // `WATCH` doesn't notice them here if they set the time that a key has already.
+            let unnoticed = ["EXPIREAT", "PEXPIREAT", "GETEX"]
+            let refused = ["DBSIZE", "FLUSHDB", "FLUSHALL"]
             var commands: [[String]] = []
             if random.chance(500) {
                 commands.append(["WATCH", random.pick(["a", "b"]), random.pick(["c", "x"])])
@@ -106,6 +106,16 @@ extension ProcessTests {
             }
             return commands + [random.pick([["EXEC"], ["EXEC"], ["EXEC"], ["DISCARD"]])]
         }
+
+        private static let scripts = [
+            "return {KEYS, ARGV, 3.7, -2, true, false, {ok = 'fine'}, nil, 1}",
+            "return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1])",
+            "redis.call('set', KEYS[2], #ARGV[1]) return redis.call('mget', 'a', 'b', 'c', 'x')",
+            "return {redis.pcall('incr', KEYS[1]), redis.call('append', KEYS[2], 1.5)}",
+            "return redis.call('set', KEYS[1], ARGV[1], 'nx', 'ex', 9000)",
+            "return redis.call('type', KEYS[1]).ok .. redis.sha1hex(ARGV[1])",
+            "return redis.error_reply('OWN words')",
+        ]
 
         private static func randomCommand(_ random: inout SeededRandom) -> [String] {
             let key = random.pick(["a", "b", "c", "d"])
@@ -135,6 +145,9 @@ extension ProcessTests {
                 ["ECHO", value], ["PING"], ["SELECT", number], ["GET"], ["GET", key, other],
                 ["nope", key],
                 ["DECRBY", key, "-9223372036854775808"], ["SUBSTR", key, "1", end],
+                ["RENAME", key, other], ["RENAMENX", key, other], ["COPY", key, other],
+                ["COPY", key, other, "DB", random.pick(["0", "1", "3", "100"]), "REPLACE"],
+                ["EVAL", random.pick(scripts), "2", key, other, value],
             ]
             return random.chance(600)
                 ? random.pick(commands) : randomNewerCommand(&random, key, value)
@@ -382,7 +395,7 @@ struct RedisServer {
         process = try NodeProcess(
             [
                 "--port", "\(port)", "--bind", "127.0.0.1", "--save", "", "--appendonly", "no",
-                "--databases", "1",
+                "--databases", "16",
             ],
             of: RedisServer.path ?? "")
     }

@@ -155,7 +155,9 @@ import Testing
             let (reader, writer) = (try await node.token(.read), try await node.token(.write))
             let limited = try await node.token(.write, ["in"])
             for command in RedisCommand.allCases where ![.auth, .quit, .reset].contains(command) {
-                let count = command.keys.last < 0 ? 1 + 2 * command.keys.step : abs(command.arity)
+                let count =
+                    command.keys.last < 0
+                    ? 1 + 2 * command.keys.step : max(abs(command.arity), command.keys.last + 1)
                 let lastKey = command.keys.last < 0 ? count - command.keys.step : command.keys.last
                 func refusal(_ token: String?, lastKey key: String = "in") async -> String? {
                     let arguments = (0..<count).dropFirst().map { $0 == lastKey ? key : "in" }
@@ -180,6 +182,24 @@ import Testing
             let queued = await node.redis(
                 ["MULTI", "SET in 3", "SET out 3", "EXEC", "GET in"], as: limited)
             #expect(queued[3].contains("EXECABORT") && queued[4].contains("1"), "\(queued)")
+            let scripts = await node.redis(
+                [
+                    "EVAL return(redis.call('get','out')) 0", "EVAL return(1) 1 out",
+                    "EVAL redis.call('set','in',7);redis.pcall('del','out') 0", "COPY in in DB 1",
+                    "SELECT 1", "GET in", "SELECT 0",
+                    "EVAL return(redis.call('incr',KEYS[1])) 1 in",
+                ], as: limited)
+            #expect(
+                scripts.map { $0.contains("NOPERM") } == [
+                    true, true, true, true, false, true, false, false,
+                ])
+            #expect(scripts.last == "number(2)")
+            let read = await node.redis(
+                [
+                    "EVAL return(redis.call('get','in')) 0", "EVAL redis.call('del','in') 0",
+                    "SCRIPT FLUSH",
+                ], as: reader)
+            #expect(read.map { $0.contains("NOPERM") } == [false, true, true])
             let changing = await node.redis(
                 [
                     "HELLO 2 AUTH any \(reader)", "GET in", "AUTH wrong", "RESET", "GET in",

@@ -41,7 +41,7 @@ struct UnreadAnswersTests {
 
     @Test("are limited for each client, and for all together")
     func limits() {
-        var unread = UnreadAnswers()
+        var unread = UnreadAnswers(limitBytes: KraftServer.bodyBudgetBytes)
         #expect(unread.allowsMore(1 << 20) && !unread.allowsMore(4 << 20))
         unread.change(from: 0, to: KraftServer.bodyBudgetBytes)
         #expect(!unread.allowsMore(1) && unread.allowsMore(0))

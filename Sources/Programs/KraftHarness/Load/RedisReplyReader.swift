@@ -20,7 +20,7 @@ package enum RedisReply: Sendable, Equatable {
 struct RedisReplyReader {
     /// Loads write short values only.
     private static let sizeLimitBytes = 64 << 10
-    private static let depthLimit = 4
+    private static let depthLimit = 8
 
     /// Waits for more bytes. Nil at their end.
     private let more: () -> [UInt8]?

@@ -73,7 +73,7 @@ struct NodeClient {
     static func exit(status: Int) -> ExitCode {
         switch status {
         case 400: NodeExit.usage
-        case 429, 503, 504: NodeExit.unreachable
+        case 429, 503, 504, 507: NodeExit.unreachable
         default: NodeExit.internalError
         }
     }

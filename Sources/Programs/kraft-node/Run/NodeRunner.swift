@@ -119,6 +119,14 @@ struct NodeRunner {
         }
         configuration.timing.catchUpTimeout = .milliseconds(settings.catchUpMilliseconds)
         settings.storage.apply(to: &configuration)
+        settings.memory.apply(to: &configuration)
+        if let limit = configuration.maxMemoryBytes {
+            logger.info(
+                "memory is limited",
+                metadata: [
+                    "bytes": "\(limit)", "when_full": settings.memory.evicts ? "evict" : "refuse",
+                ])
+        }
         return configuration
     }
 

@@ -86,6 +86,14 @@ struct RunCommand: AsyncParsableCommand {
     @Option(help: "Above this size, the log frees its oldest files. (default: 536870912)")
     var logBudgetBytes: String?
     @Option(
+        help: """
+            How much memory the node may use: a size such as 512MiB, off, or auto for a safe share \
+            of what the system allows. (default: auto)
+            """)
+    var maxMemory: String?
+    @Option(help: "What happens near that limit: refuse writes, or evict keys. (default: refuse)")
+    var whenFull: String?
+    @Option(
         help:
             "This node's certificate, in PEM. With key and CA, all ports use TLS. See 'cert create'."
     )
@@ -130,7 +138,7 @@ struct RunCommand: AsyncParsableCommand {
                 (.catchUpMilliseconds, catchUpMs), (.snapshotEntries, snapshotEntries),
                 (.snapshotBytes, snapshotBytes), (.snapshotMilliseconds, snapshotIntervalMs),
                 (.snapshotRate, snapshotRateBytes), (.logSegmentBytes, logSegmentBytes),
-                (.logBudgetBytes, logBudgetBytes),
+                (.logBudgetBytes, logBudgetBytes), (.maxMemory, maxMemory), (.whenFull, whenFull),
                 (.logLevel, logLevel), (.tlsCertificate, tlsCert), (.tlsKey, tlsKey),
                 (.tlsAuthorities, tlsCa), (.tlsOptional, tlsOptional),
                 (.adminTokenFile, adminTokenFile), (.authOptional, authOptional ? "true" : nil),

@@ -31,6 +31,7 @@ struct NodeSettings: Equatable {
     /// How long new members of a group may take to catch up.
     var catchUpMilliseconds: UInt64
     var storage: StorageSettings
+    var memory: MemorySettings
     var security: SecuritySettings
     var logLevel: Logger.Level
 
@@ -107,6 +108,7 @@ struct NodeSettings: Equatable {
         catchUpMilliseconds = try reader.milliseconds(
             .catchUpMilliseconds, default: "60000", 100...86_400_000)
         (storage, security) = (try StorageSettings(reader), try SecuritySettings(reader))
+        memory = try MemorySettings(reader)
         peers = try NodeSettings.peers(entrance?.entries[.peers], node: node)
         join = try NodeSettings.join(entrance?.entries[.join])
         if !join.isEmpty, advertise == nil, listen.port == 0 || listen.isWildcard {

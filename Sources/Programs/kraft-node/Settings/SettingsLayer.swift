@@ -22,6 +22,8 @@ enum SettingsField: String, CaseIterable, Sendable {
     case snapshotRate = "snapshot-rate-bytes"
     case logSegmentBytes = "log-segment-bytes"
     case logBudgetBytes = "log-budget-bytes"
+    case maxMemory = "max-memory"
+    case whenFull = "when-full"
     case logLevel = "log-level"
     case tlsCertificate = "tls-cert"
     case tlsKey = "tls-key"

@@ -5,6 +5,8 @@ struct StorageSettings: Equatable {
     /// A snapshot replaces a group's log after this many entries or bytes.
     var snapshotEntries: Int
     var snapshotBytes: Int
+    /// Unless those bytes are given, a small state gets its snapshot sooner.
+    var followsState: Bool
     /// A snapshot is also taken after this time if there are new entries; 0 turns this off.
     var snapshotMilliseconds: UInt64
     /// Limits the bytes per second of snapshots that the node sends, and of its own that it writes.
@@ -21,6 +23,7 @@ struct StorageSettings: Equatable {
             .snapshotEntries, default: snapshots.entryLimit, 1...most)
         snapshotBytes = try reader.number(
             .snapshotBytes, default: snapshots.sizeLimitBytes, 1...most)
+        followsState = reader.entry(.snapshotBytes) == nil
         snapshotMilliseconds = try reader.milliseconds(
             .snapshotMilliseconds, default: "0", 0...(7 * 86_400_000))
         snapshotRate = try reader.number(
@@ -34,6 +37,7 @@ struct StorageSettings: Equatable {
     func apply(to configuration: inout KraftConfiguration) {
         configuration.snapshots.entryLimit = snapshotEntries
         configuration.snapshots.sizeLimitBytes = snapshotBytes
+        if followsState { configuration.snapshots.sizeFloorBytes = 8 << 20 }
         // The entries kept for slightly slow followers are part of these limits.
         configuration.snapshots.tailEntries = min(
             configuration.snapshots.tailEntries, snapshotEntries / 10)

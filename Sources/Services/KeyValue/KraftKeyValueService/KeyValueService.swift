@@ -47,7 +47,8 @@ public final class KeyValueService: KraftService {
     public func settle(_ router: Router) async throws(KraftError) {
         store.settle(
             try await kraft.adoptKeyspace(
-                KeyValueService.keyspace, first: router, of: KeyValueStore.self))
+                KeyValueService.keyspace, first: router, of: KeyValueStore.self),
+            evicts: kraft.configuration.evicts)
     }
 
     /// Waits until the service has started. Nil if it has no Redis port.
@@ -73,6 +74,8 @@ public final class KeyValueService: KraftService {
     }
 
     public func run() async { await running.withLock { $0?.routes.sessions }?.run() }
+
+    public func metrics() -> [ServiceMetric] { store.counts.metrics }
 
     public func obstacle() -> String? {
         store.current == nil ? "this node has not joined the cluster yet" : nil

@@ -6,9 +6,18 @@ import Synchronization
 final class StoreKeyspace: Sendable {
     private let keyspace = AtomicLazyReference<LoopKeyspace>()
 
+    private let evicting = AtomicLazyReference<Evictor>()
+    let counts = CacheCounts()
+
+    /// Nil unless the node evicts keys.
+    var evictor: Evictor? { evicting.load() }
     var current: LoopKeyspace? { keyspace.load() }
 
-    func settle(_ keyspace: LoopKeyspace) { _ = self.keyspace.storeIfNil(keyspace) }
+    func settle(_ keyspace: LoopKeyspace, evicts: Bool = false) {
+        guard self.keyspace.storeIfNil(keyspace) === keyspace, evicts else { return }
+        let evictor = Evictor(keyspace, counts)
+        if evicting.storeIfNil(evictor) === evictor { evictor.start() }
+    }
 
     /// Throws a fault that another node can answer.
     func get() throws(HTTPFault) -> LoopKeyspace {

@@ -10,6 +10,10 @@ enum StoreQuery: UInt8 {
     case page = 3
     /// A key follows. The answer is empty if it has no value, and otherwise its version (8 bytes) and value.
     case get = 5
+    /// From format 4 on. The payloads of calls whose keys were read follow. The answer is empty.
+    case used = 6
+    /// How many thousandths of the content are to be evicted follows (1 byte). The answer is the command for that.
+    case victims = 7
 }
 
 extension KeyValueStore: LockingStateMachine {
@@ -44,6 +48,10 @@ extension KeyValueStore: LockingStateMachine {
                 return .bytes(writer.bytes)
             default: return .bytes([])
             }
+        case .used:
+            RedisRun.Call.noteUse(of: payload, in: &self)
+            return .bytes([])
+        case .victims: return .bytes(eviction(perMille: Int(payload.first ?? 0)))
         case nil: break
         }
         return .failed(KraftError(.badRequest, "the query can't be decoded"))

@@ -1,12 +1,14 @@
 /// The supported commands.
 public enum RedisCommand: String, CaseIterable, Sendable {
     case auth, client, command, echo, hello, info, ping, quit, reset, select, time
-    case readonly, readwrite
+    case config, readonly, readwrite
 
     case append, decr, decrby, del, delifeq, exists, expire, expireat, expiretime, get, getdel
     case getex, getrange, getset, incr, incrby, incrbyfloat, mget, mset, msetnx, persist, pexpire
     case pexpireat, pexpiretime, psetex, pttl, set, setex, setnx, setrange, strlen, substr, touch
-    case ttl, type, unlink
+    case memory, ttl, type, unlink
+
+    case copy, eval, evalsha, rename, renamenx, script
 
     case dbsize, flushall, flushdb, keys, randomkey, scan
 
@@ -21,11 +23,15 @@ public enum RedisCommand: String, CaseIterable, Sendable {
         case .decr, .echo, .expiretime, .get, .getdel, .incr, .keys, .persist, .pexpiretime, .pttl,
             .select, .strlen, .ttl, .type:
             2
-        case .append, .decrby, .delifeq, .getset, .incrby, .incrbyfloat, .setnx: 3
+        case .append, .decrby, .delifeq, .getset, .incrby, .incrbyfloat, .rename, .renamenx, .setnx:
+            3
         case .getrange, .psetex, .setex, .setrange, .substr: 4
         case .command, .flushall, .flushdb, .hello, .info, .ping, .quit: -1
-        case .auth, .client, .del, .exists, .getex, .mget, .scan, .touch, .unlink, .watch: -2
-        case .expire, .expireat, .mset, .msetnx, .pexpire, .pexpireat, .set: -3
+        case .auth, .client, .config, .del, .exists, .getex, .memory, .mget, .scan, .script, .touch,
+            .unlink, .watch:
+            -2
+        case .copy, .eval, .evalsha, .expire, .expireat, .mset, .msetnx, .pexpire, .pexpireat, .set:
+            -3
         }
     }
 
@@ -49,12 +55,18 @@ public enum RedisCommand: String, CaseIterable, Sendable {
         }
     }
 
-    /// Whether it may be used between `MULTI` and `EXEC`. If `MSETNX` finds a key, it must not change
-    /// anything, but the other commands must. The rest concerns all keys, or changes how answers are
-    /// given.
+    /// Whether what it writes depends on what it reads: see `RedisComputation`.
+    public var isComputed: Bool {
+        switch self {
+        case .copy, .eval, .evalsha, .rename, .renamenx, .script: true
+        default: false
+        }
+    }
+
+    /// Whether it may be used between `MULTI` and `EXEC`. The others concern all keys, or change how answers are given.
     var canBeQueued: Bool {
         switch self {
-        case .msetnx, .hello, .readonly, .readwrite: false
+        case .hello, .readonly, .readwrite: false
         default: !isOnAllKeys
         }
     }
@@ -65,8 +77,10 @@ public enum RedisCommand: String, CaseIterable, Sendable {
         switch self {
         case .auth, .client, .command, .echo, .hello, .info, .ping, .quit, .reset, .select, .time,
             .readonly, .readwrite, .dbsize, .flushall, .flushdb, .keys, .randomkey, .scan,
-            .discard, .exec, .multi, .unwatch:
+            .discard, .exec, .multi, .unwatch, .config, .eval, .evalsha, .script:
             (0, 0, 0)
+        case .copy, .rename, .renamenx: (1, 2, 1)
+        case .memory: (2, 2, 1)
         case .del, .exists, .mget, .touch, .unlink, .watch: (1, -1, 1)
         case .mset, .msetnx: (1, -1, 2)
         default: (1, 1, 1)
@@ -84,7 +98,8 @@ public enum RedisCommand: String, CaseIterable, Sendable {
         switch self {
         case .append, .decr, .decrby, .del, .delifeq, .expire, .expireat, .flushall, .flushdb,
             .getdel, .getex, .getset, .incr, .incrby, .incrbyfloat, .mset, .msetnx, .persist,
-            .pexpire, .pexpireat, .psetex, .set, .setex, .setnx, .setrange, .unlink:
+            .pexpire, .pexpireat, .psetex, .set, .setex, .setnx, .setrange, .unlink, .copy, .rename,
+            .renamenx:
             true
         default: false
         }
@@ -136,10 +151,10 @@ public enum RedisCommand: String, CaseIterable, Sendable {
     // ordered: only looked up
     private static let planned = Set(
         """
-        rename renamenx copy move dump restore object sort lcs \
+        move dump restore object sort lcs \
         getbit setbit bitcount bitop bitpos bitfield \
-        eval evalsha script fcall function subscribe psubscribe publish pubsub \
-        unsubscribe punsubscribe config cluster acl debug memory latency slowlog monitor save \
+        eval_ro evalsha_ro fcall function subscribe psubscribe publish pubsub \
+        unsubscribe punsubscribe cluster acl debug latency slowlog monitor save \
         bgsave lastsave bgrewriteaof shutdown replicaof slaveof role wait failover module swapdb \
         lpush rpush lpop rpop llen lrange lindex lset lrem ltrim linsert blpop brpop rpoplpush \
         lmove blmove hset hget hmset hmget hdel hlen hgetall hkeys hvals hexists hincrby hsetnx \

@@ -5,6 +5,9 @@ public protocol RedisDoor: AnyObject {
     /// - `command`: nil if it is unknown. Its number of arguments may be wrong.
     func refusal(of command: RedisCommand?, _ reader: borrowing RedisReader) -> String?
 
+    /// The error for a key that a script, `RENAME` or `COPY` reads or changes; nil if it may.
+    func refusal(ofKey key: [UInt8], isWrite: Bool) -> String?
+
     /// Whether the token is valid. Nil if that isn't known yet: the stream asks again at its owner's next call.
     func signIn(_ token: [UInt8]) -> Bool?
 

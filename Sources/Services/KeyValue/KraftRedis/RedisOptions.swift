@@ -12,6 +12,12 @@ struct RedisProblem: Error {
     static let malformedReply = RedisProblem("ERR the answer can't be read")
     static let tooLongValues = RedisProblem(
         "ERR overloaded the values are too long to be read together")
+    static let keySize = RedisProblem(
+        "ERR a key must have 1 to \(KeyValueStore.keySizeLimitBytes) bytes")
+    static let unknownGroups = RedisProblem("ERR unavailable this node doesn't know the groups yet")
+    static func needsUpgrade(_ what: String) -> RedisProblem {
+        RedisProblem("ERR conflict \(what) needs format 4: upgrade all nodes first")
+    }
     static func time(_ command: RedisCommand) -> RedisProblem {
         RedisProblem("ERR invalid expire time in '\(command.rawValue)' command")
     }
@@ -23,16 +29,14 @@ extension RedisReader {
         return number
     }
 
-    /// The current time in milliseconds stays below this for centuries.
-    private static let presentLimit: Int64 = 1 << 43
-
-    /// A time in an argument, in milliseconds. Adding the current time to it must not overflow.
+    /// A time in an argument, in milliseconds. The store must be able to keep it.
     private func milliseconds(
         _ place: Int, isSeconds: Bool, isAbsolute: Bool, of command: RedisCommand
     ) throws(RedisProblem) -> Int64 {
         let (time, isOver) = try number(place).multipliedReportingOverflow(
             by: isSeconds ? 1_000 : 1)
-        let limit = isAbsolute ? .max : .max - RedisReader.presentLimit
+        let limit =
+            isAbsolute ? KeyValueStore.expiryLimitMilliseconds : KeyValueStore.lifeLimitMilliseconds
         guard !isOver, time <= limit else { throw .time(command) }
         return time
     }
@@ -98,6 +102,8 @@ struct RedisValueOptions {
     /// The position of the value that the key must have.
     var expected: Int?
     var expiry: KeyValueStore.Expiry
+
+    var hasTime: Bool { expiry != .never && expiry != .unchanged }
 
     init(
         _ reader: borrowing RedisReader, of command: RedisCommand

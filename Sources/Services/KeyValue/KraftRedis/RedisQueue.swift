@@ -8,6 +8,10 @@ struct RedisQueue: Sendable {
     /// A command was refused, so `EXEC` must refuse all.
     private(set) var isSpoilt = false
     private(set) var count = 0
+    /// What a command writes depends on what it reads, so all of them are a `RedisComputation`.
+    private(set) var isComputed = false
+    /// The database of the next commands, after a `SELECT` among them.
+    private(set) var database: Int?
     private var keyCount = 0
     /// The commands, as clients send them.
     private var commands = RedisWriter()
@@ -18,6 +22,12 @@ struct RedisQueue: Sendable {
     var bytes: [UInt8] { commands.bytes }
     /// The size of all commands and watched keys.
     var sizeBytes: Int { commands.bytes.count + watchedSizeBytes }
+
+    static func limits(isUpgraded: Bool) -> (count: Int, sizeBytes: Int) {
+        isUpgraded
+            ? (Transaction.bulkPartLimit, 32 << 20)
+            : (Transaction.partLimit, Transaction.sizeLimitBytes)
+    }
 
     /// For `MULTI`.
     mutating func open() { isOpen = true }
@@ -38,14 +48,24 @@ struct RedisQueue: Sendable {
 
     /// Adds the reader's command. Returns false if there are too many commands or keys, or they are too
     /// long.
-    mutating func add(_ command: RedisCommand, _ reader: borrowing RedisReader) -> Bool {
+    mutating func add(_ command: RedisCommand, _ reader: borrowing RedisReader, isUpgraded: Bool)
+        -> Bool
+    {
         guard !isSpoilt else { return true }
         let newKeyCount = command.keyCount(among: reader.count)
         // Each argument also has a header.
         let size = reader.sizeBytes + 16 * reader.count
-        guard count < Transaction.partLimit, keyCount + newKeyCount <= Transaction.partLimit,
-            commands.bytes.count + size <= Transaction.sizeLimitBytes
+        let limits = RedisQueue.limits(isUpgraded: isUpgraded)
+        guard count < limits.count, keyCount + newKeyCount <= limits.count,
+            commands.bytes.count + size <= limits.sizeBytes
         else { return false }
+        // If `MSETNX` finds a key, it must not change anything, but the other commands must.
+        if command.isComputed || command == .msetnx { isComputed = true }
+        if command == .select,
+            let number = try? RedisSession.database(reader, 1, isUpgraded: isUpgraded)
+        {
+            database = number
+        }
         count += 1
         keyCount += newKeyCount
         commands.array(reader.count)
@@ -54,7 +74,9 @@ struct RedisQueue: Sendable {
     }
 
     /// Whether so many more keys can be watched.
-    func hasRoom(for keyCount: Int) -> Bool { watched.count + keyCount <= Transaction.partLimit }
+    func hasRoom(for keyCount: Int, isUpgraded: Bool) -> Bool {
+        watched.count + keyCount <= (isUpgraded ? Transaction.bulkKeyLimit : Transaction.partLimit)
+    }
 
     /// For `WATCH`. A key may be watched twice: then it must still have both versions.
     mutating func watch(_ key: KeyValueStore.Key, version: LogIndex) {

@@ -14,6 +14,7 @@ public struct RedisReader: ~Copyable {
     }
 
     private struct Argument {
+        /// In `input`. If it is negative, its complement is in `qualified`.
         var start: Int
         var count: Int
     }
@@ -21,7 +22,7 @@ public struct RedisReader: ~Copyable {
     /// Longer values can't be stored.
     public static let argumentSizeLimitBytes = 1 << 20
     /// What is written can't be longer either.
-    private static let commandSizeLimitBytes = 8 << 20
+    private static let commandSizeLimitBytes = 32 << 20
     private static let argumentCountLimit = 1 << 20
     /// Longer arguments than this are refused at once, as in Redis.
     private static let bulkSizeLimitBytes = 512 << 20
@@ -31,6 +32,8 @@ public struct RedisReader: ~Copyable {
     /// The position of the first byte that hasn't been parsed yet.
     private var position = 0
     private var arguments: [Argument] = []
+    /// The keys of the current command, with the prefix of their database.
+    private var qualified: [UInt8] = []
     /// How many arguments of the current array are still missing.
     private var missing = 0
     /// How many bytes of an argument must still be dropped.
@@ -39,6 +42,15 @@ public struct RedisReader: ~Copyable {
     private var isTooLarge = false
 
     public init() {}
+
+    /// Has just read a command with these words.
+    init(_ words: [[UInt8]]) {
+        for word in words {
+            arguments.append(Argument(start: input.count, count: word.count))
+            input += word
+        }
+        position = input.count
+    }
 
     /// Received bytes that haven't been parsed yet.
     public var waitingByteCount: Int { input.count - position }
@@ -71,14 +83,30 @@ public struct RedisReader: ~Copyable {
         _ place: Int, _ body: (UnsafeRawBufferPointer) -> Result
     ) -> Result {
         let argument = arguments[place]
+        guard argument.start >= 0 else {
+            return qualified.withUnsafeBytes {
+                body(.init(rebasing: $0[(~argument.start)..<(~argument.start + argument.count)]))
+            }
+        }
         return input.withUnsafeBytes {
             body(.init(rebasing: $0[argument.start..<argument.start + argument.count]))
         }
     }
 
-    public subscript(place: Int) -> [UInt8] {
-        let argument = arguments[place]
-        return Array(input[argument.start..<argument.start + argument.count])
+    public subscript(place: Int) -> [UInt8] { withArgument(place) { [UInt8]($0) } }
+
+    var words: [[UInt8]] { (0..<count).map { self[$0] } }
+
+    /// Puts a prefix before the command's keys. The number of its arguments may be wrong.
+    mutating func qualify(_ command: RedisCommand, by prefix: [UInt8]) {
+        let keys = command.keys
+        guard keys.first > 0 else { return }
+        let end = keys.last < 0 ? count : min(keys.last + 1, count)
+        for place in stride(from: keys.first, to: end, by: keys.step) {
+            let key = prefix + self[place]
+            arguments[place] = Argument(start: ~qualified.count, count: key.count)
+            qualified += key
+        }
     }
 
     // MARK: Parsing
@@ -119,6 +147,7 @@ public struct RedisReader: ~Copyable {
     private mutating func begin() {
         arguments.removeAll(keepingCapacity: arguments.count <= 1_024)
         isTooLarge = false
+        if !qualified.isEmpty { qualified = [] }
         if position == input.count {
             // Don't keep the memory of a burst forever.
             input.removeAll(keepingCapacity: input.capacity <= 64 << 10)

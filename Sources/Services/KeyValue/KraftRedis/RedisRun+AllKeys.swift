@@ -14,7 +14,7 @@ extension RedisRun {
     /// - `random`: determines which key is returned.
     mutating func add(
         onAllKeys command: RedisCommand, _ reader: borrowing RedisReader, _ groups: RedisGroups,
-        random: UInt64
+        database: Int, random: UInt64
     ) -> Bool {
         guard isEmpty else { return false }
         guard groups.numbers.count <= RedisRun.groupLimit else {
@@ -36,11 +36,21 @@ extension RedisRun {
             }
             shape = .allRemoved
         }
-        addToAll(shape, command.isWrite ? .writes : .reads, groups)
+        let only = command == .flushall || !isUpgraded ? nil : UInt8(database)
+        addToAll(shape, command.isWrite ? .writes : .reads, groups, database: only)
         return true
     }
 
-    private mutating func addToAll(_ shape: Shape, _ kind: Kind, _ groups: RedisGroups) {
+    /// Adds `INFO`, which has this text beside the numbers of keys. The run must be empty.
+    mutating func add(information: String, _ groups: RedisGroups) {
+        self.information = information
+        addToAll(.information, .reads, groups, database: nil)
+    }
+
+    private mutating func addToAll(
+        _ shape: Shape, _ kind: Kind, _ groups: RedisGroups, database: UInt8?
+    ) {
+        let number = database.map { [$0] } ?? []
         let none = UnsafeRawBufferPointer(start: nil, count: 0)
         begin(kind, shape)
         // The answer isn't made by a single call, so the calls can't have further commands.
@@ -48,10 +58,14 @@ extension RedisRun {
         for group in groups.numbers {
             addCall(of: group) { call in
                 switch shape {
-                case .keyCount: call.read(.keyCount, none)
+                case .keyCount: number.withUnsafeBytes { call.read(.keyCount, $0) }
+                case .information: call.read(.census, none)
                 case .someKey(let random):
-                    withUnsafeBytes(of: random.littleEndian) { call.read(.someKey, $0) }
-                default: call.edits.add(.removeAll, key: none)
+                    let request = withUnsafeBytes(of: random.littleEndian) { Array($0) } + number
+                    request.withUnsafeBytes { call.read(.someKey, $0) }
+                default:
+                    call.edits.add(
+                        .removeAll, key: none, number: database.map { Int64($0) + 1 } ?? 0)
                 }
             }
         }
@@ -78,6 +92,28 @@ extension RedisRun {
     }
 
     // MARK: Answers
+
+    /// `INFO` must work while groups don't. Then it has no numbers of keys.
+    mutating func writeInformation(_ out: inout RedisWriter) {
+        var counts = [Int64](repeating: 0, count: 2 * KeyDatabase.count)
+        let isWhole = calls.indices.allSatisfy { call in
+            calls[call].takeReplies { reader throws(ByteReader.Malformed) in
+                for place in counts.indices {
+                    guard case .number(let count) = try EditReply(from: &reader) else {
+                        throw .init()
+                    }
+                    counts[place] &+= count
+                }
+            }
+        }
+        var text = information + (information.isEmpty ? "" : "\r\n") + "# Keyspace\r\n"
+        for number in 0..<KeyDatabase.count where isWhole && counts[2 * number] > 0 {
+            text +=
+                "db\(number):keys=\(counts[2 * number]),expires=\(counts[2 * number + 1]),avg_ttl=0\r\n"
+        }
+        out.bulk(text)
+        information = ""
+    }
 
     /// Writes an answer that combines one or two replies of each call.
     mutating func writeOfAll(_ shape: Shape, _ out: inout RedisWriter) {
@@ -127,14 +163,19 @@ extension RedisRun.Call {
         near random: UnsafeRawBufferPointer, from store: borrowing KeyValueStore,
         _ replies: inout ByteWriter
     ) {
-        EditReply.number(Int64(store.keyCount)).write(to: &replies)
         var reader = ByteReader(random)
         let number = (try? reader.read(UInt64.self)) ?? 0
+        let database = try? reader.read(UInt8.self)
+        let count = store.keyCount(inDatabase: database)
+        EditReply.number(Int64(count)).write(to: &replies)
         var isFound = false
         let start = UInt32(StateEncoder.mix(number) % UInt64(max(1, store.keyPositionCount)))
-        for start in [start, 0] where !isFound {
+        for start in [start, 0] where !isFound && count > 0 {
             _ = store.walkKeys(from: start) { key in
-                EditReply.value(key).write(to: &replies)
+                let own = database == nil ? 0 : KeyDatabase.number(of: key)
+                guard own == database ?? 0 else { return true }
+                let name = key.dropFirst(KeyDatabase.prefix(of: own).count)
+                EditReply.value(UnsafeRawBufferPointer(rebasing: name)).write(to: &replies)
                 isFound = true
                 return false
             }

@@ -53,7 +53,13 @@ extension RedisRun.Call {
             case .overflow: out.error("ERR increment would produce NaN or Infinity")
             case let other: out.write(other, isNumber: false)
             }
-        case .keyCount, .allRemoved, .someKey, .exec:
+        case .memory(let overhead):
+            switch try EditReply(from: &reader) {
+            case .number(let length): out.number(length &+ Int64(overhead))
+            case .value(let value): out.number(Int64(value.count + overhead))
+            case let other: out.write(other, isNumber: false)
+            }
+        case .keyCount, .allRemoved, .someKey, .information, .exec:
             preconditionFailure("these are made of the replies of all calls")
         case .range(let first, let last):
             switch try EditReply(from: &reader) {

@@ -33,6 +33,12 @@ extension RedisRun {
         case .strlen:
             call.read(.length, reader, 1)
             return .number
+        case .memory:
+            guard reader.count == 3 || reader.count == 5 && reader.word(3) == "samples" else {
+                throw .syntax
+            }
+            call.read(.length, reader, 2)
+            return .memory(reader.withArgument(2) { $0.count } + KeyValueStore.keyOverheadBytes)
         case .type:
             call.read(.presence, reader, 1)
             return .type
@@ -52,8 +58,10 @@ extension RedisRun {
                 return .set
             }
             let options = try RedisValueOptions(reader, of: command)
+            let isLock = call.isUpgraded && options.flags.contains(.ifMissing) && options.hasTime
             edit(
-                .set, options.flags, value: 2, expected: options.expected, expiry: options.expiry)
+                .set, options.flags.union(isLock ? .isLock : []), value: 2,
+                expected: options.expected, expiry: options.expiry)
             return .set
         case .setex, .psetex:
             let expiry = try reader.expiry(

@@ -27,7 +27,16 @@ extension RedisRun.Call {
                 }
             case .timeLeft: reply(store.expiry(of: key), since: now).write(to: &replies)
             case .expiry: reply(store.expiry(of: key), since: .zero).write(to: &replies)
-            case .keyCount: EditReply.number(Int64(store.keyCount)).write(to: &replies)
+            case .keyCount:
+                EditReply.number(Int64(store.keyCount(inDatabase: key.first))).write(to: &replies)
+            case .census:
+                for census in (0..<KeyDatabase.count).map(store.census) {
+                    EditReply.number(Int64(census.keyCount)).write(to: &replies)
+                    EditReply.number(Int64(census.expiringCount)).write(to: &replies)
+                }
+            case .fingerprint:
+                EditReply.number(Int64(bitPattern: store.fingerprint(of: key).rawValue)).write(
+                    to: &replies)
             case .someKey: replyWithSomeKey(near: key, from: store, &replies)
             case .walk: try? RedisWalk.reply(to: key, from: store, &replies)
             case .version, .stamp:
@@ -38,6 +47,19 @@ extension RedisRun.Call {
             }
         }
         return replies
+    }
+
+    /// Notes that the keys of reading calls were used. Ignores a malformed rest.
+    package static func noteUse(of reads: UnsafeRawBufferPointer, in store: inout KeyValueStore) {
+        var reader = ByteReader(reads)
+        while let (part, key) = nextRead(&reader) {
+            if part == .value || part == .presence { store.noteUse(of: key) }
+        }
+    }
+
+    /// The payload of a call that reads the value of a key.
+    package static func payload(reading key: [UInt8]) -> [UInt8] {
+        [RedisRun.Part.value.rawValue, UInt8(key.count & 255), UInt8(key.count >> 8)] + key
     }
 
     /// The next thing to read. Nil at the end, and at a malformed rest.
@@ -56,5 +78,12 @@ extension RedisRun.Call {
         guard expiry != .never else { return .done }
         let (end, start) = (expiry.milliseconds, start.milliseconds)
         return .number(Int64(clamping: end - min(end, start)))
+    }
+}
+
+extension KeyValueStore {
+    /// - `number`: nil for all databases, as nodes of format 3 ask.
+    func keyCount(inDatabase number: UInt8?) -> Int {
+        number.map { census(ofDatabase: Int($0) % KeyDatabase.count).keyCount } ?? keyCount
     }
 }

@@ -8,7 +8,10 @@ import RaftCore
 extension RedisRun {
     /// The place of the only call. Adds it if necessary.
     mutating func placeOfTransaction() -> Int {
-        if calls.isEmpty { addCall(of: 0) { $0.transaction = Transaction() } }
+        guard calls.isEmpty else { return 0 }
+        var transaction = Transaction()
+        transaction.allowsBulk = isUpgraded
+        addCall(of: 0) { $0.transaction = transaction }
         return 0
     }
 
@@ -115,6 +118,8 @@ extension RedisRun {
         }
         guard isWhole else { return out.error(RedisProblem.tooLongValues.text) }
         guard command == .mget else { return out.number(count) }
+        counts.hits += Int(count)
+        counts.misses += places.count - Int(count)
         out.array(places.count)
         out.bytes.append(contentsOf: answers.bytes)
     }
@@ -140,9 +145,12 @@ extension RedisRun {
 }
 
 extension RedisProblem {
-    static let tooLargeTransaction = RedisProblem(
-        "ERR too_large a transaction may have \(Transaction.partLimit) commands and keys, and "
-            + "\(Transaction.sizeLimitBytes) bytes")
+    static func tooLargeTransaction(isUpgraded: Bool) -> RedisProblem {
+        let limits = RedisQueue.limits(isUpgraded: isUpgraded)
+        return RedisProblem(
+            "ERR too_large a transaction may have \(limits.count) commands and keys, and \(limits.sizeBytes) bytes"
+        )
+    }
 }
 
 extension RedisRun.Call {
@@ -183,6 +191,7 @@ extension RedisRun.Call {
         var latest: LogIndex?
         var reader = ByteReader(payload)
         while let (part, key) = nextRead(&reader) {
+            guard part != .census else { continue }
             let lock =
                 part.isOfKey
                 ? store.lock(on: key, upTo: last) : store.lock(from: [], before: nil, upTo: last)
@@ -199,7 +208,7 @@ extension RedisRun.Call {
         var reader = ByteReader(payload)
         while let (part, key) = nextRead(&reader) {
             // The keys will be read again, and then compared.
-            if part == .stamp { return false }
+            if part == .stamp || part == .fingerprint { return false }
             // What concerns all keys needn't be from one moment.
             guard part.isOfKey else { continue }
             if let first, !first.elementsEqual(key) { return true }

@@ -18,6 +18,8 @@ public struct RedisRun: Sendable {
         public var group: Int
         /// Positions of keys differ between replicas, so all steps of a walk go to the leader.
         public internal(set) var isForLeader = false
+        /// See `RedisRun.isUpgraded`.
+        var isUpgraded = true
         /// A command of the store, for writes.
         var edits = EditWriter()
         /// In place of `edits` and `reads`: steps that take effect together, in any groups.
@@ -53,12 +55,15 @@ public struct RedisRun: Sendable {
         case version
         /// Changes whenever the key does, even if it is missing before and after. Replicas may differ.
         case stamp
+        /// From format 4 on: `KeyValueStore.fingerprint`, and the numbers of keys in all databases.
+        case fingerprint, census
 
         /// Whether it is about a single key.
         var isOfKey: Bool {
             switch self {
-            case .value, .length, .presence, .timeLeft, .expiry, .version, .stamp: true
-            case .keyCount, .someKey, .walk: false
+            case .value, .length, .presence, .timeLeft, .expiry, .version, .stamp, .fingerprint:
+                true
+            case .keyCount, .someKey, .walk, .census: false
             }
         }
     }
@@ -77,9 +82,13 @@ public struct RedisRun: Sendable {
         case range(Int64, Int64)
         case time(isSeconds: Bool)
         case fraction
+        /// The value's length and so many bytes.
+        case memory(Int)
         // Combined from the replies of all calls.
         case keyCount, allRemoved
         case someKey(UInt64)
+        /// The other sections of `INFO` are in `information`.
+        case information
         /// The start of the answer to `EXEC`, with the number of answers that follow. None do if the
         /// transaction has failed or was refused.
         case exec(Int)
@@ -90,7 +99,7 @@ public struct RedisRun: Sendable {
         }
 
         /// How many replies the answer to a read needs.
-        fileprivate var replyCount: Int {
+        var replyCount: Int {
             switch self {
             case .array(let count), .count(let count): count
             default: 1
@@ -115,8 +124,10 @@ public struct RedisRun: Sendable {
     /// Further commands or bytes wait for the next run.
     private static let itemLimit = 1_024
     private static let sizeLimitBytes = 256 << 10
+    /// Longer writes of several keys go in pieces, because a group takes commands of about 1 MiB.
+    private static let entryLimitBytes = 512 << 10
     /// The limit of keys of one command. Other clients have to wait while it is taken apart.
-    static let keyLimit = 1 << 16
+    static let keyLimit = Transaction.bulkKeyLimit
     /// How long the answers to the reads of a run should be together, at most.
     private static let answerSizeGoalBytes = 4 << 20
     /// How long they can be. The connection keeps them until the client has read them.
@@ -125,6 +136,11 @@ public struct RedisRun: Sendable {
     /// message between servers.
     public static let passedReplyLimitBytes = 6 << 20
 
+    /// The cluster uses format 4 or a later one, so all nodes know locks, databases and bulk transactions.
+    var isUpgraded = true
+    /// Since the owner has last taken them.
+    var counts = RedisCounts()
+    var information = ""
     public private(set) var kind: Kind?
     public internal(set) var calls: [Call] = []
     private var items: [Item] = []
@@ -136,7 +152,7 @@ public struct RedisRun: Sendable {
     /// No command may be added.
     var isClosed = false
     /// Whether a command of the transaction may change something.
-    private var hasWrites = false
+    var hasWrites = false
     /// The size of all replies so far.
     private var replySizeBytes = 0
     /// Some replies to reads may be missing, or without their values.
@@ -152,6 +168,7 @@ public struct RedisRun: Sendable {
     /// Further commands wait for the next run, because there are long answers already.
     var isFull: Bool { texts.bytes.count >= RedisRun.sizeLimitBytes }
     var hasPostponed: Bool { !postponed.isEmpty }
+    var isInforming: Bool { if case .information = items.first?.shape { true } else { false } }
     /// Whether all calls have ended.
     public var isComplete: Bool { open == 0 }
     /// Whether some effect may remain unknown.
@@ -191,13 +208,18 @@ public struct RedisRun: Sendable {
             add { $0.error(problem.text) }
             return true
         }
-        let kind: Kind = group == nil ? .transaction : command.isWrite ? .writes : .reads
+        let weight = RedisRun.weight(command, reader)
+        let isLong =
+            weight > RedisRun.entryLimitBytes && isUpgraded && command.isWrite
+            && command.keyCount(among: reader.count) > 1
+        let kind: Kind = group == nil || isLong ? .transaction : command.isWrite ? .writes : .reads
         // Before a step is made of each key.
-        if kind == .transaction, command.keyCount(among: reader.count) > Transaction.partLimit {
-            add { $0.error(RedisProblem.tooLargeTransaction.text) }
+        if kind == .transaction, !isUpgraded,
+            command.keyCount(among: reader.count) > Transaction.partLimit
+        {
+            add { $0.error(RedisProblem.tooLargeTransaction(isUpgraded: false).text) }
             return true
         }
-        let weight = RedisRun.weight(command, reader)
         if let current = self.kind {
             let itemLimit = kind == .reads ? readLimit : RedisRun.itemLimit
             guard current == kind, items.count < itemLimit,
@@ -211,7 +233,7 @@ public struct RedisRun: Sendable {
         }
         self.kind = kind
         sizeBytes += weight
-        let call = if let group { place(of: group) } else { placeOfTransaction() }
+        let call = if let group, !isLong { place(of: group) } else { placeOfTransaction() }
         append(command, reader, to: call)
         return true
     }
@@ -264,9 +286,7 @@ public struct RedisRun: Sendable {
         for place in stride(from: keys.first, through: last, by: keys.step) {
             let size = reader.withArgument(place) { $0.count }
             guard (1...KeyValueStore.keySizeLimitBytes).contains(size) else {
-                return .failure(
-                    RedisProblem(
-                        "ERR a key must have 1 to \(KeyValueStore.keySizeLimitBytes) bytes"))
+                return .failure(.keySize)
             }
             guard let found = reader.withArgument(place, route) else {
                 return .failure(
@@ -286,7 +306,7 @@ public struct RedisRun: Sendable {
     }
 
     mutating func addCall(of group: Int, _ body: (inout Call) -> Void) {
-        calls.append(Call(group: group))
+        calls.append(Call(group: group, isUpgraded: isUpgraded))
         open += 1
         body(&calls[calls.count - 1])
     }
@@ -421,6 +441,10 @@ public struct RedisRun: Sendable {
                 out.bytes.append(contentsOf: texts.bytes[textStart..<item.place])
                 textStart = item.place
             case .keyCount, .allRemoved, .someKey: writeOfAll(item.shape, &out)
+            case .information: writeInformation(&out)
+            case .value where kind == .reads, .array where kind == .reads:
+                calls[item.place].countHits(among: item.shape.replyCount, &counts)
+                calls[item.place].write(item.shape, &out)
             default: calls[item.place].write(item.shape, &out)
             }
         }
@@ -523,6 +547,21 @@ extension RedisRun.Call {
                 if let reply = try? EditReply(from: &reader), reply == .omitted { return true }
             }
             return false
+        }
+    }
+
+    /// Looks at the next replies.
+    fileprivate func countHits(among count: Int, _ counts: inout RedisCounts) {
+        guard failures.isEmpty else { return }
+        replies.bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[position...]))
+            guard count > 1 else {
+                if position < bytes.count { counts.note(isHit: bytes[position] != 0) }
+                return
+            }
+            for _ in 0..<count {
+                if let reply = try? EditReply(from: &reader) { counts.note(isHit: reply != .none) }
+            }
         }
     }
 

@@ -16,6 +16,9 @@ public struct RedisServerStream: ~Copyable {
     private var isCommandHeld = false
     /// A command in progress that takes several runs.
     private var walk: RedisWalk?
+    private var computing: RedisComputing?
+    /// While an `EXEC` with a `SELECT` is under way.
+    private var databaseBeforeExec: Int?
     /// What was sent since `MULTI`, and what `WATCH` has read.
     private var queue = RedisQueue()
     /// A command in progress that reads keys of several groups, and the place of each key's call.
@@ -40,6 +43,18 @@ public struct RedisServerStream: ~Copyable {
         session.checksTokens = door != nil
     }
 
+    /// Whether the cluster uses format 4 or a later one. Until then there are no scripts, databases or bulk calls.
+    public var isUpgraded: Bool {
+        get { run.isUpgraded }
+        set { (run.isUpgraded, session.isUpgraded) = (newValue, newValue) }
+    }
+
+    /// What was counted since the last call.
+    public mutating func takeCounts() -> RedisCounts {
+        defer { run.counts = RedisCounts() }
+        return run.counts
+    }
+
     /// Bytes for the client. The owner removes them once they are sent.
     public var output: [UInt8] {
         _read { yield out.bytes }
@@ -59,7 +74,11 @@ public struct RedisServerStream: ~Copyable {
     /// Whether the connection ends after `output` has been sent.
     public var isEnding: Bool { session.isEnding && !isRunning && !run.hasPostponed }
     /// The client accepts answers from this node's state, even if other nodes are ahead.
-    public var allowsLocalReads: Bool { session.allowsLocalReads && reading?.command != .watch }
+    public var allowsLocalReads: Bool {
+        session.allowsLocalReads && reading?.command != .watch && computing == nil
+    }
+    /// Whether the calls are only for `INFO`, which does without their replies if it must.
+    public var isInforming: Bool { run.isInforming }
 
     /// The calls of the current run. Each is identified by its index here.
     public var calls: [RedisRun.Call] { _read { yield run.calls } }
@@ -79,8 +98,11 @@ public struct RedisServerStream: ~Copyable {
         facts: () -> RedisFacts
     ) -> Bool {
         precondition(!isRunning, "the last run isn't over")
-        if !run.resume(route) {
-            while walk == nil, reading == nil, !run.isClosed, !run.isFull, !session.isEnding,
+        if computing != nil {
+            computing?.begin(&run, door: door, route: route)
+        } else if !run.resume(route) {
+            while walk == nil, reading == nil, computing == nil, !run.isClosed, !run.isFull,
+                !session.isEnding,
                 isCommandHeld || takeCommand()
             {
                 isCommandHeld = !add(route, groups, facts)
@@ -88,18 +110,28 @@ public struct RedisServerStream: ~Copyable {
             }
         }
         if walk != nil { addStep(groups) }
-        guard !run.isEmpty || walk != nil || reading != nil else { return false }
+        guard !run.isEmpty || walk != nil || reading != nil || computing != nil else {
+            return false
+        }
         isRunning = true
         finish()
         return true
     }
+
+    /// That of the next command.
+    private var database: Int { queue.database ?? session.database }
 
     /// Reads the next command. Returns false if there is none.
     private mutating func takeCommand() -> Bool {
         while true {
             switch reader.next() {
             case .none: return false
-            case .command: return true
+            case .command:
+                run.counts.commands += 1
+                if database > 0, let command = reader.withArgument(0, RedisCommand.init(name:)) {
+                    reader.qualify(command, by: KeyDatabase.prefix(of: database))
+                }
+                return true
             case .tooLarge:
                 queue.spoil()
                 run.add {
@@ -135,6 +167,9 @@ public struct RedisServerStream: ~Copyable {
             return true
         }
         switch command {
+        case .memory where reader.word(1) != "usage" || reader.count < 3:
+            queue.spoil()
+            run.add { $0.error("ERR not_implemented MEMORY has only USAGE key") }
         case .multi, .discard: addStartOrEnd(command)
         case .exec: return execute(facts)
         case .watch: return watch(route)
@@ -173,6 +208,12 @@ public struct RedisServerStream: ~Copyable {
         }
         switch command {
         case .mget, .exists, .touch: return read(command, route)
+        case .info: return inform(groups, facts)
+        case .copy, .eval, .evalsha, .rename, .renamenx, .script:
+            guard run.isEmpty else { return false }
+            let item = RedisComputation.Item.command(command, reader.words, database: database)
+            compute(RedisComputation(items: [item], version: run.version, time: facts().time))
+            return true
         default: break
         }
         guard command.keys.first == 0 else { return run.add(command, reader, route: route) }
@@ -193,20 +234,31 @@ public struct RedisServerStream: ~Copyable {
         return true
     }
 
+    private mutating func inform(_ groups: () -> RedisGroups?, _ facts: () -> RedisFacts) -> Bool {
+        guard run.isEmpty else { return false }
+        guard isUpgraded, door?.hidesKeys != true, reader.asksFor(section: "keyspace"),
+            let groups = groups()
+        else {
+            return answer(.info, facts)
+        }
+        run.add(information: facts().information(reader), groups)
+        return true
+    }
+
     private mutating func add(
         onAllKeys command: RedisCommand, _ groups: () -> RedisGroups?
     ) -> Bool {
         guard run.isEmpty else { return false }
         guard let groups = groups() else {
-            run.add { $0.error("ERR unavailable this node doesn't know the groups yet") }
+            run.add { $0.error(RedisProblem.unknownGroups.text) }
             return true
         }
         guard command == .scan || command == .keys else {
             random = StateEncoder.mix(random)
-            return run.add(onAllKeys: command, reader, groups, random: random)
+            return run.add(onAllKeys: command, reader, groups, database: database, random: random)
         }
         do throws(RedisProblem) {
-            var walk = try RedisWalk(command, reader, groups)
+            var walk = try RedisWalk(command, reader, groups, database: database)
             walk.isFiltered = door?.hidesKeys == true
             if walk.isOver { run.add { walk.write(to: &$0) } } else { self.walk = walk }
         } catch {
@@ -257,11 +309,16 @@ public struct RedisServerStream: ~Copyable {
             let name = command.rawValue.uppercased()
             return run.add { $0.error("ERR not_implemented \(name) inside MULTI") }
         }
-        guard queue.add(command, reader) else {
+        guard queue.add(command, reader, isUpgraded: isUpgraded) else {
             queue.spoil()
-            return run.add { $0.error(RedisProblem.tooLargeTransaction.text) }
+            return refuseSize()
         }
         run.add { $0.simple("QUEUED") }
+    }
+
+    private mutating func refuseSize() {
+        let problem = RedisProblem.tooLargeTransaction(isUpgraded: isUpgraded)
+        run.add { $0.error(problem.text) }
     }
 
     /// Adds the queued commands to the run. Returns false if `EXEC` has to wait for the next one.
@@ -277,9 +334,14 @@ public struct RedisServerStream: ~Copyable {
             run.add { $0.error("EXECABORT Transaction discarded because of previous errors.") }
             return true
         }
-        run.begin(ended)
+        if ended.database != nil { databaseBeforeExec = session.database }
         var queued = RedisReader()
         ended.bytes.withUnsafeBytes { queued.receive($0) }
+        guard !ended.isComputed else {
+            compute(ended, &queued, facts)
+            return true
+        }
+        run.begin(ended)
         while queued.next() == .command {
             guard let command = queued.withArgument(0, RedisCommand.init(name:)) else { continue }
             if command.keys.first > 0 {
@@ -299,15 +361,18 @@ public struct RedisServerStream: ~Copyable {
             return true
         }
         guard run.isEmpty else { return false }
-        guard queue.hasRoom(for: reader.count - 1) else {
-            run.add { $0.error(RedisProblem.tooLargeTransaction.text) }
+        guard queue.hasRoom(for: reader.count - 1, isUpgraded: isUpgraded) else {
+            refuseSize()
             return true
         }
         if case .failure(let problem) = RedisRun.group(.watch, reader, route) {
             run.add { $0.error(problem.text) }
             return true
         }
-        reading = (.watch, run.add(keysOf: reader, reading: [.version], route: route))
+        reading = (
+            .watch,
+            run.add(keysOf: reader, reading: [isUpgraded ? .fingerprint : .version], route: route)
+        )
         return true
     }
 
@@ -322,6 +387,59 @@ public struct RedisServerStream: ~Copyable {
         } catch {
             out.error(error.text)
         }
+    }
+
+    // MARK: Computations
+
+    private mutating func compute(_ computation: RedisComputation) {
+        guard isUpgraded else {
+            return run.add {
+                $0.error(RedisProblem.needsUpgrade("a command that reads and then writes").text)
+            }
+        }
+        computing = RedisComputing(computation)
+    }
+
+    private mutating func compute(
+        _ ended: RedisQueue, _ queued: inout RedisReader, _ facts: () -> RedisFacts
+    ) {
+        var computation = RedisComputation(
+            items: [], isExec: true, watched: ended.watched, version: run.version,
+            time: facts().time)
+        while queued.next() == .command {
+            guard let command = queued.withArgument(0, RedisCommand.init(name:)) else { continue }
+            if command.keys.first > 0 || command.isComputed {
+                computation.items.append(
+                    .command(command, queued.words, database: session.database))
+                continue
+            }
+            var answer = RedisWriter()
+            answer.version = run.version
+            session.answer(command, queued, &answer, facts: facts)
+            computation.items.append(.answer(answer.bytes))
+        }
+        compute(computation)
+    }
+
+    /// Whether a computation has begun and has no answer yet. Its first run is empty.
+    public var isComputing: Bool { computing != nil }
+    /// The first key that it names. Computations with the same one would only make each other run again.
+    public var computedKey: [UInt8]? { computing?.key }
+    /// What the current run consists of, if it has no calls. The owner runs it on another thread, and calls `computed`.
+    public var computation: RedisComputation? {
+        computing?.isRunning == true ? computing?.computation : nil
+    }
+
+    public mutating func computed(_ outcome: RedisComputation.Outcome) {
+        computing?.ran(outcome)
+        finish()
+    }
+
+    /// Ends the computation with an error, unless calls are under way or it has its answer.
+    public mutating func giveUpComputation(_ error: String) {
+        guard computing?.canGiveUp == true else { return }
+        computing?.end(&run) { $0.error(error) }
+        finish()
     }
 
     // MARK: Reading keys of several groups
@@ -427,12 +545,26 @@ public struct RedisServerStream: ~Copyable {
     }
 
     private mutating func finish() {
-        guard run.isComplete else { return }
+        guard run.isComplete, computing?.isRunning != true else { return }
         isRunning = false
+        if computing != nil {
+            computing?.finish(&run)
+            guard computing?.isOver == true else { return }
+            computing = nil
+        }
         if walk != nil { return endStep() }
-        guard let (command, places) = reading else { return run.finish(&out) }
+        guard let (command, places) = reading else { return writeAnswers() }
         reading = nil
         if command == .watch { endWatch(places) } else { endRound(command, places) }
+    }
+
+    private mutating func writeAnswers() {
+        let start = out.bytes.count
+        run.finish(&out)
+        guard let before = databaseBeforeExec.take() else { return }
+        let answer = out.bytes[start...]
+        let isCommitted = answer.starts(with: "*".utf8) && !answer.starts(with: "*-".utf8)
+        if !isCommitted { session.database = before }
     }
 
     private mutating func endStep() {
@@ -441,6 +573,14 @@ public struct RedisServerStream: ~Copyable {
         self.walk = nil
         run.finish(&walk) { [door] in door?.shows($0) ?? true }
         if walk.isOver { walk.write(to: &out) } else { self.walk = walk }
+    }
+
+    /// Forgets the received bytes that wait, and ends with an error. No run may be in progress.
+    public mutating func drop(_ error: String) {
+        reader = RedisReader()
+        (walk, computing, isCommandHeld) = (nil, nil, false)
+        run = RedisRun()
+        end(error)
     }
 
     /// Accepts no more commands. The error is the last answer. No run may be in progress.

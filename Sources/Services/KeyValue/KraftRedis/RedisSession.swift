@@ -1,23 +1,5 @@
 import KraftBase
-
-/// Facts about the server that the session commands report.
-public struct RedisFacts: Sendable {
-    /// What the groups' clocks show, because keys expire by them.
-    public var time: GroupTime
-    /// A number that no other connection has had.
-    public var connection: Int64
-    public var connectionCount: Int
-    /// What `INFO` reports about the cluster.
-    public var information: [(name: String, value: String)]
-
-    public init(
-        time: GroupTime, connection: Int64, connectionCount: Int = 1,
-        information: [(name: String, value: String)]
-    ) {
-        (self.time, self.connection) = (time, connection)
-        (self.connectionCount, self.information) = (connectionCount, information)
-    }
-}
+import KraftKeyValue
 
 /// The state of a client's connection, and the commands that need nothing else.
 public struct RedisSession: Sendable {
@@ -28,6 +10,9 @@ public struct RedisSession: Sendable {
 
     /// A `RedisDoor` has seen the passwords of `AUTH` and `HELLO`.
     var checksTokens = false
+    /// The cluster uses format 4 or a later one.
+    var isUpgraded = true
+    var database = 0
     private var name = ""
     /// Reads may be answered from this node's state, even if other nodes are ahead.
     public private(set) var allowsLocalReads = false
@@ -60,27 +45,26 @@ public struct RedisSession: Sendable {
         // Its effect is that of `RedisQueue`. After `MULTI` it has none, because `EXEC` ends it anyway.
         case .unwatch: out.simple("OK")
         case .select:
-            switch reader.withArgument(1, RedisNumber.parse) {
-            case 0?: out.simple("OK")
-            case let number? where Int32(exactly: number) == nil:
-                out.error(
-                    "ERR value is out of range, value must between \(Int32.min) and \(Int32.max)")
-            case .some: out.error("ERR DB index is out of range")
-            case nil: out.error(RedisProblem.notANumber.text)
+            do throws(RedisProblem) {
+                database = try RedisSession.database(reader, 1, isUpgraded: isUpgraded)
+                out.simple("OK")
+            } catch {
+                out.error(error.text)
             }
         case .quit:
             isEnding = true
             out.simple("OK")
         case .reset:
-            (name, allowsLocalReads) = ("", false)
+            (name, allowsLocalReads, database) = ("", false, 0)
             out.version = 2
             out.simple("RESET")
         case .readonly, .readwrite:
             allowsLocalReads = command == .readonly
             out.simple("OK")
         case .client: client(reader, &out, facts)
-        case .command: describe(reader, &out)
-        case .info: inform(reader, &out, facts())
+        case .command: out.describeCommands(reader)
+        case .config: facts().configure(reader, &out)
+        case .info: out.bulk(facts().information(reader))
         case .time:
             let now = facts().time.milliseconds
             out.array(2)
@@ -91,25 +75,19 @@ public struct RedisSession: Sendable {
         }
     }
 
-    /// Answers `INFO`, with the sections that it names or all of them.
-    private func inform(
-        _ reader: borrowing RedisReader, _ out: inout RedisWriter, _ facts: RedisFacts
-    ) {
-        let sections: [(name: String, lines: [(name: String, value: String)])] = [
-            ("Server", [("redis_version", RedisSession.version), ("redis_mode", "standalone")]),
-            ("Clients", [("connected_clients", "\(facts.connectionCount)")]),
-            ("Persistence", [("loading", "0")]),
-            ("Replication", [("role", "master"), ("connected_slaves", "0")]),
-            ("Cluster", [("cluster_enabled", "0")]), ("Kraft", facts.information),
-        ]
-        let wanted = (1..<max(1, reader.count)).map { reader.word($0) }
-        let isAll = wanted.allSatisfy { ["all", "default", "everything"].contains($0) }
-        var text: [String] = []
-        for section in sections where isAll || wanted.contains(section.name.lowercased()) {
-            let lines = section.lines.map { "\($0.name):\($0.value)\r\n" }
-            text.append("# \(section.name)\r\n" + lines.joined())
+    /// The number of a database, in an argument.
+    static func database(
+        _ reader: borrowing RedisReader, _ place: Int, isUpgraded: Bool
+    ) throws(RedisProblem) -> Int {
+        guard let number = Int32(exactly: try reader.number(place)).map(Int.init) else {
+            throw RedisProblem(
+                "ERR value is out of range, value must between \(Int32.min) and \(Int32.max)")
         }
-        out.bulk(text.joined(separator: "\r\n"))
+        guard (0..<KeyDatabase.count).contains(number) else {
+            throw RedisProblem("ERR DB index is out of range")
+        }
+        guard number == 0 || isUpgraded else { throw .needsUpgrade("another database than 0") }
+        return number
     }
 
     private mutating func hello(
@@ -199,7 +177,7 @@ public struct RedisSession: Sendable {
         case ("info", 2):
             // Some client libraries expect all fields.
             out.bulk(
-                "id=\(facts().connection) name=\(name) age=0 idle=0 flags=N db=0 sub=0 psub=0 "
+                "id=\(facts().connection) name=\(name) age=0 idle=0 flags=N db=\(database) sub=0 psub=0 "
                     + "multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 "
                     + "events=r cmd=client resp=\(out.version)\n")
         // Client libraries announce their names. Nobody reads them.
@@ -207,32 +185,11 @@ public struct RedisSession: Sendable {
         default: out.error("ERR not_implemented CLIENT \(reader.word(1).uppercased())")
         }
     }
-
-    /// Only the fields that clients need to find the keys of a command.
-    private func describe(_ reader: borrowing RedisReader, _ out: inout RedisWriter) {
-        let all = RedisCommand.allCases
-        switch reader.count > 1 ? reader.word(1) : "info" {
-        case "info" where reader.count <= 2:
-            out.array(all.count)
-            for command in all { out.describe(command) }
-        case "count": out.number(Int64(all.count))
-        case "info":
-            out.array(reader.count - 2)
-            for place in 2..<max(2, reader.count) {
-                if let command = reader.withArgument(place, RedisCommand.init(name:)) {
-                    out.describe(command)
-                } else {
-                    out.null()
-                }
-            }
-        default: out.error("ERR not_implemented COMMAND \(reader.word(1).uppercased())")
-        }
-    }
 }
 
 extension RedisReader {
     /// A short argument in lower case, for options.
-    func word(_ place: Int) -> String {
+    package func word(_ place: Int) -> String {
         withArgument(place) { String(decoding: $0.prefix(64), as: UTF8.self).lowercased() }
     }
 }
@@ -264,16 +221,5 @@ extension RedisWriter {
         error(
             "ERR Client names cannot contain spaces, newlines or special characters, or more than "
                 + "\(RedisSession.nameSizeLimitBytes) bytes.")
-    }
-
-    fileprivate mutating func describe(_ command: RedisCommand) {
-        array(6)
-        bulk(command.rawValue)
-        number(Int64(command.arity))
-        array(1)
-        simple(command.isWrite ? "write" : "readonly")
-        number(Int64(command.keys.first))
-        number(Int64(command.keys.last))
-        number(Int64(command.keys.step))
     }
 }

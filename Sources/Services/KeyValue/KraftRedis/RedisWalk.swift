@@ -30,6 +30,8 @@ struct RedisWalk: Sendable {
     /// How many keys `SCAN` should visit. Nil for `KEYS`, which visits all.
     private let wanted: Int?
     private let pattern: [UInt8]
+    /// The keys of other databases are left out, and this one's prefix is removed.
+    private let database: Int
     private var groups: RedisGroups
     /// The client may not know of all keys. Then the pattern is matched here, against the others only: where a step
     /// ends would tell about hidden ones.
@@ -53,9 +55,10 @@ struct RedisWalk: Sendable {
     private var error: String?
 
     init(
-        _ command: RedisCommand, _ reader: borrowing RedisReader, _ groups: RedisGroups
+        _ command: RedisCommand, _ reader: borrowing RedisReader, _ groups: RedisGroups,
+        database: Int = 0
     ) throws(RedisProblem) {
-        self.groups = groups
+        (self.groups, self.database) = (groups, database)
         guard command == .scan else {
             (wanted, pattern) = (nil, reader[1])
             try check()
@@ -164,7 +167,8 @@ struct RedisWalk: Sendable {
         writer.write(layout)
         writer.write(position)
         writer.write(UInt32(min(RedisWalk.stepLimit, (wanted ?? .max) - seen)))
-        writer.write(raw: isFiltered ? Array("*".utf8) : pattern)
+        writer.write(
+            raw: KeyDatabase.prefix(of: database) + (isFiltered ? Array("*".utf8) : pattern))
         return writer.bytes
     }
 
@@ -228,13 +232,16 @@ struct RedisWalk: Sendable {
         }
         let own = isFiltered ? pattern.withUnsafeBytes { RedisPattern($0) } : nil
         var effort = 0
+        let prefixSize = KeyDatabase.prefix(of: database).count
         for _ in 0..<count {
             guard case .value(let key) = try EditReply(from: &reader) else { throw .init() }
             guard effort < 16 * RedisWalk.effortLimit else {
                 return fail("ERR overloaded the pattern takes too long to match")
             }
-            if let own, !shows(key) || !own.matches(key, effort: &effort) { continue }
-            found.bulk(key)
+            guard KeyDatabase.number(of: key) == database else { continue }
+            let name = UnsafeRawBufferPointer(rebasing: key[prefixSize...])
+            if let own, !shows(key) || !own.matches(name, effort: &effort) { continue }
+            found.bulk(name)
             foundCount += 1
         }
         steps += 1

@@ -41,6 +41,11 @@ public struct RedisWriter: Sendable {
         text.withUTF8 { bulk(UnsafeRawBufferPointer($0)) }
     }
 
+    mutating func bulks(_ words: [[UInt8]]) {
+        array(words.count)
+        for word in words { word.withUnsafeBytes { bulk($0) } }
+    }
+
     public mutating func null() {
         if version == 3 { append("_") } else { append("$-1") }
         endLine()

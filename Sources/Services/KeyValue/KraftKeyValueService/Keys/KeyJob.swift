@@ -33,11 +33,15 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
         switch work {
         case .read(let key, let consistency):
             current?.read = (key, consistency == .local)
+            loop.store.evictor?.note(readOf: key.bytes)
             return keyspace.read(key.bytes, consistency, timeout: timeout, self)
         case .write(let write): write.encode(into: &encoded)
         case .guardedWrite(let write): write.encode(into: &encoded)
         }
-        let command = encoded.bytes
+        var command = encoded.bytes
+        if case .write(let write) = work, keyspace.format >= FormatVersion(4) {
+            write.markLock(in: &command)
+        }
         // Each connection would keep the memory of its longest value.
         if command.count > 4 << 10 { encoded = ByteWriter() }
         keyspace.propose(
@@ -86,6 +90,11 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
         _ job: Open, _ reply: UnsafeRawBufferPointer, _ group: GroupName, _ index: LogIndex
     ) {
         let found = job.found ?? KeyValueStore.Answer(get: reply)
+        if case .missing = found {
+            loop.store.counts.note(hits: 0, misses: 1)
+        } else {
+            loop.store.counts.note(hits: 1, misses: 0)
+        }
         if case .value(let value, let version) = found, job.preconditions == nil, node.isNone {
             // The most frequent answer to a read.
             return job.request.answer(body: value) { headers in

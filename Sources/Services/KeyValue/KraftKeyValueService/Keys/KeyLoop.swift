@@ -7,7 +7,7 @@ import KraftServer
 /// `@unchecked Sendable`: loop-confined.
 final class KeyLoop: @unchecked Sendable {
     let sessions: SessionKeeper
-    private let store: StoreKeyspace
+    let store: StoreKeyspace
     /// By the requests' places. Unchecked: accesses can't overlap, and each request makes several.
     @exclusivity(unchecked) private var jobs: [KeyJob] = []
 

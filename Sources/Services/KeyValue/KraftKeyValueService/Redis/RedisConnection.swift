@@ -45,6 +45,11 @@ final class RedisConnection: PortClient {
     private var unfinishedBytes = 0
     /// It will look at the received bytes again when the node may know the routing.
     private var isWaitingForRouting = false
+    private var pipeline = PipelineRoom()
+    /// It will look again whether the client reads its answers.
+    private var isWatchingPipeline = false
+    /// The stream's computation: when it began, and the key whose turn it has or waits for.
+    private var computing: (start: UInt64, key: [UInt8]?, hasTurn: Bool)?
     /// Has output for the next `flush`.
     var isTouched = false
 
@@ -53,6 +58,7 @@ final class RedisConnection: PortClient {
         lastRead = port.loop.now
         tokens = port.loop.gate.map { RedisTokens($0, port.loop, socket) }
         stream = RedisServerStream(seed: .random(in: 0...UInt64.max), door: tokens)
+        stream.isUpgraded = false
         tokens?.whenPauseEnds = { [weak self] in self.map { $0.port.touch($0) } }
     }
 
@@ -60,7 +66,9 @@ final class RedisConnection: PortClient {
     private var queuedBytes: Int { socket.queuedBytes + stream.output.count }
     /// Whether some answer hasn't been sent completely yet.
     var isOwing: Bool {
-        !isClosed && (stream.isRunning || queuedBytes > 0 || isWaitingForRouting || isPausing)
+        !isClosed
+            && (stream.isRunning || stream.isComputing || queuedBytes > 0 || isWaitingForRouting
+                || isPausing)
     }
 
     /// Notes whether the client makes progress. Disconnects it if it has left its answers unread, or a
@@ -98,6 +106,8 @@ final class RedisConnection: PortClient {
             if !stream.isEnding { stream.end(RedisTokens.missingToken) }
             return port.touch(self)
         }
+        port.traffic.receivedBytes += bytes.count
+        guard !stream.isEnding else { return }
         stream.receive(bytes)
         advance()
     }
@@ -117,8 +127,14 @@ final class RedisConnection: PortClient {
         countOutput()
         port.memory.give(reservedBytes)
         reservedBytes = 0
+        pipeline.release(&port.memory)
         socket.close()
-        if !stream.isRunning { port.remove(self) }
+        if !stream.isRunning { leave() }
+    }
+
+    private func leave() {
+        endTurn()
+        port.remove(self)
     }
 
     /// Sends the queued output. Called at the end of a turn.
@@ -128,6 +144,7 @@ final class RedisConnection: PortClient {
         if !stream.output.isEmpty {
             readingWatch.add(
                 stream.output.count, unsentBytes: socket.unsentBytes, now: port.loop.now)
+            port.traffic.sentBytes += stream.output.count
             stream.output.withUnsafeBytes { socket.send($0) }
             stream.output.removeAll(keepingCapacity: stream.output.capacity <= 64 << 10)
         }
@@ -143,7 +160,10 @@ final class RedisConnection: PortClient {
     /// Carries out the received commands as far as possible now.
     private func advance() {
         guard !mustWaitForRouting() else { return regulate(needsMore: false) }
-        while !isClosed, !stream.isRunning, port.unread.allowsMore(queuedBytes) {
+        if !stream.isUpgraded {
+            stream.isUpgraded = port.keyspace?.format ?? .oldest >= FormatVersion(4)
+        }
+        while !isClosed, !stream.isRunning, mayGoOn() {
             let hasBegun = stream.next(
                 route: { port.group(of: $0) }, groups: { port.newestGroups() },
                 facts: { port.facts(for: self) })
@@ -155,7 +175,8 @@ final class RedisConnection: PortClient {
         }
         guard !isClosed else { return }
         let needsMore =
-            !stream.isRunning && !stream.isEnding && port.unread.allowsMore(queuedBytes)
+            !stream.isRunning && !stream.isComputing && !stream.isEnding
+            && port.unread.allowsMore(queuedBytes)
         unfinishedBytes = needsMore ? stream.keptByteCount : 0
         if unfinishedBytes <= RedisConnection.freeInputBytes { unfinishedBytes = 0 }
         if stream.queuedByteCount + unfinishedBytes != reservedBytes { reserveMemory() }
@@ -166,10 +187,106 @@ final class RedisConnection: PortClient {
     ///
     /// - `needsMore`: nothing can be done before more bytes arrive.
     private func regulate(needsMore: Bool) {
-        let mayRead = !isPausing && (needsMore || stream.waitingByteCount < port.inputLimitBytes)
+        let isFew = needsMore || stream.waitingByteCount < port.inputLimitBytes
+        if isFew, pipeline.byteCount > 0 { pipeline.release(&port.memory) }
+        let mayRead = !isPausing && (isFew || hasRoomForPipeline())
         guard mayRead != isReading else { return }
         isReading = mayRead
         socket.setReading(mayRead)
+    }
+
+    private func hasRoomForPipeline() -> Bool {
+        if stream.waitingByteCount < port.inputLimitBytes + pipeline.byteCount { return true }
+        guard !stream.isRunning, queuedBytes > 0 else { return false }
+        let stalled = readingWatch.look(unsentBytes: socket.unsentBytes, now: port.loop.now)
+        switch pipeline.grow(stalled: stalled, &port.memory) {
+        case .read: return true
+        case .refuse:
+            // What it still sends is thrown away, so that it gets to reading.
+            stream.drop(
+                "ERR overloaded the pipeline is too long: read answers while you send. This command and all "
+                    + "behind it were not carried out")
+            pipeline.release(&port.memory)
+            port.touch(self)
+            return true
+        case .wait:
+            guard !isWatchingPipeline, port.loop.isServing else { return false }
+            isWatchingPipeline = true
+            port.loop.after(milliseconds: PipelineRoom.stallNanoseconds / 1_000_000) { [self] in
+                isWatchingPipeline = false
+                port.touch(self)
+            }
+            return false
+        }
+    }
+
+    /// Whether the next run may begin. Called between any two.
+    private func mayGoOn() -> Bool {
+        let counts = stream.takeCounts()
+        port.traffic.commands += counts.commands
+        port.store.counts.note(hits: counts.hits, misses: counts.misses)
+        if stream.isComputing, !takeTurn() { return false }
+        // One that has its turn must not keep others waiting for its client.
+        if stream.isComputing { return true }
+        if computing != nil { endTurn() }
+        return port.unread.allowsMore(queuedBytes)
+    }
+
+    // MARK: Computations
+
+    /// False while another connection computes with the same key. Ends the computation if its time is over.
+    private func takeTurn() -> Bool {
+        if computing == nil {
+            let key = stream.computedKey
+            computing = (port.loop.now, key, true)
+            computing?.hasTurn = key.map { port.turns.take($0) { [self] in gotTurn() } } ?? true
+        }
+        guard let computing, computing.hasTurn else { return false }
+        if port.loop.now - computing.start > RedisPort.timeout.rawValue {
+            stream.giveUpComputation(RedisComputation.tooLate)
+            port.touch(self)
+        }
+        return true
+    }
+
+    private func gotTurn() {
+        computing?.hasTurn = true
+        if isClosed { endTurn() } else { port.touch(self) }
+    }
+
+    private func endTurn() {
+        guard let computing, computing.hasTurn else { return }
+        self.computing = nil
+        if let key = computing.key { port.turns.giveBack(key)?() }
+    }
+
+    private func run(_ computation: RedisComputation) {
+        // The loop's thread is the only one that uses it.
+        nonisolated(unsafe) let connection = self
+        let isTaken = port.keyspace.map { [interpreter = port.interpreter] keyspace in
+            // The last script that begins may take a second.
+            let used = Duration.nanoseconds(port.loop.now - (computing?.start ?? port.loop.now))
+            let deadline = ContinuousClock.now + Duration(RedisPort.timeout) * 3 / 4 - used
+            return Workers.scripts.run {
+                let outcome = computation.run(with: interpreter) { deadline > .now }
+                keyspace.execute {
+                    connection.stream.computed(outcome)
+                    connection.callEnded()
+                }
+            }
+        }
+        if isTaken != true {
+            stream.giveUpComputation("ERR overloaded too many scripts wait to be run")
+        }
+    }
+
+    // MARK: Calls
+
+    /// For the next attempt of the current run.
+    private var timeLeft: Nanoseconds {
+        guard !stream.isInforming else { return RedisPort.attemptTimeout }
+        let used = min(port.loop.now - (computing?.start ?? runStart), RedisPort.timeout.rawValue)
+        return max(Nanoseconds(RedisPort.timeout.rawValue - used), RedisPort.attemptTimeout)
     }
 
     /// Reserves memory for what the client has queued, and for a long command of which a part is still
@@ -199,14 +316,15 @@ final class RedisConnection: PortClient {
     }
 
     private func carryOut() {
+        if stream.isComputing, let computation = stream.computation { return run(computation) }
         guard let kind = stream.kind else { return }
         (routing, runStart) = (port.routing, port.loop.now)
         for call in stream.calls.indices { start(call, kind, in: stream.calls[call].group) }
     }
 
-    /// - `timeout`: if it is set, the call waits for locks in any case.
+    /// - `waitsForLocks`: in any case.
     private func start(
-        _ call: Int, _ kind: RedisRun.Kind, in group: Int, timeout: Nanoseconds? = nil
+        _ call: Int, _ kind: RedisRun.Kind, in group: Int, waitsForLocks: Bool = false
     ) {
         guard let keyspace = port.keyspace else {
             return stream.fail(
@@ -216,15 +334,20 @@ final class RedisConnection: PortClient {
         defer { startDepth -= 1 }
         if var transaction = stream.calls[call].transaction {
             // Fewer replies always fit.
-            if transaction.steps.count > 3 { transaction.needsReplies = true }
-            return keyspace.carryOut(transaction, timeout: RedisPort.timeout, then: ended)
+            if transaction.steps.count > 3 { transaction.needsReplies = !stream.isComputing }
+            // A bulk call would never end in the time of a small one.
+            let extra =
+                transaction.isBulk
+                ? 50_000 * transaction.partCount + 100 * transaction.sizeBytes : 0
+            return keyspace.carryOut(
+                transaction, timeout: Nanoseconds(timeLeft.rawValue + UInt64(extra)), then: ended)
         }
         while jobs.count <= call { jobs.append(RedisJob(self, number: jobs.count)) }
         // Otherwise the call is divided, so that one locked key doesn't hold up the others.
-        jobs[call].waitsForLocks = timeout != nil || stream.calls[call].isSingle
+        jobs[call].waitsForLocks = waitsForLocks || stream.calls[call].isSingle
         let hasBegun = port.start(
             stream.calls[call], kind, in: group, isLocal: stream.allowsLocalReads,
-            timeout: timeout ?? RedisPort.timeout, jobs[call])
+            timeout: timeLeft, jobs[call])
         if !hasBegun { follow(call) }
     }
 
@@ -313,17 +436,17 @@ final class RedisConnection: PortClient {
     private func repeatLocked(_ call: Int) {
         if stream.divide(call: call) { return startRest(of: call) }
         guard let kind = stream.kind, let group = group(of: call) else { return giveUp(call) }
-        let end = runStart + RedisPort.timeout.rawValue
-        guard port.loop.now < end else { return skipLocked(call) }
-        // With less time, it might be proposed, and its outcome would be unknown.
-        let timeout = max(Nanoseconds(end - port.loop.now), .seconds(1))
-        start(call, kind, in: group, timeout: timeout)
+        guard port.loop.now - runStart < RedisPort.timeout.rawValue else { return skipLocked(call) }
+        start(call, kind, in: group, waitsForLocks: true)
     }
 
     /// A transaction has locked a command's key for too long. The commands behind it may be luckier.
     private func skipLocked(_ call: Int) {
         // But if another node has the group, each of them may wait for as long.
-        guard port.loop.now - runStart < 2 * RedisPort.timeout.rawValue else {
+        guard
+            port.loop.now - runStart < RedisPort.timeout.rawValue
+                + RedisPort.attemptTimeout.rawValue
+        else {
             return stream.fail(call: call, RedisConnection.lockedForTooLong)
         }
         let hasMore =
@@ -334,7 +457,7 @@ final class RedisConnection: PortClient {
 
     private func callEnded() {
         guard startDepth == 0, !stream.isRunning else { return }
-        guard !isClosed else { return port.remove(self) }
+        guard !isClosed else { return leave() }
         port.touch(self)
         advance()
     }

@@ -7,8 +7,11 @@ import KraftServer
 /// The Redis port, on the node's own loop. All commands that arrive in one turn of the loop are
 /// proposed together, and each connection gets its answers with one system call.
 final class RedisPort: PortHandler {
-    /// How long a command may take.
-    static let timeout = Nanoseconds(.milliseconds(QueryParameters.timeoutDefaultMilliseconds))
+    /// How long a command may take. Clients give up after 3 to 5 seconds and send it again, and then an `INCR` could
+    /// take effect twice without any error.
+    static let timeout = Nanoseconds.milliseconds(2_000)
+    /// What an attempt gets that begins near the end of that. With less, its outcome would often be unknown.
+    static let attemptTimeout = Nanoseconds.milliseconds(500)
     /// A client that reads nothing of its answers for this long is disconnected. Idle clients may
     /// stay.
     static let stuckLimitNanoseconds: UInt64 = 75_000_000_000
@@ -26,7 +29,12 @@ final class RedisPort: PortHandler {
 
     let loop: ServicePort
     private let node: NodeID
-    private let store: StoreKeyspace
+    let store: StoreKeyspace
+    let interpreter: LuaInterpreter
+    var turns = ScriptTurns()
+    /// Unchecked: accesses can't overlap, and each request makes several.
+    @exclusivity(unchecked) var traffic = (commands: 0, receivedBytes: 0, sentBytes: 0)
+    private var refusedCount = 0
     /// Unchecked, like `touched` and `turnRouter`: accesses can't overlap, and each request makes
     /// several.
     @exclusivity(unchecked) private var connections: [RedisConnection?] = []
@@ -40,14 +48,17 @@ final class RedisPort: PortHandler {
     private(set) var isStopping = false
     /// For what clients have queued for their transactions, and for long commands that aren't complete.
     /// The clients may be idle for hours.
-    var memory = BodyBudget(limitBytes: KraftServer.bodyBudgetBytes)
-    @exclusivity(unchecked) var unread = UnreadAnswers()
+    var memory: BodyBudget
+    @exclusivity(unchecked) var unread: UnreadAnswers
     /// The number of connections so far.
     private var acceptedCount: Int64 = 0
     private let openedAt: UInt64
 
     init(_ loop: ServicePort, node: NodeID, _ store: StoreKeyspace) {
         (self.loop, self.node, self.store, openedAt) = (loop, node, store, loop.now)
+        memory = BodyBudget(limitBytes: loop.bufferLimitBytes)
+        unread = UnreadAnswers(limitBytes: loop.bufferLimitBytes)
+        interpreter = LuaInterpreter(memoryLimitBytes: min(32 << 20, loop.bufferLimitBytes / 2))
     }
 
     // MARK: Connections
@@ -58,7 +69,10 @@ final class RedisPort: PortHandler {
         acceptedCount += 1
         let connection = RedisConnection(self, socket, place: place, number: acceptedCount)
         connections[place] = connection
-        if connectionCount > RedisPort.clientLimit, !makeRoom() { connection.refuse() }
+        if connectionCount > RedisPort.clientLimit, !makeRoom() {
+            refusedCount += 1
+            connection.refuse()
+        }
         return connection
     }
 
@@ -67,7 +81,7 @@ final class RedisPort: PortHandler {
     /// While more received bytes of a client than this wait to be handled, reading pauses. With many
     /// clients, each has less.
     var inputLimitBytes: Int {
-        min(1 << 20, max(64 << 10, KraftServer.bodyBudgetBytes / max(1, connectionCount)))
+        min(1 << 20, max(64 << 10, memory.limitBytes / max(1, connectionCount)))
     }
 
     func remove(_ connection: RedisConnection) {
@@ -166,6 +180,7 @@ final class RedisPort: PortHandler {
             )
             return true
         }
+        if !call.isForLeader { store.evictor?.note(reads: call.payload, in: route) }
         var consistency: ReadConsistency = isLocal ? .local : .lease
         if call.isForLeader, isLocal, keyspace.holds(route.group) {
             // Other clients get their turn between the steps of a long scan.
@@ -182,6 +197,9 @@ final class RedisPort: PortHandler {
     static func text(_ error: KraftError, isWrite: Bool) -> String {
         // What Redis says while keys move. Clients of a cluster try again by themselves.
         if error.code == .staleRoute { return "TRYAGAIN the key's group was split" }
+        if error.code == .full {
+            return "OOM command not allowed when used memory > 'maxmemory': \(error.message)"
+        }
         guard error.code == .outcomeUnknown, isWrite else {
             return "ERR \(error.code) \(error.message)"
         }
@@ -189,12 +207,24 @@ final class RedisPort: PortHandler {
     }
 
     func facts(for connection: RedisConnection) -> RedisFacts {
-        RedisFacts(
+        var facts = RedisFacts(
             time: loop.clusterTime, connection: connection.number,
             connectionCount: connectionCount,
             information: [
                 ("kraft_node", "\(node)"), ("kraft_groups", "\(groups?.numbers.count ?? 0)"),
             ])
+        facts.uptimeSeconds = Int((loop.now - openedAt) / 1_000_000_000)
+        facts.connectionLimit = RedisPort.clientLimit
+        (facts.acceptedCount, facts.refusedCount) = (Int(acceptedCount), refusedCount)
+        (facts.counts.commands, facts.receivedBytes, facts.sentBytes) = traffic
+        facts.counts.hits = store.counts.hits.load(ordering: .relaxed)
+        facts.counts.misses = store.counts.misses.load(ordering: .relaxed)
+        facts.evictedCount = store.counts.evictions.load(ordering: .relaxed)
+        if let memory = loop.memory {
+            facts.memory = (memory.dataBytes, memory.residentBytes, memory.dataLimitBytes)
+            facts.evicts = memory.evicts
+        }
+        return facts
     }
 
     // MARK: Turns, and the end

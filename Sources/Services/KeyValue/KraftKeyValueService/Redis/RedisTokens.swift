@@ -72,6 +72,9 @@ final class RedisTokens: RedisDoor {
     func refusal(of command: RedisCommand?, _ reader: borrowing RedisReader) -> String? {
         guard let (role, reach) = command.map(\.needs) ?? (.read, .nothing) else { return nil }
         do throws(KraftError) {
+            // Other clients' scripts would be gone.
+            let isFlush = command == .script && reader.count > 1 && reader.word(1) == "flush"
+            let role = isFlush ? .write : role
             guard let identity = try gate.admit(identity, as: role) else { return nil }
             guard reach == .arguments, let keys = command?.keys else {
                 try check(identity, role, reach == .allKeys ? .all : .none)
@@ -85,6 +88,18 @@ final class RedisTokens: RedisDoor {
         } catch {
             guard error.code == .unauthenticated else { return "NOPERM \(error.message)" }
             return identity == nil ? RedisTokens.missingToken : "NOAUTH \(error.message)"
+        }
+    }
+
+    func refusal(ofKey key: [UInt8], isWrite: Bool) -> String? {
+        let role: AccessRole = isWrite ? .write : .read
+        do throws(KraftError) {
+            if let identity = try gate.admit(identity, as: role) {
+                try check(identity, role, .one(key))
+            }
+            return nil
+        } catch {
+            return "\(error.code == .unauthenticated ? "NOAUTH" : "NOPERM") \(error.message)"
         }
     }
 
@@ -111,18 +126,20 @@ extension RedisCommand {
         switch self {
         case .auth, .quit, .reset: nil
         case .client, .command, .echo, .hello, .info, .ping, .select, .time, .readonly, .readwrite,
-            .discard, .exec, .multi, .unwatch:
+            .discard, .exec, .multi, .unwatch, .config:
             (.read, .nothing)
+        // Each key that they read or write is checked.
+        case .eval, .evalsha, .script: (.read, .nothing)
         // Each key that they find is checked.
         case .keys, .scan: (.read, .nothing)
         case .dbsize, .randomkey: (.read, .allKeys)
         case .flushall, .flushdb: (.write, .allKeys)
         case .exists, .expiretime, .get, .getrange, .mget, .pexpiretime, .pttl, .strlen, .substr,
-            .touch, .ttl, .type, .watch:
+            .touch, .ttl, .type, .watch, .memory:
             (.read, .arguments)
         case .append, .decr, .decrby, .del, .delifeq, .expire, .expireat, .getdel, .getex, .getset,
             .incr, .incrby, .incrbyfloat, .mset, .msetnx, .persist, .pexpire, .pexpireat, .psetex,
-            .set, .setex, .setnx, .setrange, .unlink:
+            .set, .setex, .setnx, .setrange, .unlink, .copy, .rename, .renamenx:
             (.write, .arguments)
         }
     }

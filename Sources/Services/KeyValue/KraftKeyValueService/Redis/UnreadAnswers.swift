@@ -1,13 +1,12 @@
-import KraftServer
-
 /// The answers that all clients of a port haven't read yet.
 struct UnreadAnswers {
     /// A client that has more of its own gets no further ones.
     private static let clientLimitBytes = 4 << 20
     /// If all clients together have more, only those that have read everything get further ones.
-    private static let limitBytes = KraftServer.bodyBudgetBytes
-
+    private let limitBytes: Int
     private var byteCount = 0
+
+    init(limitBytes: Int) { self.limitBytes = limitBytes }
 
     /// The size of one client's unread answers has changed.
     mutating func change(from old: Int, to new: Int) { byteCount += new - old }
@@ -17,7 +16,7 @@ struct UnreadAnswers {
     /// - `ownByteCount`: what it hasn't read yet.
     func allowsMore(_ ownByteCount: Int) -> Bool {
         ownByteCount == 0
-            || ownByteCount < UnreadAnswers.clientLimitBytes && byteCount < UnreadAnswers.limitBytes
+            || ownByteCount < UnreadAnswers.clientLimitBytes && byteCount < limitBytes
     }
 }
 

@@ -1,0 +1,90 @@
+import KraftKeyValue
+import KraftMultiRaft
+import KraftRedis
+
+/// Evicts keys from the groups that this node leads, and tells all leaders which keys its clients have read. Any
+/// replica may have answered those reads, and none of them is in a log.
+///
+/// `@unchecked Sendable`: loop-confined.
+final class Evictor: @unchecked Sendable {
+    private static let interval = Duration.milliseconds(10)
+    /// After a round, the nodes' levels need this long to show its effect.
+    private static let rest = Duration.milliseconds(15)
+    /// Of the reads that wait to be told, for each group and for all. Further ones are left out.
+    private static let (groupLimitBytes, limitBytes) = (256 << 10, 4 << 20)
+
+    private let keyspace: LoopKeyspace
+    private let counts: CacheCounts
+    private var reads: [Route: [UInt8]] = [:]
+    private var readBytes = 0
+    private var evicting: Set<GroupName> = []
+
+    init(_ keyspace: LoopKeyspace, _ counts: CacheCounts) {
+        (self.keyspace, self.counts) = (keyspace, counts)
+    }
+
+    /// Works until the node ends. For any thread.
+    func start() { keyspace.execute { [self] in tick() } }
+
+    /// - `payload`: of a `RedisRun.Call` that reads.
+    func note(reads payload: [UInt8], in route: Route) {
+        guard readBytes < Evictor.limitBytes,
+            (reads[route]?.count ?? 0) + payload.count < Evictor.groupLimitBytes
+        else { return }
+        reads[route, default: [StoreQuery.used.rawValue]] += payload
+        readBytes += payload.count
+    }
+
+    func note(readOf key: [UInt8]) {
+        note(reads: RedisRun.Call.payload(reading: key), in: keyspace.router.route(key))
+    }
+
+    private func tick() {
+        if keyspace.format >= FormatVersion(4) {
+            for (route, query) in reads { ask(query, of: route) { _ in } }
+        }
+        (reads, readBytes) = ([:], 0)
+        for (route, perMille) in keyspace.evictions where evicting.insert(route.group).inserted {
+            evict(perMille, from: route)
+        }
+        _ = keyspace.after(Evictor.interval) { [self] in tick() }
+    }
+
+    private func evict(_ perMille: Int, from route: Route) {
+        let end = { [self] in
+            _ = keyspace.after(Evictor.rest) { [self] in evicting.remove(route.group) }
+        }
+        ask([StoreQuery.victims.rawValue, UInt8(clamping: perMille)], of: route) { [self] command in
+            guard !command.isEmpty else { return end() }
+            let call = Call([]) { [counts] reply in
+                let count = reply.prefix(4).reversed().reduce(0) { $0 << 8 | Int($1) }
+                counts.evictions.add(count, ordering: .relaxed)
+                end()
+            }
+            keyspace.propose(command, to: route, in: .none, timeout: .seconds(2), call)
+        }
+    }
+
+    private func ask(_ query: [UInt8], of route: Route, then: @escaping ([UInt8]) -> Void) {
+        let call = Call(query, then)
+        call.needsLeader = true
+        // It may be stale: a victim stays if it has changed.
+        keyspace.read(route, .bounded(.seconds(10)), timeout: .seconds(1), call)
+    }
+
+    /// Its reply is empty if it fails.
+    private final class Call: GroupCall, @unchecked Sendable {
+        private let query: [UInt8]
+        private let then: ([UInt8]) -> Void
+
+        init(_ query: [UInt8], _ then: @escaping ([UInt8]) -> Void) {
+            (self.query, self.then) = (query, then)
+        }
+
+        override func encodedQuery() -> [UInt8] { query }
+        override func succeeded(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {
+            then(Array(reply))
+        }
+        override func failed(_ error: KraftError) { then([]) }
+    }
+}

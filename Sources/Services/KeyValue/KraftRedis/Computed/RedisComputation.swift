@@ -1,0 +1,116 @@
+import KraftBase
+import KraftKeyValue
+import RaftCore
+
+/// Commands whose writes depend on what they read: a script, `RENAME`, `COPY`, or all commands of an `EXEC` that has one.
+///
+/// They run on copies of their keys. Their writes then commit as one transaction, on the condition that none of these
+/// keys has changed. A run that meets a key without a copy is given up, and begins again when there is one. So nothing
+/// waits while it runs, and replicas only see ordinary edits.
+public struct RedisComputation: Sendable {
+    enum Item: Sendable {
+        /// Its keys have the prefix of their database, except those of a script.
+        case command(RedisCommand, [[UInt8]], database: Int)
+        case answer([UInt8])
+    }
+
+    struct Copy: Sendable {
+        var fingerprint: LogIndex
+        var value: [UInt8]?
+        var expiry: GroupTime?
+    }
+
+    /// How a run has ended.
+    public struct Outcome: Sendable {
+        var missing: [[UInt8]] = []
+        var answer: [UInt8] = []
+        /// The answer holds if this commits.
+        var transaction = Transaction()
+    }
+
+    public static let tooLate =
+        "TRYAGAIN there was no time to finish: its keys change all the time, or scripts take too long"
+
+    var items: [Item]
+    var isExec = false
+    var watched: [Transaction.Condition] = []
+    /// Of the protocol.
+    var version: Int
+    var time: GroupTime
+    var copies: [[UInt8]: Copy] = [:]  // ordered: looked up only
+
+    /// The keys that it is sure or likely to use.
+    var namedKeys: [[UInt8]] {
+        var keys = watched.map(\.key.bytes)
+        for case .command(let command, let words, let database) in items {
+            if command == .eval || command == .evalsha {
+                let count = (try? RedisComputation.keyCount(ofScript: words)) ?? 0
+                keys += words[3..<3 + count].map { KeyDatabase.prefix(of: database) + $0 }
+            } else {
+                // It may be copied to another database.
+                keys += command == .copy ? [words[1]] : command.keys(in: words)
+            }
+        }
+        return keys.filter { KeyBytes($0) != nil }
+    }
+
+    static func keyCount(ofScript words: [[UInt8]]) throws(RedisProblem) -> Int {
+        guard let count = words[2].withUnsafeBytes(RedisNumber.parse) else { throw .notANumber }
+        guard count >= 0 else { throw RedisProblem("ERR Number of keys can't be negative") }
+        guard count <= words.count - 3 else {
+            throw RedisProblem("ERR Number of keys can't be greater than number of args")
+        }
+        return Int(count)
+    }
+
+    /// For any thread.
+    ///
+    /// - `hasTime`: asked before each command, which may take a second.
+    public func run(with interpreter: some RedisInterpreter, hasTime: () -> Bool = { true })
+        -> Outcome
+    {
+        var out = RedisWriter()
+        out.version = version
+        guard watched.allSatisfy({ copies[$0.key.bytes]?.fingerprint == $0.version }) else {
+            out.nullArray()
+            return Outcome(answer: out.bytes)
+        }
+        var scratch = RedisScratch(copies, time: time)
+        _ = scratch.use(watched.map(\.key.bytes))
+        if isExec { out.array(items.count) }
+        for item in items {
+            guard hasTime() else { return Outcome(RedisComputation.tooLate) }
+            switch item {
+            case .answer(let bytes): out.bytes += bytes
+            case .command(let command, let words, let database):
+                do throws(RedisProblem) {
+                    try scratch.carryOut(command, words, database: database, interpreter, &out)
+                } catch {
+                    out.error(error.text)
+                }
+            }
+            guard scratch.missing.isEmpty else { return Outcome(missing: scratch.missing) }
+            guard out.bytes.count <= RedisRun.replyLimitBytes else {
+                return Outcome(RedisProblem.tooLongValues.text)
+            }
+        }
+        return Outcome(answer: out.bytes, transaction: scratch.transaction)
+    }
+}
+
+extension RedisComputation.Outcome {
+    fileprivate init(_ error: String) {
+        var out = RedisWriter()
+        out.error(error)
+        self.init(answer: out.bytes)
+    }
+}
+
+extension RedisCommand {
+    /// The number of words must be right.
+    func keys(in words: [[UInt8]]) -> [[UInt8]] {
+        guard keys.first > 0 else { return [] }
+        let end = keys.last < 0 ? words.count : min(words.count, keys.last + 1)
+        return stride(from: keys.first, to: end, by: keys.step).map { words[$0] }
+    }
+}

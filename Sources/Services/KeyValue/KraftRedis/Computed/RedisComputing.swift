@@ -1,0 +1,157 @@
+import KraftBase
+import KraftKeyValue
+import RaftCore
+
+/// Takes a computation through its steps: copy its keys, run it, commit; and again if keys are missing or have changed.
+/// Each step is a run of the connection.
+struct RedisComputing {
+    private enum Stage {
+        /// Nothing is under way, and nothing has taken effect.
+        case lacking([[UInt8]])
+        /// With the place of each key's call.
+        case copying([[UInt8]], [Int])
+        case ready
+        case running
+        case computed(RedisComputation.Outcome)
+        case committing(answer: [UInt8])
+        case over
+    }
+
+    private static let parts: [RedisRun.Part] = [.fingerprint, .expiry, .timeLeft, .value]
+
+    private(set) var computation: RedisComputation
+    private var stage: Stage
+    /// Those that have copies, in the order in which they got them.
+    private var keys: [[UInt8]] = []
+    private var copiedBytes = 0
+    /// The first key that it names.
+    let key: [UInt8]?
+
+    init(_ computation: RedisComputation) {
+        self.computation = computation
+        let named = computation.namedKeys
+        (stage, key) = (.lacking(named), named.first)
+    }
+
+    var isOver: Bool { if case .over = stage { true } else { false } }
+    var isRunning: Bool { if case .running = stage { true } else { false } }
+    /// No call is under way, so giving up leaves nothing in doubt.
+    var canGiveUp: Bool {
+        switch stage {
+        case .lacking, .ready, .running: true
+        // Its answer may be ready.
+        case .computed(let outcome): outcome.transaction.partCount > 1
+        case .copying, .committing, .over: false
+        }
+    }
+
+    /// Adds the next step to the run, which is empty. It has no calls if the computation is to be run, or is over.
+    mutating func begin(
+        _ run: inout RedisRun, door: (any RedisDoor)?, route: (UnsafeRawBufferPointer) -> Int?
+    ) {
+        do throws(RedisProblem) {
+            switch stage {
+            case .lacking(let lacking) where !lacking.isEmpty:
+                let lacking = Transaction.distinct(lacking.compactMap { KeyBytes($0) }).map(\.bytes)
+                guard keys.count + lacking.count <= Transaction.bulkKeyLimit else {
+                    throw RedisProblem(
+                        "ERR too_large a script may use \(Transaction.bulkKeyLimit) keys")
+                }
+                try RedisComputing.check(lacking, isWrite: false, door)
+                let reader = RedisReader([[]] + lacking)
+                _ = try RedisRun.group(.mget, reader, route).get()
+                stage = .copying(
+                    lacking, run.add(keysOf: reader, reading: RedisComputing.parts, route: route))
+            case .lacking, .ready: stage = .running
+            case .computed(let outcome):
+                let transaction = outcome.transaction
+                // One key was read at one moment.
+                guard transaction.partCount > 1 else {
+                    return end(&run) { $0.bytes += outcome.answer }
+                }
+                try RedisComputing.check(transaction.steps.map(\.key.bytes), isWrite: true, door)
+                run.begin(.transaction, nil)
+                run.addCall(of: 0) { $0.transaction = transaction }
+                run.hasWrites = !transaction.steps.isEmpty
+                stage = .committing(answer: outcome.answer)
+            case .copying, .running, .committing, .over: preconditionFailure("a step is under way")
+            }
+        } catch {
+            end(&run) { $0.error(error.text) }
+        }
+    }
+
+    private static func check(_ keys: [[UInt8]], isWrite: Bool, _ door: (any RedisDoor)?)
+        throws(RedisProblem)
+    {
+        for key in keys {
+            if let refusal = door?.refusal(ofKey: key, isWrite: isWrite) {
+                throw RedisProblem(refusal)
+            }
+        }
+    }
+
+    /// The run then has nothing but this answer.
+    mutating func end(_ run: inout RedisRun, _ answer: (inout RedisWriter) -> Void) {
+        run.removeAll()
+        run.add(text: answer)
+        stage = .over
+    }
+
+    mutating func ran(_ outcome: RedisComputation.Outcome) {
+        stage = outcome.missing.isEmpty ? .computed(outcome) : .lacking(outcome.missing)
+    }
+
+    /// Takes what the step's calls have replied, and empties the run unless the computation is over.
+    mutating func finish(_ run: inout RedisRun) {
+        if let error = run.calls.lazy.compactMap(\.error).first {
+            return end(&run) { $0.error(error) }
+        }
+        switch stage {
+        case .copying(let copied, let places):
+            for (key, place) in zip(copied, places) {
+                var isWhole = true
+                let isRead = run.calls[place].takeReplies { reader throws(ByteReader.Malformed) in
+                    isWhole = try takeCopy(of: key, from: &reader)
+                }
+                guard isRead else {
+                    return end(&run) { $0.error(RedisProblem.malformedReply.text) }
+                }
+                guard isWhole else {
+                    return end(&run) { $0.error(RedisProblem.tooLongValues.text) }
+                }
+            }
+            keys += copied
+            stage = .ready
+        case .committing(let answer):
+            guard run.calls[0].isRefused else { return end(&run) { $0.bytes += answer } }
+            stage = .lacking(keys)
+            (keys, copiedBytes) = ([], 0)
+            computation.copies.removeAll()
+        default: return
+        }
+        run.removeAll()
+    }
+
+    /// False if the values are too long together.
+    private mutating func takeCopy(
+        of key: [UInt8], from reader: inout ByteReader
+    ) throws(ByteReader.Malformed) -> Bool {
+        guard case .number(let fingerprint) = try EditReply(from: &reader) else { throw .init() }
+        var copy = RedisComputation.Copy(fingerprint: LogIndex(UInt64(bitPattern: fingerprint)))
+        let (expiry, rest) = (try EditReply(from: &reader), try EditReply(from: &reader))
+        if case .number(let expiry) = expiry, case .number(let rest) = rest {
+            guard expiry > 0, (0...expiry).contains(rest) else { throw .init() }
+            copy.expiry = GroupTime(milliseconds: UInt64(expiry))
+            // The key was alive when it was read, so it is while the computation runs.
+            let now = GroupTime(milliseconds: UInt64(expiry - max(1, rest)))
+            let isFirst = keys.isEmpty && computation.copies.isEmpty
+            computation.time = isFirst ? now : min(computation.time, now)
+        }
+        let reply = try EditReply(from: &reader)
+        if case .value(let value) = reply { copy.value = Array(value) }
+        computation.copies[key] = copy
+        copiedBytes += copy.value?.count ?? 0
+        return reply != .omitted && copiedBytes <= RedisRun.replyLimitBytes
+    }
+}

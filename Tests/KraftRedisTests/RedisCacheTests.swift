@@ -1,0 +1,124 @@
+import KraftEngine
+import RaftCore
+import Testing
+
+@testable import KraftKeyValue
+@testable import KraftRedis
+
+/// Its scripts are commands with `;` between them. The answer is that of the last one.
+final class ListInterpreter: RedisInterpreter {
+    func keep(_ source: [UInt8]) -> String { "" }
+    func source(named name: String) -> [UInt8]? { nil }
+    func forgetAll() {}
+    func objection(to source: [UInt8]) -> [UInt8]? { nil }
+
+    func run(_ source: [UInt8], input: [UInt8], call: ([UInt8]) -> [UInt8]?) -> [UInt8]? {
+        var answer: [UInt8]?
+        for command in source.split(separator: UInt8(ascii: ";")) {
+            answer = call(command + [13, 10])
+            if answer == nil { break }
+        }
+        return answer
+    }
+}
+
+@Suite struct RedisCacheTests {
+    private func check(_ server: inout LocalRedis, _ dialogue: KeyValuePairs<String, String>) {
+        for (command, answer) in dialogue {
+            let found = server.receive(command.replacing("|", with: "\r\n") + "\r\n")
+            #expect(found == answer.replacing("|", with: "\r\n"), "\(command)")
+        }
+    }
+
+    @Test func `databases have their own keys, also within MULTI and scripts`() {
+        var server = LocalRedis(groups: 3)
+        check(
+            &server,
+            [
+                "MSET a 0 b 0|SELECT 12|GET a|SET a 12 EX 9": "+OK|+OK|$-1|+OK|",
+                "KEYS *|DBSIZE|RANDOMKEY": "*1|$1|a|:1|$1|a|",
+                "MULTI|SELECT 1|SET a 1|EXEC|GET a": "+OK|+QUEUED|+QUEUED|*2|+OK|+OK|$1|1|",
+                "MULTI|SELECT 2|DISCARD|GET a": "+OK|+QUEUED|+OK|$1|1|",
+                "WATCH w|SET w 1|MULTI|SELECT 2|SET a 2|EXEC|GETDEL w":
+                    "+OK|+OK|+OK|+QUEUED|+QUEUED|*-1|$1|1|",
+                "EVAL 'INCR a' 0|COPY a c DB 0": ":2|:1|",
+                "INFO keyspace": "$109|# Keyspace|db0:keys=3,expires=0,avg_ttl=0|"
+                    + "db1:keys=1,expires=0,avg_ttl=0|db12:keys=1,expires=1,avg_ttl=0||",
+                "RESET|KEYS k*|GET c|FLUSHDB|DBSIZE": "+RESET|*0|$1|2|+OK|:0|",
+                "SELECT 16|SELECT 1|GET a|FLUSHALL": "-ERR DB index is out of range|+OK|$1|2|+OK|",
+            ])
+        #expect(server.keyCount == 0)
+    }
+
+    @Test func `a script runs again if a key has changed before its commit`() {
+        var server = LocalRedis(groups: 1)
+        check(&server, ["SET a 1": "+OK|"])
+        server.beforeCommit = { stores in
+            stores[0].apply(.expire(KeyBytes("a")!, .at(GroupTime(milliseconds: 1_005_000))))
+        }
+        check(&server, ["EVAL 'INCR b;PTTL a' 0|GET b": ":5000|$1|1|"])
+        #expect(server.transactionCount == 2)
+    }
+
+    @Test func `a script that fails has no effect, and the rest of its EXEC has`() {
+        var server = LocalRedis(groups: 3)
+        check(
+            &server,
+            [
+                "MULTI|SET a x|EVAL 'SET b 1;DEL a;INCR b 2' 0|MGET a b|EXEC":
+                    "+OK|+QUEUED|+QUEUED|+QUEUED|*3|+OK|"
+                    + "-ERR Wrong number of args calling Redis command from script|*2|$1|x|$-1|",
+                "EXISTS a b": ":1|",
+                "EVAL FLUSHALL 0": "-ERR This Redis command is not allowed from script|",
+                "EVAL x 1": "-ERR Number of keys can't be greater than number of args|",
+            ])
+        let count = server.transactionCount
+        check(&server, ["EVAL 'GET a' 1 a": "$1|x|"])
+        #expect(server.transactionCount == count)
+    }
+
+    @Test func `what a computation writes has a bound`() {
+        var server = LocalRedis()
+        _ = server.receive("SETRANGE a 1000000 x\r\n")
+        let script = String(repeating: "COPY a b REPLACE;", count: 100)
+        #expect(server.receive("EVAL '\(script)' 0\r\n").hasPrefix("-ERR too_large"))
+        #expect(server.keyCount == 1)
+    }
+
+    @Test func `WATCH notices an expiry, also before a script`() {
+        var server = LocalRedis(groups: 3)
+        check(
+            &server,
+            [
+                "SET a 1|WATCH a|EXPIRE a 9|MULTI|SET b 1|EXEC": "+OK|+OK|:1|+OK|+QUEUED|*-1|",
+                "WATCH a|PERSIST a|MULTI|RENAME a b|EXEC": "+OK|:1|+OK|+QUEUED|*-1|",
+                "WATCH a|MULTI|RENAME a b|EXEC|MGET a b": "+OK|+OK|+QUEUED|*1|+OK|*2|$-1|$1|1|",
+            ])
+    }
+
+    @Test func `an expiry that can't be kept is refused`() {
+        var server = LocalRedis()
+        check(
+            &server,
+            [
+                "SET a 1 PXAT 281474976710655|PEXPIRETIME a": "+OK|:281474976710655|",
+                "PEXPIREAT a 281474976710656": "-ERR invalid expire time in 'pexpireat' command|",
+                "SET a 1 EX 281474976710": "-ERR invalid expire time in 'set' command|",
+            ])
+    }
+
+    @Test func `while older nodes are in the cluster, nothing is sent that they can't read`() {
+        var server = LocalRedis(isUpgraded: false)
+        #expect(server.receive("SELECT 1\r\n").hasPrefix("-ERR conflict"))
+        #expect(server.receive("RENAME a b\r\n").hasPrefix("-ERR conflict"))
+        check(&server, ["SET a 1 NX PX 5000": "+OK|"])
+        server.beforeRun = { stores in #expect(!stores[0].eviction(perMille: 1_000).isEmpty) }
+        check(&server, ["PING": "+PONG|"])
+    }
+}
+
+extension KeyValueStore {
+    fileprivate mutating func apply(_ command: Command) {
+        _ = apply(command, at: ApplyContext(index: LogIndex(1_000)))
+    }
+}
