@@ -29,7 +29,7 @@ extension ProcessTests {
             return (taken, refusals)
         }
 
-        static func checkPeaks(_ cluster: TestCluster) throws {
+        static func checkPeaks(_ cluster: TestCluster, _ when: String) throws {
             for id in cluster.running {
                 let path = "/proc/\(try cluster.process(id).pid)/status"
                 guard let status = try? String(contentsOfFile: path, encoding: .utf8) else {
@@ -37,19 +37,20 @@ extension ProcessTests {
                 }
                 let line = try #require(
                     status.split(separator: "\n").first { $0.hasPrefix("VmHWM") })
-                #expect(Int(line.filter(\.isNumber))! << 10 <= limit, "node \(id): \(line)")
+                #expect(
+                    Int(line.filter(\.isNumber))! << 10 <= limit, "node \(id), \(when): \(line)")
             }
         }
 
         static func restartEach(_ cluster: TestCluster) async throws {
-            try checkPeaks(cluster)
+            try checkPeaks(cluster, "under load")
             for id in 1...3 {
                 try cluster.kill9(id)
                 try await cluster.start(id)
                 try await cluster.waitUntilReady()
                 try await cluster.waitForEqualDigests()
             }
-            try checkPeaks(cluster)
+            try checkPeaks(cluster, "restarted")
         }
 
         @Test func `full nodes refuse what adds data, keep the rest, and start again`() async throws

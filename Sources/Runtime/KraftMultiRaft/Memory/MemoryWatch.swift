@@ -31,20 +31,26 @@ final class MemoryWatch: Sendable {
     /// - `dataBytes`: those of the adapter at this place.
     func measure(dataBytes: Int, at place: Int, now: Instant) -> MemoryStatus {
         let resident = ProcessMemory.residentBytes
-        let (status, isDue) = state.withLock { state in
+        let (status, need) = state.withLock { state in
             state.dataBytes[place] = dataBytes
             state.status.dataBytes = state.dataBytes.values.reduce(0, +)
             state.status.residentBytes = resident ?? state.status.residentBytes
             return (state.status, state.releases.begin(state.status, now: now))
         }
-        if isDue {
-            _ = Workers.memory.run { [self] in
-                let start = Instant.loopClock
-                ProcessMemory.release()
-                state.withLock { $0.releases.end(begunAt: start, now: .loopClock) }
-            }
+        switch need {
+        case .nothing: break
+        case .soon: _ = Workers.memory.run { [self] in release() }
+        case .now:
+            release()
+            return measure(dataBytes: dataBytes, at: place, now: now)
         }
         return status
+    }
+
+    private func release() {
+        let start = Instant.loopClock
+        ProcessMemory.release()
+        state.withLock { $0.releases.end(begunAt: start, now: .loopClock) }
     }
 }
 
@@ -58,22 +64,30 @@ struct MemoryReleases {
     private var followUpCount = 0
     private var nextFollowUp = Instant.zero
 
-    /// Whether a release should begin now.
-    mutating func begin(_ status: MemoryStatus, now: Instant) -> Bool {
-        guard !isUnderWay else { return false }
+    enum Need { case nothing, soon, now }
+
+    /// Whether a release should begin.
+    mutating func begin(_ status: MemoryStatus, now: Instant) -> Need {
         let overhead = status.residentBytes - status.dataBytes
         leastOverheadBytes = min(leastOverheadBytes, overhead)
-        guard now >= next else { return false }
-        if overhead - leastOverheadBytes > max(16 << 20, status.dataBytes / 8) {
+        let growth = overhead - leastOverheadBytes
+        // Each thread has its own heap. A replay frees what another thread has restored and allocates as much again,
+        // faster than a worker may get its turn.
+        if growth > 8 << 20, status.limitBytes - status.residentBytes < 48 << 20 {
+            followUpCount = 3
+            return .now
+        }
+        guard !isUnderWay, now >= next else { return .nothing }
+        if growth > max(16 << 20, status.dataBytes / 8) {
             followUpCount = 3
         } else if followUpCount > 0, now >= nextFollowUp {
             followUpCount -= 1
         } else if !status.level.isCrowded {
-            return false
+            return .nothing
         }
         isUnderWay = true
         next = now + (status.level.isCrowded ? .milliseconds(50) : .seconds(1))
-        return true
+        return .soon
     }
 
     mutating func followUp() { followUpCount = max(followUpCount, 1) }
