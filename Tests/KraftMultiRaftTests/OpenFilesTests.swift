@@ -7,7 +7,9 @@ import Testing
 /// Each test runs in a process of its own, because it takes all file descriptors.
 @Suite("A program that runs out of file descriptors", .serialized, .timeLimit(.minutes(3)))
 struct OpenFilesTests {
-    private static let limit: rlim_t = 256
+    /// Leaves 250 descriptors free, however many the process has inherited from tests that run beside it.
+    private static let limit = rlim_t(
+        (Int32(0)...).lazy.filter { fcntl($0, F_GETFD) < 0 }.dropFirst(250).first { _ in true }!)
 
     private static func setLimit(_ count: rlim_t) {
         #if canImport(Glibc)

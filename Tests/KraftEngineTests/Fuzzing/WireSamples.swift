@@ -310,7 +310,7 @@ enum WireSamples {
                 for number in [m.groupsLed, m.groups, m.leaseMilliseconds] { out.write(number) }
                 out.write(m.wallClock.milliseconds)
                 out.write(m.time.milliseconds)
-                out.write(UInt8(m.isBurdened ? 1 : 0))
+                out.write(UInt8(m.isBurdened ? 1 : 0) | m.memory.code << 1)
             }
         case .proposal(let m, let command):
             message(.proposal) { out in
