@@ -49,7 +49,7 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
 	chaos-bank chaos-placement soak mutants dialogues check clean \
-	example-cluster bench-vectors clients releases add-release upgrade
+	example-cluster bench-vectors clients releases add-release upgrade package test-package
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -61,7 +61,7 @@ setup-guard: setup
 	@scripts/setup valgrind
 
 setup-tests: setup-guard
-	@scripts/setup jq python3-h11 curl openssl
+	@scripts/setup jq python3-h11 python3-yaml curl openssl iproute2
 	@scripts/setup-peers redis-server
 	@scripts/setup-python Tests/Clients/requirements.txt .build/clients
 
@@ -95,6 +95,14 @@ release: setup ## one file that needs no Swift toolchain to run: .build/kraft-no
 		-Xlinker --strip-debug --scratch-path .build/static
 	@cp .build/static/release/kraft-node .build/kraft-node
 	@.build/kraft-node --version
+
+package: release ## a Debian package with a systemd unit: .build/kraft-node.deb
+	@scripts/setup dpkg-dev
+	@scripts/package .build/kraft-node
+
+test-package: package ## installs the package in an overlay and runs its unit's command; needs root
+	@scripts/setup python3 iproute2
+	@Tests/Deployment/package.py .build/kraft-node.deb
 
 test: setup-tests lint build ## lint, all tests, quick benchmark, guards, example; time limits
 	@scripts/test $(BIN) $(TEST_SECONDS) $(BENCH_SECONDS) $(EXAMPLE_SECONDS) $(CONFIG)

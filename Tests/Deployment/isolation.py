@@ -1,0 +1,90 @@
+"""What the deployment tests share: namespaces of their own, commands, and waiting."""
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+
+SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
+
+
+class Failure(Exception):
+    """The product didn't do what the test expects."""
+
+
+def skip(name, reason):
+    print(f"summary: {name}: SKIPPED, {reason}")
+    sys.exit(0)
+
+
+def isolate(name, seconds, probe):
+    """Runs this script again with its own network, mounts and processes.
+
+    Returns an empty folder there, and never returns outside. The script is the first process of
+    its namespace, so all that it has started ends with it. Skips the test if the shell command
+    `probe` fails in such namespaces.
+    """
+    if os.getpid() == 1 and "DEPLOYMENT_TEST_FOLDER" in os.environ:
+        os.environ["PATH"] = SYSTEM_PATH
+        sys.stdout.reconfigure(line_buffering=True)
+        run("ip", "link", "set", "lo", "up")
+        return os.environ["DEPLOYMENT_TEST_FOLDER"]
+    if sys.platform != "linux":
+        skip(name, "it needs Linux")
+    for tool in ["unshare", "nsenter", "ip"]:
+        if not shutil.which(tool, path=SYSTEM_PATH):
+            skip(name, f"{tool} is missing")
+    unshare = ["unshare", "--net", "--mount", "--pid", "--kill-child", "--mount-proc"]
+    if os.getuid() != 0:
+        unshare.append("--map-root-user")
+    with tempfile.TemporaryDirectory(prefix="kraft-deployment-") as folder:
+        environment = {"PATH": SYSTEM_PATH, "DEPLOYMENT_TEST_FOLDER": folder}
+        tried = subprocess.run(
+            [*unshare, "sh", "-ec", probe], env=environment, capture_output=True, text=True,
+            check=False,
+        )
+        if tried.returncode != 0:
+            skip(name, "namespaces aren't allowed here: " + " ".join(tried.stderr.split()))
+        environment["PATH"] += ":" + os.environ.get("PATH", "")
+        environment["SWIFT"] = shutil.which("swift") or ""
+        command = [*unshare, sys.executable, "-B", *sys.argv]
+        try:
+            status = subprocess.call(command, env=environment, timeout=seconds)
+        except subprocess.TimeoutExpired:
+            print(f"summary: {name}: FAILED, not done after {seconds} s")
+            status = 1
+    sys.exit(status)
+
+
+def run(*command, seconds=40, **options):
+    """Returns the standard output of a command that must succeed."""
+    try:
+        done = subprocess.run(
+            command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=seconds,
+            check=False, **options,
+        )
+    except subprocess.TimeoutExpired:
+        raise Failure(f"`{' '.join(command)}` wasn't done after {seconds} s") from None
+    if done.returncode != 0:
+        output = (done.stdout + done.stderr).strip()
+        raise Failure(f"`{' '.join(command)}` ended with {done.returncode}: {output}")
+    return done.stdout
+
+
+def expect(condition, what):
+    if not condition:
+        raise Failure(f"expected that {what}")
+
+
+def wait_until(condition, what, seconds=20):
+    deadline = time.monotonic() + seconds
+    while not condition():
+        expect(time.monotonic() < deadline, f"{what} within {seconds} s")
+        time.sleep(0.1)
+
+
+def expect_exit(process, status, what):
+    wait_until(lambda: process.poll() is not None, f"{what} ends", seconds=10)
+    expect(process.returncode == status, f"{what} ends with {status}, not {process.returncode}")

@@ -1,0 +1,39 @@
+"""A name server whose answers a test changes, delays and withholds (RFC 1035, section 4)."""
+
+import socket
+import struct
+import threading
+
+
+class NameServer:
+    def __init__(self, address):
+        # IPv4 addresses by name. Other names don't exist.
+        self.names = {}
+        self.delay_seconds = 0
+        self.delayed_count = 0
+        self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        self.socket.bind((address, 53))
+        threading.Thread(target=self.serve, daemon=True).start()
+
+    def serve(self):
+        while True:
+            query, client = self.socket.recvfrom(512)
+            self.delayed_count += self.delay_seconds > 0
+            reply = [self.answer(query), client]
+            threading.Timer(self.delay_seconds, self.socket.sendto, reply).start()
+
+    def answer(self, query):
+        labels, end = [], 12
+        while length := query[end]:
+            labels.append(query[end + 1 : end + 1 + length].decode().lower())
+            end += 1 + length
+        addresses = self.names.get(".".join(labels))
+        wants_ipv4 = query[end + 1 : end + 3] == b"\0\1"
+        # Each record points at the name in the question, and must not be cached.
+        records = [
+            struct.pack("!HHHIH", 0xC00C, 1, 1, 0, 4) + socket.inet_aton(address)
+            for address in (addresses if addresses and wants_ipv4 else [])
+        ]
+        found, no_such_name = 0x8580, 0x8583
+        header = struct.pack("!5H", found if addresses else no_such_name, 1, len(records), 0, 0)
+        return query[:2] + header + query[12 : end + 5] + b"".join(records)
