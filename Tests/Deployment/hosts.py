@@ -213,6 +213,11 @@ class Scenario:
 
     def back_up_and_restore(self):
         self.command("backup", "--to", "backup")
+        # Now each connection to the service may lead to another node.
+        self.name_server.names[self.service].remove(DEAD_ADDRESS)
+        for number in range(3):
+            self.command("backup", "--to", f"backup-{number}", "--timeout", "10000")
+        self.publish_names()
         with open("restored.log", "w") as log:
             node = subprocess.Popen(["kraft-node", "run"], stdout=log, stderr=log)
         wait_until(lambda: request("127.0.0.1", 8001, "GET", "/readyz")[0] == 200, "a node starts")
