@@ -1,7 +1,9 @@
 #include "CKraftUV.h"
 
+#include <errno.h>
 #include <netinet/in.h>
 #include <string.h>
+#include <unistd.h>
 
 int kraft_uv_address_parse(const char *host, uint16_t port, struct sockaddr_storage *out) {
     memset(out, 0, sizeof *out);
@@ -9,22 +11,19 @@ int kraft_uv_address_parse(const char *host, uint16_t port, struct sockaddr_stor
     return uv_ip6_addr(host, port, (struct sockaddr_in6 *)out);
 }
 
-int kraft_uv_address_resolved(
-    const struct addrinfo *list, uint16_t port, struct sockaddr_storage *out) {
-    memset(out, 0, sizeof *out);
-    for (; list; list = list->ai_next) {
-        if (list->ai_family == AF_INET && list->ai_addrlen >= sizeof(struct sockaddr_in)) {
-            memcpy(out, list->ai_addr, sizeof(struct sockaddr_in));
-            ((struct sockaddr_in *)out)->sin_port = htons(port);
-            return 0;
-        }
-        if (list->ai_family == AF_INET6 && list->ai_addrlen >= sizeof(struct sockaddr_in6)) {
-            memcpy(out, list->ai_addr, sizeof(struct sockaddr_in6));
-            ((struct sockaddr_in6 *)out)->sin6_port = htons(port);
-            return 0;
-        }
+int kraft_listen(const struct sockaddr_storage *address) {
+    socklen_t length =
+        address->ss_family == AF_INET6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in);
+    int on = 1;
+    int file = socket(address->ss_family, SOCK_STREAM, 0);
+    if (file < 0) return -errno;
+    if (setsockopt(file, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
+        bind(file, (const struct sockaddr *)address, length) == 0 && listen(file, 1) == 0) {
+        return file;
     }
-    return UV_EAI_NONAME;
+    int status = -errno;
+    close(file);
+    return status;
 }
 
 int kraft_uv_address_of(

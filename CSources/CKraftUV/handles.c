@@ -66,6 +66,5 @@ uv_connect_t *kraft_uv_connect_new(void *context) { KRAFT_NEW_REQUEST(uv_connect
 uv_write_t *kraft_uv_write_new(void *context) { KRAFT_NEW_REQUEST(uv_write_t) }
 uv_shutdown_t *kraft_uv_shutdown_new(void *context) { KRAFT_NEW_REQUEST(uv_shutdown_t) }
 uv_work_t *kraft_uv_work_new(void *context) { KRAFT_NEW_REQUEST(uv_work_t) }
-uv_getaddrinfo_t *kraft_uv_getaddrinfo_new(void *context) { KRAFT_NEW_REQUEST(uv_getaddrinfo_t) }
 
 void kraft_uv_request_free(void *request) { free(request); }

@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <signal.h>
 #include <sys/file.h>
 #include <unistd.h>
@@ -81,3 +82,9 @@ int kraft_lock(int file) {
 }
 
 void kraft_unlock(int file) { flock(file, LOCK_UN); }
+
+int kraft_detach_thread(void *(*body)(void *), void *context) {
+    pthread_t thread;
+    int status = pthread_create(&thread, NULL, body, context);
+    return status == 0 ? -pthread_detach(thread) : -status;
+}

@@ -42,7 +42,6 @@ uv_connect_t *_Nullable kraft_uv_connect_new(void *context);
 uv_write_t *_Nullable kraft_uv_write_new(void *context);
 uv_shutdown_t *_Nullable kraft_uv_shutdown_new(void *context);
 uv_work_t *_Nullable kraft_uv_work_new(void *context);
-uv_getaddrinfo_t *_Nullable kraft_uv_getaddrinfo_new(void *context);
 void kraft_uv_request_free(void *request);
 
 // Casts that C allows because each struct begins with the other's fields.
@@ -54,9 +53,8 @@ static inline uv_stream_t *kraft_uv_stream(uv_tcp_t *tcp) { return (uv_stream_t 
 
 // Fills `out` from a literal IPv4 or IPv6 address.
 int kraft_uv_address_parse(const char *host, uint16_t port, struct sockaddr_storage *out);
-// Copies the first usable address in a resolver's answer.
-int kraft_uv_address_resolved(
-    const struct addrinfo *_Nullable list, uint16_t port, struct sockaddr_storage *out);
+// Returns a socket that listens on the address, or a negative errno.
+int kraft_listen(const struct sockaddr_storage *address);
 // The address of a socket, or of its other end: the host as text, and the port.
 int kraft_uv_address_of(
     uv_tcp_t *tcp, int is_peer, char *host, size_t host_capacity, uint16_t *port);
@@ -66,6 +64,9 @@ static inline const struct sockaddr *kraft_uv_sockaddr(const struct sockaddr_sto
 
 // SOCK_STREAM, whose type in Swift differs between systems.
 static inline int kraft_uv_stream_type(void) { return SOCK_STREAM; }
+
+// Starts a thread that nobody joins. Returns 0 or a negative errno.
+int kraft_detach_thread(void *_Nullable (*_Nonnull body)(void *_Nullable), void *context);
 
 // Blocks SIGPIPE on this thread, so that a write to a closed connection returns EPIPE instead of
 // ending the process.

@@ -86,7 +86,8 @@ package final class HTTPClient: @unchecked Sendable {
             return exchange.fail(
                 HTTPClientError("\(exchange.address) is not host:port", isNeverSent: true))
         }
-        exchange.connectDeadline = loop.now + HTTPClient.connectLimit
+        // A name may have a slow server, and many addresses.
+        if address.isLiteral { exchange.connectDeadline = loop.now + HTTPClient.connectLimit }
         ClientConnection(self, exchange).connect(
             to: address, exchange.credentials.encryption(to: address))
     }

@@ -59,6 +59,9 @@ package final class EventLoop: @unchecked Sendable {
     /// Likewise, for what a read has decrypted and what is encrypted for one write.
     let (plainBytes, sealedBytes) = (ScratchBytes(), ScratchBytes())
 
+    /// Loop-confined.
+    var names = NameService.shared
+
     /// Loop-confined. Not a weak reference, which would make each retain more expensive. Cleared
     /// when the loop stops.
     package var delegate: (any EventLoopDelegate)?

@@ -98,6 +98,9 @@ package struct Folder: Sendable {
         }
     }
 
+    /// Does nothing to a link or a mount point.
+    package func removeIfEmpty() { _ = rmdir(path) }
+
     /// Renames a file, and replaces any file with the new name. Durable after `sync`.
     package func move(_ name: String, to newName: String) throws(LoopError) {
         let (old, new) = (path(of: name), path(of: newName))

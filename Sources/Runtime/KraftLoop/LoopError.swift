@@ -37,7 +37,9 @@ package struct LoopError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     package var reason: String {
-        detail
+        if code == LoopError.unknownName { return "the name is unknown" }
+        if code == LoopError.noNameServer { return "the name server doesn't answer" }
+        return detail
             ?? withUnsafeTemporaryAllocation(of: CChar.self, capacity: 256) { text in
                 guard let base = text.baseAddress else { return "error \(code)" }
                 _ = uv_strerror_r(code, base, text.count)
@@ -54,6 +56,9 @@ package struct LoopError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Whether the disk, or this user's quota, is full.
     package var isOutOfSpace: Bool { code == Int32(UV_ENOSPC.rawValue) || code == -EDQUOT }
 
+    static let unknownName = Int32(UV_EAI_NONAME.rawValue)
+    static let noNameServer = Int32(UV_EAI_AGAIN.rawValue)
+    static let timedOut = Int32(UV_ETIMEDOUT.rawValue)
     static let badProtocol = Int32(UV_EPROTO.rawValue)
     static let invalid = Int32(UV_EINVAL.rawValue)
     static let already = Int32(UV_EALREADY.rawValue)

@@ -1,5 +1,13 @@
 import CKraftUV
 
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#else
+    import Darwin
+#endif
+
 /// A parsed `host:port`. The host of an IPv6 address is written in brackets.
 package struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
     package var host: String
@@ -57,25 +65,46 @@ package struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
         return kraft_uv_address_parse(host, port, &storage) == 0 ? storage : nil
     }
 
-    /// The same address with a literal host, after looking it up if necessary. Blocks. Nil if the
-    /// name is unknown.
-    package func resolved() -> NetworkAddress? {
+    /// Whether it stands for all addresses of the machine. Others can't dial such an address.
+    package var isWildcard: Bool { host == "0.0.0.0" || host == "::" }
+
+    /// The same address with a literal host, to listen on. Of a name's addresses, one of this machine is chosen,
+    /// if possible one that others can reach. Blocks.
+    package func local() throws(LoopError) -> NetworkAddress {
         guard !isLiteral else { return self }
-        var hints = addrinfo()
-        hints.ai_socktype = kraft_uv_stream_type()
-        var list: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, nil, &hints, &list) == 0 else { return nil }
-        defer { freeaddrinfo(list) }
-        var storage = sockaddr_storage()
-        guard kraft_uv_address_resolved(list, port, &storage) == 0 else { return nil }
-        return withUnsafeTemporaryAllocation(of: CChar.self, capacity: 64) { text in
-            guard let base = text.baseAddress,
-                uv_ip_name(kraft_uv_sockaddr(&storage), base, text.count) == 0
-            else { return nil }
-            return NetworkAddress(host: String(cString: base), port: port)
+        let operation = "listen on \(self)"
+        let hosts: [String]
+        do { hosts = try NameService.system(host).get() } catch {
+            throw LoopError(error.code, operation)
         }
+        let own = hosts.filter { (try? PortProbe(NetworkAddress(host: $0, port: 0))) != nil }
+            .map { NetworkAddress(host: $0, port: port) }
+        guard let found = own.first(where: { !$0.isLoopback }) ?? own.first else {
+            var error = LoopError(LoopError.invalid, operation)
+            error.detail =
+                "that name stands for \(hosts.joined(separator: ", ")), not for this machine"
+            throw error
+        }
+        return found
     }
 
     /// Whether it can be used for listening without a resolver.
     package var isLiteral: Bool { literal != nil }
+}
+
+/// Holds a port while it lives, to find out whether the port can be had.
+package final class PortProbe {
+    private let socket: Int32
+
+    /// Blocks while a name is looked up.
+    package init(_ address: NetworkAddress) throws(LoopError) {
+        guard var storage = try address.local().literal else {
+            throw LoopError(LoopError.invalid, "listen on \(address)")
+        }
+        let socket = kraft_listen(&storage)
+        guard socket >= 0 else { throw LoopError(socket, "listen on \(address)") }
+        self.socket = socket
+    }
+
+    deinit { close(socket) }
 }

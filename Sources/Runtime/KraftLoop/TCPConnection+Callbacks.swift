@@ -27,41 +27,19 @@ final class CopiedBytes {
     deinit { bytes.deallocate() }
 }
 
-/// A DNS query. It can't be cancelled once it runs, so it may outlive the connection's close.
-final class ResolverQuery {
-    let connection: TCPConnection
-    let port: UInt16
-    init(_ connection: TCPConnection, port: UInt16) {
-        (self.connection, self.port) = (connection, port)
-    }
-}
-
 private func connection(_ context: UnsafeMutableRawPointer?) -> TCPConnection {
     guard let context else { preconditionFailure("a callback without its context") }
     return Unmanaged<TCPConnection>.fromOpaque(context).takeUnretainedValue()
-}
-
-func connectionResolved(
-    _ request: UnsafeMutablePointer<uv_getaddrinfo_t>?, _ status: Int32,
-    _ answer: UnsafeMutablePointer<addrinfo>?
-) {
-    guard let request, let context = request.pointee.data else { return }
-    let query = Unmanaged<ResolverQuery>.fromOpaque(context).takeRetainedValue()
-    var storage = sockaddr_storage()
-    let found =
-        status == 0 ? kraft_uv_address_resolved(answer, query.port, &storage) : status
-    uv_freeaddrinfo(answer)
-    kraft_uv_request_free(request)
-    query.connection.resolved(found, storage)
 }
 
 func connectionConnected(
     _ request: UnsafeMutablePointer<uv_connect_t>?, _ status: Int32
 ) {
     guard let request else { return }
-    let connection = connection(request.pointee.data)
+    let context = request.pointee.handle.pointee.data
     kraft_uv_request_free(request)
-    connection.connected(status)
+    // A socket that was given up for the next address has no context.
+    if context != nil { connection(context).connected(status) }
 }
 
 func connectionAllocates(

@@ -23,6 +23,10 @@ package final class TCPConnection: LoopResource {
     /// How long `close` waits for queued writes to be sent and for the peer to close as well.
     package static let closePatienceMilliseconds: UInt64 = 2_000
 
+    /// After this time without an answer of the name server, its last one is used.
+    private static let nameWaitMilliseconds: UInt64 = 250
+    /// How long one of a name's addresses may take to accept, unless it is the last.
+    private static let addressWaitMilliseconds: UInt64 = 500
     private static let keepAliveSeconds: UInt32 = 120
     private static let strangerReadBytes = 8 << 10
     /// The limit of pieces in one system call.
@@ -38,13 +42,16 @@ package final class TCPConnection: LoopResource {
     package var isStranger = false
     private var hasPeerEnded = false
     let loop: EventLoop
-    private let tcp: UnsafeMutablePointer<uv_tcp_t>
+    /// Unchecked: it changes only while dialling, and each read and write uses it.
+    @exclusivity(unchecked) private var tcp: UnsafeMutablePointer<uv_tcp_t>
     private var patience: UnsafeMutablePointer<uv_timer_t>?
     private var delegate: (any TCPConnectionDelegate)?
     private var state = State.new
     var error = LoopError(LoopError.endOfStream, "connection")
     /// Nil for an inbound connection.
     private var dialled: (address: NetworkAddress, encryption: Encryption?)?
+    private var untried: [String] = []
+    private var firstFailure: Int32?
     /// Unchecked, like `cipher`: accesses can't overlap, and each read and write makes one. While it is set, what is to
     /// be sent waits.
     @exclusivity(unchecked) var handshake: Handshake?
@@ -73,7 +80,7 @@ package final class TCPConnection: LoopResource {
         loop.adopt(self)
     }
 
-    var isDialled: Bool { dialled != nil }
+    package var isDialled: Bool { dialled != nil }
 
     /// The other end, as `host:port`.
     package var peerAddress: String {
@@ -83,7 +90,7 @@ package final class TCPConnection: LoopResource {
 
     // MARK: Opening
 
-    /// Dials an address, and looks up its name if necessary. The outcome is always reported later,
+    /// Dials an address, or each address of a name in turn. The outcome is always reported later,
     /// to the delegate.
     package static func connect(
         _ loop: EventLoop, to address: NetworkAddress, tag: UInt64,
@@ -95,51 +102,70 @@ package final class TCPConnection: LoopResource {
         (connection.tag, connection.dialled) = (tag, (address, encryption))
         connection.delegate = delegate
         connection.error.operation = "connection to \(address)"
-        if let storage = address.literal {
-            connection.dial(storage)
+        if address.isLiteral {
+            connection.dial(address.host == "localhost" ? ["127.0.0.1", "::1"] : [address.host])
         } else {
-            connection.resolve(address)
+            connection.resolve(address.host)
         }
         return connection
     }
 
-    private func resolve(_ address: NetworkAddress) {
+    /// Whether it still waits for the name server.
+    package var isResolving: Bool { state == .resolving }
+
+    private func resolve(_ host: String) {
         state = .resolving
-        let query = ResolverQuery(self, port: address.port)
-        var hints = addrinfo()
-        hints.ai_socktype = kraft_uv_stream_type()
-        guard let request = kraft_uv_getaddrinfo_new(Unmanaged.passRetained(query).toOpaque())
-        else { preconditionFailure("out of memory") }
-        let status = uv_getaddrinfo(
-            loop.uv, request, connectionResolved, address.host, nil, &hints)
-        guard status != 0 else { return }
-        Unmanaged.passUnretained(query).release()
-        kraft_uv_request_free(request)
-        terminate(status)
+        limitTime(milliseconds: TCPConnection.nameWaitMilliseconds)
+        // Unsafe only to the compiler: it is used on the loop alone.
+        nonisolated(unsafe) let connection = self
+        loop.names.find(host) { [loop] answer in
+            loop.execute {
+                guard connection.state == .resolving else { return }
+                loop.openTurn()
+                switch answer {
+                case .success(let hosts): connection.dial(hosts)
+                case .failure(let error): connection.terminate(error.code)
+                }
+            }
+        }
     }
 
-    func resolved(_ status: Int32, _ storage: sockaddr_storage) {
-        guard state == .resolving else { return }
-        loop.openTurn()
-        if status == 0 { dial(storage) } else { terminate(status) }
-    }
-
-    private func dial(_ storage: sockaddr_storage) {
-        state = .connecting
+    /// Dials the first of these literal hosts. The others are tried if that fails.
+    private func dial(_ hosts: [String]) {
+        (state, untried) = (.connecting, Array(hosts.dropFirst()))
+        limitTime(milliseconds: untried.isEmpty ? nil : TCPConnection.addressWaitMilliseconds)
+        guard let host = hosts.first, let port = dialled?.address.port,
+            var storage = NetworkAddress(host: host, port: port).literal
+        else { return dialNext(after: LoopError.invalid) }
         guard let request = kraft_uv_connect_new(Unmanaged.passUnretained(self).toOpaque())
         else { preconditionFailure("out of memory") }
-        var storage = storage
         let status = uv_tcp_connect(
             request, tcp, kraft_uv_sockaddr(&storage), connectionConnected)
         guard status != 0 else { return }
         kraft_uv_request_free(request)
-        terminate(status)
+        dialNext(after: status)
+    }
+
+    /// The first failure is reported, because a machine without IPv6 says little about the later ones.
+    private func dialNext(after failure: Int32) {
+        let first = firstFailure ?? failure
+        firstFailure = first
+        var status: Int32 = 0
+        guard !untried.isEmpty,
+            let fresh = kraft_uv_tcp_new(
+                loop.uv, Unmanaged.passUnretained(self).toOpaque(), &status)
+        else { return terminate(first) }
+        tcp.pointee.data = nil
+        uv_close(kraft_uv_handle(tcp), freeHandle)
+        tcp = fresh
+        dial(untried)
     }
 
     func connected(_ status: Int32) {
         guard state == .connecting else { return }
         loop.openTurn()
-        guard status == 0 else { return terminate(status) }
+        guard status == 0 else { return dialNext(after: status) }
+        limitTime(milliseconds: nil)
         startReading()
         guard state == .open, let encryption = dialled?.encryption else { return announce() }
         beginHandshake(encryption)
@@ -393,14 +419,23 @@ package final class TCPConnection: LoopResource {
     }
 
     func timeIsUp() {
-        if handshake == nil { closeNow() } else { abandonHandshake("the handshake took too long") }
+        if state == .resolving {
+            let hosts = loop.names.remembered(dialled?.address.host ?? "")
+            if !hosts.isEmpty { dial(hosts) }
+        } else if state == .connecting {
+            dialNext(after: LoopError.timedOut)
+        } else if handshake == nil {
+            closeNow()
+        } else {
+            abandonHandshake("the handshake took too long")
+        }
     }
 
     func shutDown(_ status: Int32) {
         if status != 0 || hasPeerEnded { terminate(status) }
     }
 
-    func closeNow() {
+    package func closeNow() {
         delegate = nil
         closeQuietly()
     }

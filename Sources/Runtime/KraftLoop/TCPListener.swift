@@ -15,7 +15,7 @@ package final class TCPListener: LoopResource {
     }
 
     /// How often a connection that waits looks for room. Descriptors become free without notice.
-    private static let retryMilliseconds: UInt64 = 100
+    private static let retryMilliseconds: UInt64 = 50
 
     private let loop: EventLoop
     private let limits: Limits
@@ -27,11 +27,13 @@ package final class TCPListener: LoopResource {
     /// A connection is waiting for room.
     package var hasWaiting: Bool { retry != nil }
     private var retry: LoopTimer?
+    /// Is called from time to time while one does, so that the owner can make room.
+    package var whileWaiting: () -> Void = {}
     /// The address on which it listens, with the actual port.
     package private(set) var bound = NetworkAddress(host: "", port: 0)
 
     /// Starts to listen. `accept` returns the delegate of a new connection, or nil to close it. It
-    /// isn't called for connections beyond the limit.
+    /// isn't called for connections beyond the limit. Blocks while a name is looked up.
     package init(
         _ loop: EventLoop, _ address: NetworkAddress, limits: Limits = .init(),
         encryption: Encryption? = nil,
@@ -41,7 +43,7 @@ package final class TCPListener: LoopResource {
         (self.loop, self.limits, self.accept) = (loop, limits, accept)
         self.encryption = encryption
         let operation = "listen on \(address)"
-        guard var storage = address.literal else {
+        guard var storage = try address.local().literal else {
             throw LoopError(LoopError.invalid, operation)
         }
         guard !loop.isStopped else { throw LoopError(LoopError.invalid, operation) }
@@ -97,6 +99,7 @@ package final class TCPListener: LoopResource {
     private func wait() {
         guard retry == nil else { return }
         retry = LoopTimer(loop, everyMilliseconds: TCPListener.retryMilliseconds) { [self] in
+            whileWaiting()
             accepts(status: 0)
         }
     }

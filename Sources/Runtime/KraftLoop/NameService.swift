@@ -1,0 +1,121 @@
+import CKraftUV
+import Synchronization
+
+/// Looks up host names for those who dial. Any thread may call it.
+///
+/// A lookup can take many seconds and can't be cancelled. So each has a thread of its own, never one of the
+/// pool that writes the log. The last answer about each name is kept for when the name server is slow or down.
+package final class NameService: Sendable {
+    typealias Answer = Result<[String], LoopError>
+
+    package static let shared = NameService(lookUp: NameService.system)
+
+    /// The limits of lookups at once, of names that are kept, of a name's addresses, and of those who wait for
+    /// one name.
+    private static let threadLimit = 128
+    private static let nameLimit = 1_024
+    private static let addressLimit = 64
+    private static let waiterLimit = 1_024
+
+    private struct Name {
+        var hosts: [String] = []
+        /// Each caller begins with another address, so that one that accepts but can't help isn't always first.
+        var turn = 0
+        /// Nil unless the name is being looked up.
+        var waiters: [@Sendable (Answer) -> Void]?
+
+        mutating func nextOrder() -> [String] {
+            defer { turn &+= 1 }
+            let first = hosts.isEmpty ? 0 : turn % hosts.count
+            return Array(hosts[first...] + hosts[..<first])
+        }
+    }
+
+    private let lookUp: @Sendable (String) -> Answer
+    private let names = Mutex([String: Name]())
+
+    /// - `lookUp`: blocks.
+    init(lookUp: @escaping @Sendable (String) -> Answer) { self.lookUp = lookUp }
+
+    /// The addresses in the last answer, for a caller that waits no longer. Empty if there was none.
+    func remembered(_ host: String) -> [String] { names.withLock { $0[host]?.nextOrder() ?? [] } }
+
+    /// Calls `then` at most once, on any thread.
+    func find(_ host: String, then: @escaping @Sendable (Answer) -> Void) {
+        let isFirst: Bool? = names.withLock { names in
+            if let waiters = names[host]?.waiters {
+                names[host]?.waiters = waiters.suffix(NameService.waiterLimit) + [then]
+                return false
+            }
+            guard names.values.count(where: { $0.waiters != nil }) < NameService.threadLimit else {
+                return nil
+            }
+            if names.count >= NameService.nameLimit {
+                names = names.filter { $0.value.waiters != nil }
+            }
+            names[host, default: Name()].waiters = [then]
+            return true
+        }
+        guard let isFirst else {
+            return then(.failure(LoopError(LoopError.again, "look up \(host)")))
+        }
+        guard isFirst else { return }
+        let job = Unmanaged.passRetained(ThreadJob { [self] in finish(host, lookUp(host)) })
+        let status = kraft_detach_thread(runThreadJob, job.toOpaque())
+        guard status != 0 else { return }
+        job.release()
+        finish(host, .failure(LoopError(status, "look up \(host)")))
+    }
+
+    private func finish(_ host: String, _ answer: Answer) {
+        let calls = names.withLock { names -> [(@Sendable (Answer) -> Void, Answer)] in
+            var name = names[host] ?? Name()
+            defer { names[host] = name }
+            switch answer {
+            case .success(let hosts): name.hosts = Array(hosts.prefix(NameService.addressLimit))
+            case .failure(let error): if error.code == LoopError.unknownName { name.hosts = [] }
+            }
+            return (name.waiters.take() ?? []).map {
+                ($0, name.hosts.isEmpty ? answer : .success(name.nextOrder()))
+            }
+        }
+        for (then, answer) in calls { then(answer) }
+    }
+
+    /// Asks the system. Blocks. A success has at least one address.
+    @Sendable static func system(_ host: String) -> Answer {
+        var hints = addrinfo()
+        hints.ai_socktype = kraft_uv_stream_type()
+        var list: UnsafeMutablePointer<addrinfo>?
+        let status = getaddrinfo(host, nil, &hints, &list)
+        guard status == 0, let list else {
+            let isPassing = [EAI_AGAIN, EAI_FAIL, EAI_MEMORY, EAI_SYSTEM].contains(status)
+            return .failure(
+                LoopError(
+                    isPassing ? LoopError.noNameServer : LoopError.unknownName, "look up \(host)"))
+        }
+        defer { freeaddrinfo(list) }
+        var hosts: Set<String> = []
+        for item in sequence(first: list, next: { $0.pointee.ai_next }) {
+            var text = [CChar](repeating: 0, count: 64)
+            guard uv_ip_name(item.pointee.ai_addr, &text, text.count) == 0 else { continue }
+            hosts.insert(String(decoding: text.prefix { $0 != 0 }.map(UInt8.init), as: UTF8.self))
+        }
+        guard !hosts.isEmpty else {
+            return .failure(LoopError(LoopError.unknownName, "look up \(host)"))
+        }
+        // Name servers shuffle their answers. IPv4 comes first.
+        return .success(
+            hosts.sorted { ($0.count { $0 == ":" }, $0) < ($1.count { $0 == ":" }, $1) })
+    }
+}
+
+private final class ThreadJob {
+    let body: () -> Void
+    init(_ body: @escaping () -> Void) { self.body = body }
+}
+
+private func runThreadJob(_ context: UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? {
+    if let context { Unmanaged<ThreadJob>.fromOpaque(context).takeRetainedValue().body() }
+    return nil
+}
