@@ -62,10 +62,11 @@ extension Completion.Refusal {
 }
 
 extension Completion.Outcome {
-    /// Whether `Engine.hindrance` or `Engine.hindranceToChange` may know the reason.
+    /// Whether the engine may know the reason.
     var mayBeHindered: Bool {
         switch self {
-        case .refused(.unavailable, _), .refused(.divided, _), .refused(.conflict, _), .unknown:
+        case .refused(.unavailable, _), .refused(.divided, _), .refused(.conflict, _), .unknown,
+            .refused(.overloaded, _), .refused(.tooLarge, _):
             true
         default: false
         }

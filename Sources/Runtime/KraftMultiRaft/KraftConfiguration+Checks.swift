@@ -7,18 +7,15 @@ extension KraftConfiguration {
         try check(!dataDirectory.isEmpty, "dataDirectory: is empty")
         try check(
             (1...128).contains(clusterID.utf8.count), "clusterID: must be 1 to 128 bytes long")
-        try check(
-            NetworkAddress(listen)?.isLiteral == true,
-            "listen: \(listen) is not host:port with a literal address or localhost")
+        try check(NetworkAddress(listen) != nil, "listen: \(listen) is not host:port")
         if let advertise {
             try check(
                 NetworkAddress(advertise) != nil, "advertise: \(advertise) is not host:port")
         }
         if let clientListen {
             try check(
-                NetworkAddress(clientListen)?.isLiteral == true,
-                "clientListen: \(clientListen) is not host:port with a literal address or "
-                    + "localhost")
+                NetworkAddress(clientListen) != nil,
+                "clientListen: \(clientListen) is not host:port")
         }
         if let clientAdvertise {
             try check(
@@ -85,7 +82,7 @@ extension KraftConfiguration {
             peers: others.map { .init(node: $0.key, address: $0.value) })
         engine.info = info
         engine.address = advertised(bound: nil) ?? listen
-        engine.seeds = join
+        (engine.seeds, engine.onlyFinds) = (join + seeds, join.isEmpty && !seeds.isEmpty)
         engine.isFoundingAssumed = founding == nil
         engine.founding =
             founding
@@ -108,7 +105,7 @@ extension KraftConfiguration {
     ///   at which other nodes reach this one.
     func clientAddress(bound: NetworkAddress) -> String {
         if let clientAdvertise { return clientAdvertise }
-        guard ["0.0.0.0", "::"].contains(bound.host),
+        guard bound.isWildcard,
             let peer = advertised(bound: listen).flatMap({ NetworkAddress($0) })
         else { return bound.description }
         return NetworkAddress(host: peer.host, port: bound.port).description

@@ -14,8 +14,8 @@ public struct KraftConfiguration: Sendable {
     public var node: NodeID
     /// The folder for everything that the node stores. Created if it doesn't exist.
     public var dataDirectory: String
-    /// Where the peer port listens: `host:port` with a literal IPv4 or `[IPv6]` address or
-    /// `localhost`. Port 0 picks a free one.
+    /// Where the peer port listens: `host:port` with an IPv4 or `[IPv6]` address, or a name of this
+    /// machine. Port 0 picks a free one.
     public var listen: String
     /// The nodes of the cluster and the addresses at which this node dials them. An entry for this
     /// node itself is the address at which others reach it, and is never dialled.
@@ -23,6 +23,8 @@ public struct KraftConfiguration: Sendable {
     /// Peer addresses of a cluster to join. They are asked in turn while this node knows no peers,
     /// neither from `peers` nor from its data folder.
     public var join: [String] = []
+    /// Like `join`, for a founder that may have to find the others at new addresses.
+    package var seeds: [String] = []
     /// How the cluster is founded, if the data folder is new. Nodes that were founded differently
     /// refuse each other, so that no two parts of a cluster hold different data. Nil means all
     /// nodes in `peers`, or `unknown` if there are none or the node is to `join` a cluster. With

@@ -8,6 +8,8 @@ extension KraftMultiRaft {
             }
             status.add(part, of: adapter)
         }
+        status.isJoining =
+            !configuration.join.isEmpty && status.peers.isEmpty && status.groups.isEmpty
         status.awaitsInitialization = await awaitsInitialization
         return status
     }
@@ -68,6 +70,7 @@ extension NodeRuntime {
                 listen: boundAddress, advertise: configuration.advertised(bound: boundAddress),
                 isFenced: driver.isFenced, hasLeft: driver.engine.hasLeft,
                 isShutOut: driver.engine.isShutOut,
+                dialFailures: driver.dials.failures(at: driver.now),
                 foundingConflict: driver.engine.foundingConflict,
                 groupsLed: driver.engine.groupsLed,
                 peers: driver.engine.peerStatus(now: driver.now),

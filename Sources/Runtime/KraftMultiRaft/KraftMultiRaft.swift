@@ -1,4 +1,5 @@
 import KraftDirectory
+import KraftLoop
 import ServiceLifecycle
 import Synchronization
 
@@ -94,6 +95,11 @@ public final class KraftMultiRaft: Service, Sendable {
         leaveStart(result)
         _ = try result.get()
         for exposure in configuration.exposures { logger.warning("\(exposure)") }
+        if let address, NetworkAddress(address)?.isWildcard == true {
+            logger.warning(
+                "other nodes can't dial this node's address: set advertise",
+                metadata: ["address": "\(address)"])
+        }
         if configuration.placement != .manual { agent.start(self) }
     }
 

@@ -36,6 +36,45 @@ package enum LogFolder {
         try !FileLogDirectory(dataFolder: Folder(path)).segmentNumbers().isEmpty
     }
 
+    /// The node and cluster of a data folder's log; nil if there is none, or it can't be read.
+    package static func owner(of path: String) -> LogReport.Owner? {
+        (try? FileLogDirectory(dataFolder: Folder(path)).checkedHeaders())?.lazy
+            .compactMap(FormatVersion.owner).first
+    }
+
+    /// Whether a data folder has a sound log without any group, and no snapshots.
+    package static func isBlank(_ path: String) -> Bool {
+        guard let report = try? report(of: path, pause: {}) else { return false }
+        let snapshots = try? SnapshotFolder(dataFolder: Folder(path)).names()
+        return report.isSound && report.groups.isEmpty && snapshots?.isEmpty == true
+    }
+
+    /// Removes all that a node has put into a folder that `isBlank`, and first these other files. Does nothing to
+    /// any other folder, or to one that is in use. After a crash, what is left still opens.
+    package static func clear(_ path: String, with others: [String]) throws(KraftError) {
+        let (folder, directory) = (Folder(path), try FileLogDirectory(dataFolder: Folder(path)))
+        let numbers = try directory.segmentNumbers()
+        do throws(LoopError) {
+            guard let lock = try FolderLock.take(folder) else { return }
+            defer { lock.release() }
+            guard isBlank(path) else { return }
+            for name in others + [TrappedGroups.fileName, FileLogDirectory.mark(of: folder).name] {
+                try folder.remove(name)
+            }
+            try folder.sync()
+            try directory.snapshots.mark.folder.remove(directory.snapshots.mark.name)
+            for number in numbers.reversed() { try directory.removeFile(number) }
+            for name in try directory.folder.names() where name.hasSuffix(Folder.temporarySuffix) {
+                try directory.folder.remove(name)
+            }
+            try directory.folder.sync()
+            for part in [directory.folder, directory.snapshots.mark.folder] { part.removeIfEmpty() }
+            try folder.remove(FolderLock.fileName)
+        } catch {
+            throw KraftError(storage: error)
+        }
+    }
+
     /// The owner of a data folder's log if that has format 2, at least in part; otherwise nil. The
     /// owner's next start converts it. Throws `storage` if a newer version has written it.
     package static func earlyOwner(_ path: String) throws(KraftError) -> LogReport.Owner? {

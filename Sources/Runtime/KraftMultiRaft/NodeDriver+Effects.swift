@@ -12,6 +12,7 @@ extension NodeDriver {
         for ready in effects.readsReady { answer(ready.token, ready.slot) }
         if !effects.serverMessages.isEmpty { passServerMessages() }
         for notice in effects.notices { report(notice) }
+        for connection in effects.closes { dials.ended(connection) }
         effects.removeAll()
     }
 
@@ -59,6 +60,7 @@ extension NodeDriver {
 
     private func carryOutConnections() {
         for connect in effects.connects {
+            dials.began(connect.connection, to: connect.address)
             transport.connect(connect.connection, to: connect.address)
         }
         for send in effects.sends { transport.send(send.block, on: send.connection) }
@@ -92,22 +94,31 @@ extension NodeDriver {
             return
         }
         guard let (call, position) = take(completion.token) else { return }
-        if completion.outcome.mayBeHindered { explain(call) }
+        if completion.outcome.mayBeHindered { explain(completion.outcome, to: call) }
         call.completed(position, completion.outcome, reply: reply)
     }
 
     /// Finds out why a group can't serve. Many of its requests fail at once, so the reason is
     /// determined once for all of them.
-    private func explain(_ call: Call) {
+    private func explain(_ outcome: Completion.Outcome, to call: Call) {
         guard let group = call.group else { return }
+        if let call = call as? SplitCall, case .refused(.conflict, _) = outcome {
+            call.hindrance = engine.slot(of: group).flatMap {
+                engine.obstacleToReshaping($0, into: call.child)
+            }
+            return
+        }
         if call is ChangeCall {
             call.hindrance = engine.slot(of: group).flatMap { engine.hindranceToChange(of: $0) }
             return
         }
-        call.hindrance = hindrance(of: group)
+        call.hindrance = cause(of: outcome, in: group)
     }
 
-    func hindrance(of group: GroupName) -> String? {
+    func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
+        if case .refused(let refusal, _) = outcome, refusal == .overloaded || refusal == .tooLarge {
+            return engine.slot(of: group).flatMap { engine.limit(behind: refusal, in: $0) }
+        }
         if hindrance?.group != group {
             hindrance = (group, engine.slot(of: group).flatMap { engine.hindrance(of: $0) })
         }
@@ -168,5 +179,8 @@ extension NodeDriver: TransportDelegate {
         step(.sent(connection, byteCount: byteCount))
     }
 
-    package func transportClosed(_ connection: ConnectionID) { step(.closed(connection)) }
+    package func transportClosed(_ connection: ConnectionID) {
+        dials.ended(connection)
+        step(.closed(connection))
+    }
 }

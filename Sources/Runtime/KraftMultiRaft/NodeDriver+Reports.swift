@@ -51,6 +51,7 @@ extension NodeDriver {
             publishOfNode(.diskSlow(isSlow))
         case .peerConnected(let peer):
             peersSeen[peer, default: (false, false)].isConnected = true
+            dials.succeeded()
             logger.info("peer connected", metadata: ["peer": "\(peer)"])
             publishOfNode(.peerConnected(peer))
         case .peerDisconnected(let peer):
@@ -65,14 +66,13 @@ extension NodeDriver {
                 metadata: ["peer": "\(peer)"])
             publishOfNode(.peerAlive(peer, alive: isAlive))
         case .connectionRefused(let connection, let peer, let reason):
-            if now >= refusalsLogged.until { refusalsLogged = ([], now + .seconds(1)) }
-            let isNew = refusalsLogged.reasons.insert("\(peer) \(reason)").inserted
-            logger.log(
-                level: isNew ? .warning : .debug, "connection refused",
-                metadata: [
-                    "peer": "\(peer)", "connection": "\(connection.rawValue)",
-                    "reason": "\(reason)",
-                ])
+            var metadata: Logger.Metadata = [
+                "peer": "\(peer)", "connection": "\(connection.rawValue)", "reason": "\(reason)",
+            ]
+            let address = dials.failed(connection, reason, at: now)
+            metadata["address"] = address.map { "\($0)" }
+            let isDue = dials.mayLog("\(peer) \(address ?? "") \(reason)", at: now)
+            logger.log(level: isDue ? .warning : .debug, "connection refused", metadata: metadata)
             hub.publish(.connectionRefused(peer: peer, reason: words(reason)))
         case .foundingConflict(let node, let reason, let isOutvoted):
             logger.error(
@@ -108,6 +108,19 @@ extension NodeDriver {
             for server in servers { server.abandoned() }
             whenFenced()
         }
+    }
+
+    /// A connection that this node dialled has ended before the other side said anything.
+    func reportUnreached(_ connection: ConnectionID, _ reason: String) {
+        guard let address = dials.failed(connection, reason, at: now),
+            dials.mayLog("\(address) \(reason)", at: now)
+        else { return }
+        var metadata: Logger.Metadata = ["address": "\(address)", "reason": "\(reason)"]
+        let peer = engine.peerStatus(now: now).first { $0.address == address }
+        metadata["peer"] = peer.map { "\($0.node)" }
+        logger.log(
+            level: peer?.hasLeft == true ? .debug : .warning, "a node can't be reached",
+            metadata: metadata)
     }
 
     /// Publishes an event of the whole node. Only the shared adapter does, so that it appears once.

@@ -4,8 +4,8 @@ extension NodeDriver {
     /// The steps of a shutdown. Each has a deadline, after which the next one begins.
     enum Shutdown: Equatable {
         case none
-        /// Leadership of this node's groups is being handed over.
-        case handingOver(until: Instant)
+        /// Leadership of this node's groups is being handed over, and the last requests end.
+        case handingOver(until: Instant, requests: Instant?)
         /// The last log writes and the snapshot work in flight are finishing.
         case flushing(until: Instant)
         case done
@@ -13,11 +13,14 @@ extension NodeDriver {
         var deadline: Instant? {
             switch self {
             case .none, .done: nil
-            case .handingOver(let until), .flushing(let until): until
+            case .handingOver(let until, let requests): requests ?? until
+            case .flushing(let until): until
             }
         }
 
         static let handOverPatience = Nanoseconds.seconds(3)
+        /// Requests wait only for this part of that time, because there may be no quorum.
+        static let requestPatience = Nanoseconds.seconds(1)
         static let flushPatience = Nanoseconds.seconds(2)
     }
 
@@ -27,7 +30,8 @@ extension NodeDriver {
         whenDown = then
         logger.info("shutting down", metadata: ["groups_led": "\(engine.groupsLed)"])
         queue.close()
-        shutdown = .handingOver(until: now + Shutdown.handOverPatience)
+        shutdown = .handingOver(
+            until: now + Shutdown.handOverPatience, requests: now + Shutdown.requestPatience)
         snapshots.abandon()
         files.giveUp()
         noteNews()
@@ -35,8 +39,12 @@ extension NodeDriver {
     }
 
     func advanceShutdown() {
-        if case .handingOver(let until) = shutdown {
-            guard isFenced || !engine.isHandingOver || now >= until else { return }
+        if case .handingOver(let until, let requests) = shutdown {
+            let awaitsRequests = engine.hasRequests && requests.map { now < $0 } == true
+            if !awaitsRequests { shutdown = .handingOver(until: until, requests: nil) }
+            guard isFenced || !(engine.isHandingOver || awaitsRequests) || now >= until else {
+                return
+            }
             shutdown = .flushing(until: now + Shutdown.flushPatience)
         }
         if case .flushing(let until) = shutdown {

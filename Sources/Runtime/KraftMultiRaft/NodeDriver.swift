@@ -44,8 +44,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// Groups into which a backup is being restored.
     var restores: [GroupName] = []
     var peersSeen: [NodeID: (isConnected: Bool, isAlive: Bool)] = [:]
-    /// The refusals that were logged in the second before `until`.
-    var refusalsLogged: (reasons: Set<String>, until: Instant) = ([], .zero)
+    var dials = Dials()
     var caches: CacheKeeper?
     var memory: MemoryWatch?
     @exclusivity(unchecked) var memoryLooks = MemoryLooks()

@@ -108,6 +108,7 @@ final class NodeRuntime: Sendable {
             traps: traps, queue: queue, hub: hub, adapter: adapter, place: place, logger: logger,
             node: configuration.node, machines: configuration.machines, whenFenced: whenFenced)
         driver.memory = memory
+        (transport as? TCPTransport)?.whenUnreached = driver.reportUnreached
         driver.claimRecovered()
         let address = try transport.start(
             listen: configuration.listen, loop: loop, delegate: driver)
@@ -115,7 +116,7 @@ final class NodeRuntime: Sendable {
         loop.requestTurn()
         logger.info(
             "node started",
-            metadata: ["listen": "\(address)", "cluster": "\(configuration.clusterID)"])
+            metadata: ["listen": "\(address)", "cluster": "\(configuration.clusterID.visible)"])
         return NodeRuntime(
             configuration, driver, boundAddress: address, bootID: bootID, lock: lock,
             keyspaces: keyspaces)

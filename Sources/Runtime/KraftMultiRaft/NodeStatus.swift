@@ -24,6 +24,10 @@ public struct NodeStatus: Sendable {
     public var isShutOut = false
     /// Whether the node waits for `initializeCluster`, here or on another node.
     public var awaitsInitialization = false
+    /// Whether the node is to join a cluster, and none has let it in yet.
+    public var isJoining = false
+    /// The addresses of peers, and those in `join`, that it has just dialled in vain.
+    public var dialFailures: [DialFailure] = []
     /// A node that was founded differently from this one. The two refuse each other.
     public var foundingConflict: FoundingConflict? = nil
     public var groupsLed: Int
@@ -50,6 +54,7 @@ public struct NodeStatus: Sendable {
         adapters[adapter] = part
         isFenced = isFenced || part.isFenced
         isShutOut = isShutOut || part.isShutOut
+        dialFailures += part.dialFailures
         foundingConflict = foundingConflict ?? part.foundingConflict
         if part.format < format { (format, lagging) = (part.format, part.lagging) }
         groupsLed += part.groupsLed

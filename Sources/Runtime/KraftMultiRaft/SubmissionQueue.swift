@@ -105,8 +105,12 @@ final class SubmissionQueue: Sendable {
         case .closed:
             return KraftError(.unavailable, "the node is not running", group: group)
         case .full:
+            let isTooLong = state.withLock { $0.batch.bytes.count + command.count > sizeLimitBytes }
+            let limit = isTooLong ? "\(sizeLimitBytes) bytes" : "\(requestLimit) requests"
             return KraftError(
-                .overloaded, "too many requests are waiting for the event loop", group: group)
+                .overloaded,
+                "too many requests are waiting for the event loop: the limit is \(limit)",
+                group: group)
         }
     }
 

@@ -8,6 +8,10 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
     private var connections: [UInt64: TCPConnection] = [:]
     /// Connections that couldn't even be dialled. Their failure has yet to be reported.
     private var hopeless: Set<UInt64> = []
+    /// When the connections were dialled on which nothing has arrived yet.
+    private var unanswered: [UInt64: UInt64] = [:]
+    /// Is told why such a connection has ended.
+    var whenUnreached: (ConnectionID, _ reason: String) -> Void = { _, _ in }
     private var unflushed: [TCPConnection] = []
     private let inboundLimit: Int
     private let encryption: (_ dials: Bool) -> Encryption?
@@ -62,6 +66,7 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
                 loop, to: parsed, tag: connection.rawValue, encryption: encryption, delegate: self)
         {
             connections[connection.rawValue] = made
+            unanswered[connection.rawValue] = loop.now
         } else {
             // The delegate must not be called from inside this call.
             hopeless.insert(connection.rawValue)
@@ -89,6 +94,14 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
 
     func close(_ connection: ConnectionID) {
         hopeless.remove(connection.rawValue)
+        // The engine also gives up a dial when the other node's comes first.
+        if let since = unanswered.removeValue(forKey: connection.rawValue), let loop,
+            loop.now > since + 2_000_000_000
+        {
+            let isResolving = connections[connection.rawValue]?.isResolving == true
+            whenUnreached(
+                connection, isResolving ? "the name server doesn't answer" : "no answer in time")
+        }
         connections.removeValue(forKey: connection.rawValue)?.close()
     }
 
@@ -96,7 +109,7 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
         listener?.close()
         listener = nil
         for connection in connections.values { connection.close() }
-        connections = [:]
+        (connections, whenUnreached) = ([:], { _, _ in })
         delegate = nil
     }
 
@@ -107,6 +120,13 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
     }
 
     func received(_ connection: TCPConnection, _ bytes: UnsafeRawBufferPointer) {
+        if !unanswered.isEmpty {
+            unanswered[connection.tag] = nil
+            if bytes.starts(with: "HTTP/".utf8), connection.isDialled {
+                whenUnreached(
+                    ConnectionID(rawValue: connection.tag), "that is an HTTP port, not a peer port")
+            }
+        }
         delegate?.transportReceived(ConnectionID(rawValue: connection.tag), bytes)
     }
 
@@ -121,6 +141,10 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
         if error.isPlain {
             connect(id, to: connection.peerAddress, nil)
         } else {
+            if unanswered.removeValue(forKey: connection.tag) != nil {
+                let closed = "it closed the connection without an answer; is it a peer port?"
+                whenUnreached(id, error.isEndOfStream ? closed : error.reason)
+            }
             delegate?.transportClosed(id)
         }
     }

@@ -12,6 +12,7 @@ final class ClusterHandler: Sendable {
     private let services: [any KraftService]
     private let book: AddressBook
     private let exposures: @Sendable () -> [String]
+    private let isLeaving: @Sendable () -> Bool
     /// Not the directory's: how often clients ask must not change what placement measures.
     private let rates = Mutex(CommandRates())
     private let startingLogs = Mutex(StartingLogs())
@@ -19,6 +20,7 @@ final class ClusterHandler: Sendable {
     init(_ server: KraftServer, _ services: [any KraftService]) {
         (manager, book, relay) = (server.kraft, server.book, server.relay)
         (dispatcher, self.services) = (server.dispatcher, services)
+        isLeaving = { server.isLeaving.load(ordering: .relaxed) }
         exposures = { server.exposures.withLock { $0 } }
     }
 
@@ -47,7 +49,9 @@ final class ClusterHandler: Sendable {
                 try $0.checkNoFields()
                 return try await self.initialize(deadline: $0.deadline)
             },
-            HTTPRoute("GET", "/v1/groups", needs: .read) { _ in await self.groups() },
+            HTTPRoute("GET", "/v1/groups", needs: .read, parameters: ["scope"]) {
+                try await self.groups($0)
+            },
             HTTPRoute("GET", "/v1/groups/{group}", needs: .read) {
                 try await self.group($0.group())
             },
@@ -141,7 +145,11 @@ final class ClusterHandler: Sendable {
         return .json(view.json)
     }
 
-    func groups() async -> HTTPAnswer {
+    func groups(_ request: ServerRequest) async throws(HTTPFault) -> HTTPAnswer {
+        guard let isWhole = ["node": false, "cluster": true][request.parameters["scope"] ?? "node"]
+        else {
+            throw .badRequest("scope: must be node or cluster")
+        }
         let parts = manager.keyspaces.tables.reduce(into: [GroupName: KeyPart]()) { all, table in
             all.merge(table.router.partsByGroup) { first, _ in first }
         }
@@ -149,7 +157,20 @@ final class ClusterHandler: Sendable {
         for group in await manager.status().groups where !group.name.isInternal {
             groups.append(await view(group, routed: parts[group.name]).json)
         }
-        return .json(.array(groups))
+        guard isWhole else { return .json(.array(groups)) }
+        var all = Dictionary(
+            groups.compactMap { try? GroupInfo(request: $0) }.map { ($0.name, $0) }
+        ) { first, _ in first }
+        let own = Set(all.keys)
+        for answer in await relay.askOthers(request.path, timeout: request.timeout) {
+            for var group in (try? [GroupInfo](answer: answer.body)) ?? []
+            where !own.contains(group.name) {
+                guard all[group.name] == nil || group.role == "leader" else { continue }
+                group.role = "none"
+                all[group.name] = group
+            }
+        }
+        return .body(all.values.sorted { $0.name < $1.name })
     }
 
     func group(_ name: GroupName) async throws(HTTPFault) -> HTTPAnswer {
@@ -265,10 +286,12 @@ final class ClusterHandler: Sendable {
     }
 
     func readiness() async throws(HTTPFault) -> HTTPAnswer {
+        guard !isLeaving() else { throw HTTPFault(.unavailable, "the node is shutting down") }
         let status = await manager.status()
         let health = ClusterHealth(status)
         guard health.isReady else {
-            throw HTTPFault(.unavailable, health.reasons.first ?? "not ready")
+            let reasons = health.reasons.prefix(1) + status.neededDialFailures.map(\.description)
+            throw HTTPFault(.unavailable, reasons.joined(separator: "; "))
         }
         if let obstacle = startingLogs.withLock({ $0.obstacle(status.groups) }) {
             throw HTTPFault(.unavailable, obstacle)

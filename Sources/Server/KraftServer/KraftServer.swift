@@ -20,6 +20,11 @@ public final class KraftServer: Service, Sendable {
     /// `overloaded`.
     public static let bodyBudgetBytes = 256 << 20
 
+    /// How long `/readyz` fails while all else is served, before the server stops.
+    private static let noticeTime = Duration.milliseconds(500)
+    /// How long requests that are under way may take after that.
+    private static let lastRequestsTime = Duration.seconds(2)
+
     /// The node that is served.
     public let kraft: KraftMultiRaft
     let book: AddressBook
@@ -28,6 +33,8 @@ public final class KraftServer: Service, Sendable {
     let browsers: BrowserPolicy
     /// What is wrong with the ports that it has opened.
     let exposures = Mutex([String]())
+    /// `/readyz` fails, because the server is about to stop.
+    let isLeaving = Atomic(false)
     private let http: String
     private let services: [any KraftService]
     private let hasRun = Atomic(false)
@@ -46,6 +53,9 @@ public final class KraftServer: Service, Sendable {
     }
 
     /// Serves until graceful shutdown, cancellation, or the end of the node. Can be called once.
+    ///
+    /// At a graceful shutdown, `/readyz` fails for half a second first. Requests that are under way then have two
+    /// seconds to end before the port closes.
     ///
     /// Throws `configuration` if it can't listen, and what the node's start or a service throws.
     public func run() async throws { try await run { _ in } }
@@ -92,12 +102,27 @@ public final class KraftServer: Service, Sendable {
         await withGracefulShutdownHandler {
             do { for try await _ in ends {} } catch { failure = error }
         } onGracefulShutdown: {
-            ender.finish()
+            Task {
+                await self.leave()
+                ender.finish()
+            }
         }
         port.loop.execute { port.stop() }
         await Task { for service in services { await service.drain() } }.value
         work.cancel()
         if let failure { throw failure }
+    }
+
+    /// Tells load balancers to go elsewhere, then takes no more requests, and waits for those under way.
+    package func leave() async {
+        isLeaving.store(true, ordering: .relaxed)
+        try? await Task.sleep(for: KraftServer.noticeTime)
+        let end = ContinuousClock.now + KraftServer.lastRequestsTime
+        while let port = relay.port, end > .now, !Task.isCancelled,
+            await kraft.onDriver({ _ in port.windDown() }) == true
+        {
+            try? await Task.sleep(for: .milliseconds(10))
+        }
     }
 
     private func serve(startsServices: Bool) async throws {
@@ -118,8 +143,10 @@ public final class KraftServer: Service, Sendable {
     private func announce(_ bound: String) async {
         book.own = bound
         guard var address = NetworkAddress(bound) else { return }
-        if address.host == "0.0.0.0" || address.host == "::" {
-            guard let peer = kraft.address.flatMap({ NetworkAddress($0) }) else { return }
+        if address.isWildcard {
+            guard let peer = kraft.address.flatMap({ NetworkAddress($0) }), !peer.isWildcard else {
+                return
+            }
             address.host = peer.host
         }
         book.own = address.description
@@ -157,8 +184,9 @@ public final class KraftServer: Service, Sendable {
         guard let wanted = NetworkAddress(listen) else {
             throw KraftError(.configuration, "listen on '\(listen)': expected host:port")
         }
-        guard let address = wanted.resolved() else {
-            throw KraftError(.configuration, "listen on \(wanted): unknown host")
+        let address: NetworkAddress
+        do { address = try wanted.local() } catch {
+            throw KraftError(.configuration, error.description)
         }
         let opened = await kraft.onDriver { driver in
             Result { () throws(LoopError) in try make(driver, address) }

@@ -161,6 +161,8 @@ package struct PlanInfo: JSONBody, Equatable {
     package var state = ""
     package var waitsFor: String?
     package var error: String?
+    package var begunUnixMs: UInt64?
+    package var endedUnixMs: UInt64?
     package init() {}
 }
 

@@ -16,8 +16,10 @@ public struct EngineConfiguration: Sendable {
     /// Where other nodes reach this one. It is sent to every node that this one connects to.
     public var address = ""
     /// Addresses of nodes of the cluster to join, asked in turn until this node is connected to a
-    /// peer. If it knows peers already, from `peers` or its log, it tries those first.
+    /// peer. If it knows peers already, from `peers` or its log, it tries those first, and asks until it has a majority.
     public var seeds: [String] = []
+    /// The seeds are only asked where the others are. They don't admit this node if it isn't a member.
+    package var onlyFinds = false
     /// Sent to every connected peer, which shows it in this node's `PeerStatus`; at most 256 bytes.
     /// Servers can use it for what their peers should know, such as the address of another port.
     public var info = ""

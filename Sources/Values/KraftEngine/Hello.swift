@@ -100,7 +100,8 @@ struct Hello: Hashable {
         expected known: NodeID? = nil, isPeer: (NodeID) -> Bool
     ) -> String? {
         if self.clusterID != clusterID {
-            return "it belongs to cluster '\(printable(self.clusterID))', not to '\(clusterID)'"
+            return
+                "it belongs to cluster '\(printable(self.clusterID))', not to '\(printable(clusterID))'"
         }
         if !formats.overlaps(accepted) {
             let old = formats.upperBound < accepted.lowerBound ? self.node : node

@@ -21,7 +21,9 @@ extension Caller {
         if let obstacle = network.obstacleToCalls { return obstacle }
         if transactions.isDraining { return KraftError(.unavailable, "the node is shutting down") }
         guard transactions.count < Caller.runningLimit else {
-            return KraftError(.overloaded, "too many transactions are under way here")
+            return KraftError(
+                .overloaded,
+                "too many transactions are under way here: the limit is \(Caller.runningLimit)")
         }
         let (partLimit, sizeLimit) =
             transaction.allowsBulk

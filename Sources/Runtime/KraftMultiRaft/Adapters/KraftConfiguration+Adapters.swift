@@ -65,7 +65,7 @@ extension KraftConfiguration {
         part.clusterID = "\(clusterID)/\(adapter.name)"
         part.listen = adapter.listen
         part.peers = adapter.peers
-        part.join = adapter.join
+        (part.join, part.seeds) = (adapter.join, [])
         part.advertise = adapter.advertise
         part.info = ""
         part.timing = adapter.timing ?? timing

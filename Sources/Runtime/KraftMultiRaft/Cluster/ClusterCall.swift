@@ -249,7 +249,11 @@ extension KraftCluster {
         func encode(_ value: some Codable & Sendable) -> [UInt8] {
             ByteWriter.bytes(of: Carried(value: value)) ?? []
         }
-        return encode(try await carryOut(call, deadline))
+        let result = try await carryOut(call, deadline)
+        if let plan = result as? ClusterPlan.Begun {
+            kraft.ownPlans.times.begun([plan.id], in: self)
+        }
+        return encode(result)
     }
 
     /// Calls without a result answer true.
@@ -293,7 +297,8 @@ extension KraftCluster {
             return status.change.map { ClusterPlan.ID(ChangeID(group: status.name, position: $0)) }
         case .keyCount(let group): return try await groups.keyCount(of: try name(group))
         case .status(let id, let isFinal):
-            return try await status(of: id, isFinal: isFinal, deadline)
+            return try await status(of: id, isFinal: isFinal, deadline).map(
+                kraft.ownPlans.times.stamped)
         case .cancel(let id): try await cancelHere(id, deadline)
         case .plans: return await plansHere()
         case .depart(let node): return try await groups.depart(node)

@@ -32,7 +32,8 @@ public struct ClusterHealth: Hashable, Sendable {
     /// - `unixMilliseconds`: the date at `now`.
     package init(
         _ status: NodeStatus, shortages: [Shortage] = [], at now: Instant = .zero,
-        unixMilliseconds: UInt64 = 0, certificate: CertificateTerm? = nil
+        unixMilliseconds: UInt64 = 0, certificate: CertificateTerm? = nil,
+        table: DirectoryTable = DirectoryTable()
     ) {
         let absent = Set(status.peers.filter { !$0.isAlive && !$0.hasLeft }.map(\.node))
         if status.isFenced { worsen(to: .critical, "this node's disk failed; it is fenced") }
@@ -54,9 +55,12 @@ public struct ClusterHealth: Hashable, Sendable {
             worsen(
                 to: .critical, "this node waits for its cluster; found one with 'kraft-node init'")
         }
+        if status.isJoining { worsen(to: .critical, "no cluster has let this node in yet") }
         for node in absent.sorted() { worsen(to: .degraded, "nothing is heard from node \(node)") }
+        if verdict != .healthy { reasons += status.neededDialFailures.map(\.description) }
         for group in status.groups where !group.name.isInternal { count(group, absent: absent) }
         count(shortages.filter { !$0.group.isInternal }, now, unixMilliseconds)
+        judgeCopies(status, shortages, table)
         if reasons.count > ClusterHealth.reasonLimit {
             let more = reasons.count - ClusterHealth.reasonLimit
             reasons.removeLast(more)
@@ -123,12 +127,27 @@ public struct ClusterHealth: Hashable, Sendable {
         }
         let age = (now - first.since).rawValue / 1_000_000
         incompleteSinceUnixMilliseconds = unixMilliseconds - min(age, unixMilliseconds)
-        // A cluster with fewer nodes than wanted replicas would never be healthy.
-        guard shortages.allSatisfy(\.canEnd) else { return }
+    }
+
+    /// Only a leader knows which replicas live. The others go by the members.
+    private mutating func judgeCopies(
+        _ status: NodeStatus, _ shortages: [Shortage], _ table: DirectoryTable
+    ) {
+        var short = shortages.sorted { ($0.since, $0.group) < ($1.since, $1.group) }
+            .map { (group: $0.group, have: $0.living, wanted: $0.wanted) }
+        for group in status.groups where group.role != .leader && !group.members.isEmpty {
+            guard let wanted = table.group(group.name)?.copies, group.members.count < wanted
+            else { continue }
+            short.append((group.name, group.members.count, wanted))
+        }
+        short.removeAll { $0.group.isInternal }
+        // Whoever runs a single node knows that.
+        guard let first = short.first, !status.peers.isEmpty else { return }
+        let remedy = status.peers.count { !$0.hasLeft } + 1 < first.wanted ? "; add a node" : ""
         worsen(
             to: .degraded,
-            "\(shortages.count) groups have too few replicas: \(first.group) has \(first.living) of "
-                + "\(first.wanted)")
+            "\(short.count) groups have too few replicas: \(first.group) has \(first.have) of "
+                + "\(first.wanted)\(remedy)")
     }
 
     private static func lag(of group: GroupStatus) -> String? {
@@ -169,8 +188,17 @@ extension KraftCluster {
         var health = ClusterHealth(
             await kraft.status(), shortages: kraft.agent.shortages, at: .loopClock,
             unixMilliseconds: EventLoop.wallClockMilliseconds,
-            certificate: kraft.configuration.tls?.source.term)
+            certificate: kraft.configuration.tls?.source.term, table: kraft.agent.table)
         health.warnings = kraft.configuration.exposures
         return health
+    }
+}
+
+extension NodeStatus {
+    /// The failures that keep this node from a member, or from joining.
+    package var neededDialFailures: [DialFailure] {
+        guard isJoining || peers.contains(where: { !$0.isAlive && !$0.hasLeft }) else { return [] }
+        let needless = peers.filter { $0.isAlive || $0.hasLeft }.map(\.address)
+        return Array(dialFailures.filter { !needless.contains($0.address) }.prefix(8))
     }
 }

@@ -21,6 +21,9 @@ extension ClusterPlan {
         public var waitsFor: String?
         /// Why the plan has failed.
         public var error: String?
+        /// Nil if the node that carried the plan out has restarted since, or no longer leads the directory.
+        public var begunUnixMilliseconds: UInt64?
+        public var endedUnixMilliseconds: UInt64?
 
         public var description: String {
             let more = (error ?? waitsFor.map { "waits for \($0)" }).map { ", \($0)" } ?? ""
@@ -111,7 +114,7 @@ extension [ClusterPlan.Status] {
         filter { $0.state == .running } + filter { $0.state != .running }.suffix(Element.endedLimit)
     }
 
-    /// What several nodes have said, with each plan once: those that are running first.
+    /// What several nodes have said, with each plan once: those that are running first, and the newest first.
     ///
     /// A node that lags behind may not know yet that a plan has ended. How much was moved is known only
     /// to one node, and so is that a change was cancelled.
@@ -127,7 +130,16 @@ extension [ClusterPlan.Status] {
             let isNewer =
                 known.state == .running && (plan.state != .running || known.bytesMoved == nil)
             if isNewer || known.state == .failed && plan.state == .cancelled { plans[place] = plan }
+            plans[place].begunUnixMilliseconds =
+                known.begunUnixMilliseconds ?? plan.begunUnixMilliseconds
+            plans[place].endedUnixMilliseconds =
+                known.endedUnixMilliseconds ?? plan.endedUnixMilliseconds
         }
+        // The directory's plans have numbers that rise.
+        func rank(_ plan: Element) -> (UInt64, UInt64) {
+            (plan.begunUnixMilliseconds ?? 0, UInt64(plan.id.description) ?? 0)
+        }
+        plans.sort { rank($0) > rank($1) }
         return plans.filter { $0.state == .running } + plans.filter { $0.state != .running }
     }
 }

@@ -23,6 +23,8 @@ struct DirectoryRound {
                 note("placement will try again", error)
             }
         }
+        let plans = kraft.agent.office?.directory.plans.filter(\.isRunning) ?? []
+        kraft.ownPlans.times.begun(plans.map { .init(.directory($0.id)) }, in: cluster)
         await enterPlaced(status)
     }
 

@@ -16,6 +16,7 @@ final class OwnPlans: Sendable {
 
     /// Earlier lives of this node have given only smaller numbers to their hand-overs.
     let firstNumber = EventLoop.wallClockMilliseconds
+    let times = PlanTimes()
     private let state = Mutex(State())
 
     var splits: [(parent: GroupName, child: GroupName)] { state.withLock { $0.splits } }
@@ -84,10 +85,10 @@ extension KraftCluster {
         var plans = await directory.plans()
         plans += await kraft.changes().compactMap { status(of: $0) }
         plans += kraft.ownPlans.handOvers.map { status(of: $0.id, $0.move) }.recent
-        return plans
-            + splits.compactMap { parent, child in
-                here[child].map { status(ofSplit: parent, here[parent], into: $0) }
-            }
+        plans += splits.compactMap { parent, child in
+            here[child].map { status(ofSplit: parent, here[parent], into: $0) }
+        }
+        return plans.map(kraft.ownPlans.times.stamped)
     }
 
     /// Nil if the plan is forgotten.

@@ -254,9 +254,12 @@ extension KraftCluster {
         if let fault = KeyspaceSettings(copies: copies).fault {
             throw KraftError(.badRequest, fault)
         }
-        guard !name.isInternal, kraft.keyspaces.table(of: name) == nil,
-            kraft.keyspaces.table(named: group) == nil
-        else { throw KraftError(.badRequest, "the name \(name) is reserved, or a keyspace's") }
+        guard !name.isInternal else {
+            throw KraftError(.badRequest, "the name \(name) is reserved")
+        }
+        if let table = kraft.keyspaces.table(of: name) ?? kraft.keyspaces.table(named: group) {
+            throw KraftError(.badRequest, "the name \(name) belongs to the keyspace \(table.name)")
+        }
         let isHere = try await kraft.runtime(adapter: options.adapter).run { driver in
             driver.provide(MachineProvider { $0 == name ? make() : nil })
             return driver.engine.slot(of: name) != nil

@@ -188,7 +188,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
     private func wait(_ waiter: WaitingQueries.Waiter, _ group: GroupContact, _ slot: GroupSlot) {
         guard waiting.add(waiter, to: group.name, slot, at: driver.appliedIndex(of: slot)) else {
             return waiter.call.refused(
-                KraftError(.overloaded, "too many queries wait", group: group.name))
+                KraftError(
+                    .overloaded, "the limit of \(WaitingQueries.limit) waiting queries is reached",
+                    group: group.name))
         }
         guard waitTimer == nil else { return }
         waitTimer = LoopTimer(driver.loop, everyMilliseconds: GroupService.waitTickMilliseconds) {
@@ -231,7 +233,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
             let reply = ByteWriter.bytes(of: TransactionReply.forgotten) ?? []
             return reply.withUnsafeBytes { call.answered($0, at: .zero) }
         }
-        let reason = outcome.mayBeHindered ? call.group.flatMap { driver.hindrance(of: $0) } : nil
+        let reason =
+            outcome.mayBeHindered ? call.group.flatMap { driver.cause(of: outcome, in: $0) } : nil
         guard let error = KraftError(outcome, group: call.group, hindrance: reason) else {
             preconditionFailure("the attempt has failed")
         }

@@ -13,7 +13,7 @@ struct WaitingQueries {
         var waiters: [Waiter] = []
     }
 
-    private static let limit = 65_536
+    static let limit = 65_536
 
     private var lines: [GroupSlot: Line] = [:]
     private var count = 0

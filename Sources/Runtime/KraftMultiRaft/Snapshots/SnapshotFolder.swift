@@ -25,7 +25,10 @@ struct SnapshotFolder: Sendable {
 
     /// Opens the folder for reading only: creates and removes nothing.
     init(lookingBeside log: Folder) {
-        folder = Folder(Folder(log.path(of: "..")).path(of: SnapshotFolder.folderName))
+        // If `wal` is a symbolic link, `..` leads elsewhere.
+        let isNamed = log.path.split(separator: "/").last == Substring(FileLogDirectory.folderName)
+        let parent = Folder(isNamed ? log.parentPath : log.path(of: ".."))
+        folder = Folder(parent.path(of: SnapshotFolder.folderName))
     }
 
     func path(of name: SnapshotName) -> String { folder.path(of: name.fileName) }

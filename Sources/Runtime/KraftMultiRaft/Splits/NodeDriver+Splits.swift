@@ -83,6 +83,7 @@ extension NodeDriver {
         _ part: KeyPart, off name: GroupName, into child: GroupName, at epoch: Epoch,
         deadline: Instant, call: SplitCall
     ) {
+        call.child = child
         order(name, call) { slot, token in
             engine.split(
                 part, off: slot, into: child, at: epoch, token: token, deadline: deadline, now: now)
@@ -158,24 +159,28 @@ extension NodeDriver {
 
 /// A change of the keys that a group owns.
 final class SplitCall: WaitingCall<Result<Void, KraftError>>, @unchecked Sendable {
+    /// The group that a split makes.
+    var child: GroupName?
+
     override func value(for error: KraftError) -> Result<Void, KraftError> { .failure(error) }
 
     override func completed(
         _ position: Int, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
     ) {
         guard let error = error(for: outcome) else { return resume(.success(())) }
-        guard case .refused(let refusal, _) = outcome, let message = SplitCall.message(refusal)
+        guard case .refused(let refusal, _) = outcome, let message = message(refusal)
         else { return fail(error) }
         fail(KraftError(.conflict, message, group: group, leader: error.leader))
     }
 
-    private static func message(_ refusal: Completion.Refusal) -> String? {
+    private func message(_ refusal: Completion.Refusal) -> String? {
         switch refusal {
         case .staleRoute: "the group's keys have changed meanwhile"
-        case .badChange: "the group doesn't own all of these keys, or has no others"
-        case .conflict:
-            "the new group's name is in use, another change of the group's keys isn't over, the "
-                + "members are being changed, or not all of them are voters"
+        case .badChange:
+            child == nil
+                ? "the group doesn't own all of these keys"
+                : "a split must take some of the group's own keys, and leave it others"
+        case .conflict: hindrance ?? "the group was busy with another change a moment ago"
         default: nil
         }
     }

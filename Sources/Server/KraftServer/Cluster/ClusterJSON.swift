@@ -13,6 +13,7 @@ extension ClusterPlan.Status {
         (info.step, info.percent, info.state) = (step, percent, state.rawValue)
         (info.bytesMoved, info.bytesTotal) = (bytesMoved, bytesTotal)
         (info.waitsFor, info.error) = (waitsFor, error)
+        (info.begunUnixMs, info.endedUnixMs) = (begunUnixMilliseconds, endedUnixMilliseconds)
         return info.json
     }
 }

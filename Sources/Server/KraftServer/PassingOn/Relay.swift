@@ -18,6 +18,8 @@ final class Relay: Sendable {
 
     init(manager: KraftMultiRaft) { self.manager = manager }
 
+    var port: HTTPPort? { state.withLock { $0.port } }
+
     /// Sets the port through which other nodes are asked; nil at the end.
     func attach(_ port: HTTPPort?) { state.withLock { $0.port = port } }
 
@@ -29,7 +31,9 @@ final class Relay: Sendable {
         deadline: ContinuousClock.Instant
     ) async throws(HTTPFault) -> HTTPAnswer {
         guard reserve(1) else {
-            throw HTTPFault(.overloaded, "too many forwarded requests are in flight")
+            throw HTTPFault(
+                .overloaded,
+                "too many forwarded requests are in flight: the limit is \(Relay.underWayLimit)")
         }
         defer { release(1) }
         let hint = group.flatMap { group in
@@ -84,7 +88,7 @@ final class Relay: Sendable {
     private func deliver(
         _ request: ServerRequest, to node: NodeID, within timeout: Duration
     ) async -> PassingOn.Delivery {
-        guard let port = state.withLock({ $0.port }) else {
+        guard let port else {
             return .notSent(reason: "this node is shutting down")
         }
         guard let bytes = request.bytes(timeout: timeout, from: manager.node) else {

@@ -55,6 +55,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// Has output for the next `flush`.
     var isTouched = false
     private(set) var lastActive: UInt64
+    private(set) var hasSpoken = false
     private var receivingSince: UInt64
 
     init(_ port: HTTPPort, _ client: Client, place: Int) {
@@ -75,6 +76,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// Whether some answer hasn't been sent completely yet.
     var isOwing: Bool { !isClosed && (isBusy || queuedBytes > 0) }
 
+    /// Whether a request has begun to arrive, and its answer hasn't been sent.
+    var isUnderWay: Bool { isOwing || !isClosed && request != nil }
+
     /// Whether nobody would miss an answer if the connection ended now.
     var isIdle: Bool {
         guard case .socket = client else { return false }
@@ -90,7 +94,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     func receive(_ bytes: UnsafeRawBufferPointer) {
         // Read the clock again: a lease that expired before a read arrived must not look valid.
         port.driver.refreshClock()
-        lastActive = port.loop.now
+        (lastActive, hasSpoken) = (port.loop.now, true)
         if !stream.isReceiving { receivingSince = lastActive }
         stream.receive(bytes)
         advance()
@@ -224,7 +228,11 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     private func reserve() -> Bool {
         guard request != nil, parts == nil, stream.body.count > reservedBytes else { return true }
         guard port.budget.take(stream.body.count - reservedBytes) else {
-            refuse(.init(.overloaded, "the bodies of all requests in flight are too large"))
+            refuse(
+                .init(
+                    .overloaded,
+                    "the bodies of all requests in flight are too large: the limit is \(port.budget.limitBytes) bytes"
+                ))
             return false
         }
         reservedBytes = stream.body.count
@@ -422,11 +430,15 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     }
 
     /// Closes the connection after the queued output has been sent.
-    func close() {
+    ///
+    /// - `atOnce`: without waiting for the client to close its end, which one that has forgotten it never does.
+    func close(atOnce: Bool = false) {
         guard !isClosed else { return }
         isClosed = true
         endWait()
-        if case .socket(let socket) = client { socket.close() }
+        if case .socket(let socket) = client {
+            if atOnce { socket.closeNow() } else { socket.close() }
+        }
         parts?.finish(.init("the connection has ended"))
         let then = whenDrained
         whenDrained = nil

@@ -12,6 +12,8 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     static let idleLimitNanoseconds: UInt64 = 75_000_000_000
     /// While the port is full, connections that are idle for longer than this make room for new ones.
     private static let idleLimitWhenFullNanoseconds: UInt64 = 1_000_000_000
+    /// The same for those that have never sent anything. With TLS they get the longer time, for the handshake.
+    private static let silenceLimitWhenFullNanoseconds: UInt64 = 90_000_000
     private static let sweepIntervalMilliseconds: UInt64 = 250
     /// How long sending the last answers may take when the node shuts down.
     private static let endPatienceNanoseconds: UInt64 = 1_000_000_000
@@ -26,6 +28,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) private(set) var openPort: UInt16?
     @exclusivity(unchecked) private var table: RouteTable
     private let book: AddressBook
+    private let hasTLS: Bool
     private let whenEnded: () -> Void
     private var listener: TCPListener?
     /// Unchecked, like `touched`: accesses can't overlap, and each request makes several.
@@ -48,18 +51,21 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         (self.driver, loop, self.whenEnded) = (driver, driver.loop, whenEnded)
         (dispatcher, table, book) = (server.dispatcher, server.dispatcher.table, server.book)
         budget = BodyBudget(limitBytes: driver.bufferLimit(upTo: KraftServer.bodyBudgetBytes))
+        hasTLS = server.kraft.configuration.tls != nil
         fields = AnswerFields(node: server.kraft.node)
         (doorkeeper, browsers) = (Doorkeeper(server.kraft), server.browsers)
         (peers, delays) = (PeerRequests(driver), Delays(loop))
         var limits = TCPListener.Limits()
         limits.connections = KraftServer.connectionLimit
-        limits.letsWait = true
+        // A client that finds the kernel's queue full waits seconds before it tries again.
+        (limits.letsWait, limits.backlog) = (true, 4_096)
         listener = try TCPListener(
             loop, address, limits: limits,
             encryption: server.kraft.configuration.encryption(of: "http")
         ) { [unowned self] socket in
             accept(socket)
         }
+        listener?.whileWaiting = { [unowned self] in makeRoom(now: loop.now) }
         openPort = doorkeeper.needsTokens ? nil : boundPort
         _ = driver.add(self)
     }
@@ -111,21 +117,24 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         for connection in connections where connection?.isOverdue(now: now) == true {
             connection?.close()
         }
-        if listener?.hasWaiting == true { makeRoom(now: now) }
         if freePlaces.count == connections.count {
             sweeper?.stop()
             sweeper = nil
         }
     }
 
-    /// Closes the connections that have been idle longest, up to a quarter of all.
+    /// Closes the connections that have been idle longest, up to half of all.
     private func makeRoom(now: UInt64) {
         let idle = connections.compactMap { $0 }.filter { connection in
-            connection.isIdle
-                && now - min(now, connection.lastActive) > HTTPPort.idleLimitWhenFullNanoseconds
+            let limit =
+                connection.hasSpoken || hasTLS
+                ? HTTPPort.idleLimitWhenFullNanoseconds : HTTPPort.silenceLimitWhenFullNanoseconds
+            return connection.isIdle && now - min(now, connection.lastActive) > limit
         }
         let longest = idle.sorted { $0.lastActive < $1.lastActive }
-        for connection in longest.prefix(KraftServer.connectionLimit / 4) { connection.close() }
+        for connection in longest.prefix(KraftServer.connectionLimit / 2) {
+            connection.close(atOnce: true)
+        }
     }
 
     func touch(_ connection: HTTPConnection) {
@@ -170,11 +179,18 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
 
     // MARK: The end
 
+    /// Refuses further requests, and ends those that only wait. Returns whether any are still under way.
+    @discardableResult
+    func windDown() -> Bool {
+        isStopping = true
+        for connection in connections { connection?.endWait() }
+        return connections.contains { $0?.isUnderWay == true }
+    }
+
     /// Accepts no more connections, and closes the others after their current request.
     func stop() {
-        isStopping = true
+        windDown()
         listener?.close()
-        for connection in connections { connection?.endWait() }
         for connection in connections where connection?.isOwing == false { connection?.close() }
     }
 

@@ -13,7 +13,8 @@ extension JSON {
     ) throws(KraftError) {
         self = try bytes.withUnsafeBufferPointer { bytes throws(KraftError) in
             var parser = JSONParser(
-                rest: Unread(bytes), valuesLeft: valueLimit, verbatim: verbatim, floats: floats)
+                rest: Unread(bytes), valueLimit: valueLimit, valuesLeft: valueLimit,
+                verbatim: verbatim, floats: floats)
             // Some editors begin a file with a byte order mark.
             _ = parser.skip("\u{FEFF}")
             let value = try parser.value()
@@ -28,6 +29,7 @@ private struct JSONParser {
     private static let rawDepthLimit = 1_000
 
     var rest: Unread
+    let valueLimit: Int
     var valuesLeft: Int
     let verbatim: [String]
     let floats: (within: [String], except: [String])
@@ -35,8 +37,17 @@ private struct JSONParser {
     var path: [(name: String?, place: Int)] = []
 
     var invalid: KraftError {
-        let words = rest.contains(0) ? " in UTF-8: it has a zero byte" : ""
-        return KraftError(.badRequest, "body: not valid JSON\(words)")
+        guard !rest.contains(0) else {
+            return KraftError(.badRequest, "body: not valid JSON in UTF-8: it has a zero byte")
+        }
+        let lines = rest.bytes[..<rest.startIndex].split(
+            separator: 0x0A, omittingEmptySubsequences: false)
+        let column = (lines.last?.count { $0 & 0xC0 != 0x80 } ?? 0) + 1
+        let found = String(decoding: rest.prefix(12), as: UTF8.self).visible
+        return KraftError(
+            .badRequest,
+            "body: not valid JSON at line \(lines.count), column \(column): "
+                + (rest.isEmpty ? "it ends too early" : "unexpected '\(found)'"))
     }
 
     /// The next byte that isn't white space.
@@ -56,7 +67,9 @@ private struct JSONParser {
     }
 
     mutating func value() throws(KraftError) -> JSON {
-        guard valuesLeft > 0 else { throw KraftError(.tooLarge, "body: has too many values") }
+        guard valuesLeft > 0 else {
+            throw KraftError(.tooLarge, "body: has too many values: over \(valueLimit)")
+        }
         valuesLeft -= 1
         guard path.count <= JSONParser.depthLimit else {
             throw KraftError(.badRequest, "body: nested more than \(JSONParser.depthLimit) deep")
@@ -179,7 +192,11 @@ private struct JSONParser {
     }
 
     private func text(_ bytes: UnsafeBufferPointer<UInt8>) throws(KraftError) -> String {
-        guard let text = String(validating: bytes, as: UTF8.self) else { throw invalid }
+        guard let text = String(validating: bytes, as: UTF8.self) else {
+            throw KraftError(
+                .badRequest,
+                "body: not valid JSON: the text before byte \(rest.startIndex) isn't UTF-8")
+        }
         return text
     }
 

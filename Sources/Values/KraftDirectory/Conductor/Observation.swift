@@ -116,7 +116,6 @@ extension Conductor.Observation {
     /// The groups led here that have too few living replicas. `old` says since when.
     func shortages(_ table: DirectoryTable, after old: [Shortage], at now: Instant) -> [Shortage] {
         let absent = peers.filter { !$0.isAlive || $0.hasLeft }.map(\.node)
-        let nodeCount = table.nodes.count { $0.mode != .left }
         // ordered: looked up only
         let since = Dictionary(old.map { ($0.group, $0.since) }) { first, _ in first }
         return groups.compactMap { group -> Shortage? in
@@ -129,8 +128,7 @@ extension Conductor.Observation {
             }
             guard living < wanted else { return nil }
             return Shortage(
-                group: group.name, living: living, wanted: wanted, since: since[group.name] ?? now,
-                canEnd: nodeCount >= wanted)
+                group: group.name, living: living, wanted: wanted, since: since[group.name] ?? now)
         }.sorted { $0.group < $1.group }
     }
 }
@@ -141,8 +139,6 @@ package struct Shortage: Hashable, Sendable {
     package var living: Int
     package var wanted: Int
     package var since: Instant
-    /// Whether the cluster has enough nodes for them.
-    package var canEnd: Bool
 }
 
 /// Commands per second of each group, between the last two looks.

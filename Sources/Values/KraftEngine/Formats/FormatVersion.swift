@@ -57,6 +57,13 @@ extension FormatVersion {
         return LogReport.Owner(node: header.node, clusterID: header.clusterID)
     }
 
+    /// Whose segment begins with this block; nil if the block is damaged.
+    package static func owner(of header: [UInt8]) -> LogReport.Owner? {
+        header.withUnsafeBytes(SegmentHeader.decode).map {
+            LogReport.Owner(node: $0.node, clusterID: $0.clusterID)
+        }
+    }
+
     /// Throws `storage` unless a program whose newest format is `newest` can open a log of this one.
     package func checkReadable(by newest: FormatVersion = .newest) throws(KraftError) {
         if self > newest {

@@ -259,7 +259,8 @@ extension Engine {
             PeerIdentity(store: hello.store, lives: hello.lives, boot: hello.boot), at: place)
         learnFounding(hello.founding)
         judgeDissent()
-        joining.finish()
+        let members = peers.indices.filter { !roster[$0].hasLeft }
+        joining.connected(toMajority: 2 * members.count { peers[$0].isReady } >= members.count)
         heard(place, now: now)
         // First of all, so that a node that has just started knows the time before it can lead.
         sendBeat(place, now: now)

@@ -245,7 +245,8 @@ struct LogRecovery {
         guard header.clusterID == clusterID else {
             throw KraftError(
                 .conflict,
-                "the data folder belongs to cluster '\(header.clusterID)', not to '\(clusterID)'")
+                "the data folder belongs to cluster '\(header.clusterID.visible)', not to '\(clusterID.visible)'"
+            )
         }
     }
 

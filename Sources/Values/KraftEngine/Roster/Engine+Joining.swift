@@ -22,8 +22,9 @@ extension Engine {
     mutating func askToJoin(on connection: ConnectionID) {
         let nonce = dice.next()
         joining.greeted(nonce: nonce)
-        sendFrame(
-            .join, ownHello(to: .none, nonce: nonce).encoded(), on: connection, binding: .opening)
+        // A node that names itself as the one it looks for claims to be a member. Format 3 refuses that.
+        let hello = ownHello(to: configuration.onlyFinds ? configuration.node : .none, nonce: nonce)
+        sendFrame(.join, hello.encoded(), on: connection, binding: .opening)
     }
 
     mutating func receivedFromSeed(
@@ -51,10 +52,16 @@ extension Engine {
 
     /// Why a node that asks to join can't be admitted; nil if it can.
     func objection(toJoining hello: Hello) -> String? {
+        let onlyFinds = hello.expected == hello.node
         let objection = hello.objection(
             node: configuration.node, clusterID: configuration.clusterID,
-            accepted: formats.accepted, expected: NodeID.none, isPeer: { _ in true })
+            accepted: formats.accepted, expected: onlyFinds ? hello.node : NodeID.none,
+            isPeer: { _ in true })
         if let objection { return objection }
+        if onlyFinds, !roster.isMember(hello.node) {
+            return
+                "node \(hello.node) is not a member, and its folder has founded a cluster; empty it to join"
+        }
         if roster.hasLeft { return "this node has left the cluster itself" }
         if let objection = roster.objection(
             toJoining: hello.node, address: hello.address, store: hello.store)

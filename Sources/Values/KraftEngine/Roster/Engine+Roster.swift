@@ -86,8 +86,8 @@ extension Engine {
         for place in peers.indices where mayRememberAnother(place) || mayBeginAgain(place) {
             peers[place].link.postponeDial(until: now)
         }
-        // A node that knows others asks the seeds only if it can't reach any of the others.
-        if roster.count > 0 { joining.postpone(until: now + .seconds(5)) }
+        // A node that knows others asks the seeds only if it can't reach enough of them.
+        if roster.count > 0 { joining.seekMajority(from: now + .seconds(5)) }
     }
 
     /// Logs and applies an entry if it is news. Returns its batch, or nil if it isn't news.
@@ -105,7 +105,10 @@ extension Engine {
     private mutating func take(_ entry: RosterEntry, now: Instant) {
         switch roster.take(entry, isConnected: peers.isReady(entry.node)) {
         case .own:
-            if roster.hasLeft { effects.notices.append(.leftCluster) }
+            guard roster.hasLeft else { return }
+            effects.notices.append(.leftCluster)
+            // It must not ask to be let in again when it is told so.
+            if peers.indices.contains(where: { peers[$0].isReady }) { joining.finish() }
             return
         case .details: return
         case .added: addPeer(entry.node, now: now)

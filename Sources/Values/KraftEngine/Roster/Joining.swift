@@ -18,6 +18,7 @@ struct Joining {
     private let seeds: [String]
     /// This node knows its cluster.
     private(set) var isDone: Bool
+    private var needsMajority = false
     private var next = 0
     private var nextTry: Instant
     private var connection: ConnectionID?
@@ -34,7 +35,15 @@ struct Joining {
 
     func isOn(_ connection: ConnectionID) -> Bool { self.connection == connection }
 
+    /// This node was a member before it started. If all nodes have moved, it could find only a minority, whose
+    /// nodes know no more than it does.
+    mutating func seekMajority(from time: Instant) { (needsMajority, nextTry) = (true, time) }
+
     /// A peer is connected, so this node is in the cluster.
+    mutating func connected(toMajority isMajority: Bool) {
+        if isMajority || !needsMajority { isDone = true }
+    }
+
     mutating func finish() { isDone = true }
 
     mutating func postpone(until time: Instant) { nextTry = time }

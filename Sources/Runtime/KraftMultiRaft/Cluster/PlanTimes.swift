@@ -1,0 +1,58 @@
+import KraftLoop
+import Synchronization
+
+/// When the plans that this node carries out began and ended. No log has these times, so they are lost when the
+/// node restarts.
+final class PlanTimes: Sendable {
+    private static let limit = 4_096
+    private static let lookPause = Duration.milliseconds(500)
+
+    private struct State {
+        var times: [ClusterPlan.ID: (begun: UInt64, ended: UInt64?)] = [:]
+        var isWatched = false
+    }
+
+    private let state = Mutex(State())
+
+    /// Notes the beginning of plans, and watches for their end.
+    func begun(_ ids: [ClusterPlan.ID], in cluster: KraftCluster) {
+        let now = EventLoop.wallClockMilliseconds
+        let needsWatcher = state.withLock { state in
+            for id in ids where state.times[id] == nil { state.times[id] = (now, nil) }
+            if state.times.count > PlanTimes.limit {
+                let newest = state.times.sorted { $0.value.begun < $1.value.begun }
+                state.times = .init(
+                    uniqueKeysWithValues: newest.suffix(PlanTimes.limit / 2).map { ($0, $1) })
+            }
+            defer { state.isWatched = state.isWatched || !ids.isEmpty }
+            return !state.isWatched && !ids.isEmpty
+        }
+        guard needsWatcher else { return }
+        Task {
+            var isWatched = true
+            while isWatched, cluster.kraft.running != nil {
+                let asked = EventLoop.wallClockMilliseconds
+                let isRunning = await cluster.plansHere().contains { $0.state == .running }
+                isWatched = state.withLock { state in
+                    state.isWatched = isRunning || state.times.values.contains { $0.begun >= asked }
+                    return state.isWatched
+                }
+                if isWatched { try? await Task.sleep(for: PlanTimes.lookPause) }
+            }
+        }
+    }
+
+    /// Adds the times that are known. The first status that has ended says when the plan did.
+    func stamped(_ status: ClusterPlan.Status) -> ClusterPlan.Status {
+        state.withLock { state in
+            guard var times = state.times[status.id] else { return status }
+            if status.state != .running, times.ended == nil {
+                times.ended = max(times.begun, EventLoop.wallClockMilliseconds)
+                state.times[status.id] = times
+            }
+            var status = status
+            (status.begunUnixMilliseconds, status.endedUnixMilliseconds) = times
+            return status
+        }
+    }
+}

@@ -1,0 +1,48 @@
+/// An address that a node dials in vain.
+public struct DialFailure: Hashable, Sendable, CustomStringConvertible {
+    public var address: String
+    /// What the network or the other side has said.
+    public var reason: String
+
+    public var description: String { "\(address) can't be reached: \(reason)" }
+}
+
+/// Remembers why dialling has failed, and limits how often that and other trouble with connections is logged.
+struct Dials {
+    /// Dialling is repeated within this time, so an older failure is over.
+    private static let memory = Nanoseconds.seconds(20)
+    private static let logPause = Nanoseconds.seconds(30)
+    /// The limit of different lines in one pause.
+    private static let lineLimit = 256
+
+    private var addresses: [ConnectionID: String] = [:]
+    private var reasons: [String: (text: String, at: Instant)] = [:]
+    private var logged: (lines: Set<String>, until: Instant) = ([], .zero)
+
+    mutating func began(_ connection: ConnectionID, to address: String) {
+        addresses[connection] = address
+    }
+
+    mutating func ended(_ connection: ConnectionID) { addresses[connection] = nil }
+
+    /// Returns the address; nil if this node hasn't dialled the connection.
+    mutating func failed(_ connection: ConnectionID, _ reason: String, at now: Instant) -> String? {
+        guard let address = addresses[connection] else { return nil }
+        reasons = reasons.filter { now < $0.value.at + Dials.memory }
+        reasons[address] = (reason, now)
+        return address
+    }
+
+    /// A peer is connected. Addresses that still fail will say so again.
+    mutating func succeeded() { reasons = [:] }
+
+    func failures(at now: Instant) -> [DialFailure] {
+        reasons.filter { now < $0.value.at + Dials.memory }.sorted { $0.key < $1.key }
+            .map { DialFailure(address: $0.key, reason: $0.value.text) }
+    }
+
+    mutating func mayLog(_ line: String, at now: Instant) -> Bool {
+        if now >= logged.until { logged = ([], now + Dials.logPause) }
+        return logged.lines.count < Dials.lineLimit && logged.lines.insert(line).inserted
+    }
+}

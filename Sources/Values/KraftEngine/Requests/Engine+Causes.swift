@@ -1,0 +1,49 @@
+import KraftRouting
+import RaftCore
+
+/// A refusal is one of a few codes. These say which of a code's causes applies, as far as this node knows.
+extension Engine {
+    /// Whether requests wait for their answers.
+    package var hasRequests: Bool { requests.waiting > 0 }
+
+    /// The limit behind `overloaded` or `tooLarge`, with its value. Nil for other refusals.
+    package func limit(behind refusal: Completion.Refusal, in slot: GroupSlot) -> String? {
+        let (limits, place) = (configuration.limits, slot.rawValue)
+        if refusal == .tooLarge { return "the limit is \(limits.commandSizeBytes) bytes" }
+        guard refusal == .overloaded else { return nil }
+        if requests.isFull { return "the node's limit is \(limits.pendingRequests) requests" }
+        if !groups[place].isAccepting(limits.pendingProposalsPerGroup) {
+            return "the group's limit is \(limits.pendingProposalsPerGroup) requests"
+        }
+        if groups[place].proposals.byteCount + limits.commandSizeBytes > limits.pendingBytesPerGroup
+        {
+            return "the group's limit is \(limits.pendingBytesPerGroup) bytes of commands"
+        }
+        if log.waitingBytes >= limits.logQueueBytes {
+            return "the limit of \(limits.logQueueBytes) bytes waits for the disk"
+        }
+        return hasLogRoom ? nil : "the log's next file isn't ready"
+    }
+
+    /// Why a group can't change its keys now.
+    ///
+    /// - `child`: the group that a split would make.
+    package func obstacleToReshaping(_ slot: GroupSlot, into child: GroupName?) -> String? {
+        let (shape, membership) = (
+            groups[slot.rawValue].shape, groups[slot.rawValue].raft.membership
+        )
+        if let child, groups.slot(named: child) != nil { return "the name \(child) is in use" }
+        if let child, QuorumRecovery.isDraft(child) { return "the name \(child) is reserved" }
+        if groups[slot.rawValue].isClosed { return "a backup is being restored into the group" }
+        if shape?.child != nil { return "the group's last split isn't over" }
+        if shape?.descriptor.outgoing != nil { return "the group is giving keys to another one" }
+        guard child != nil else { return nil }
+        if membership.goal != nil || membership.isJoint {
+            return "the group's members are being changed"
+        }
+        return membership.members.indices.first { membership.kind(of: $0) != .voter }.map {
+            "node \(membership.members[$0].node) is a \(membership.kind(of: $0)) of the group, "
+                + "and a split needs all members to be voters"
+        }
+    }
+}
