@@ -125,7 +125,7 @@ struct CertCommand: ParsableCommand {
         private func write(_ text: String, to name: String, _ folder: Folder, isSecret: Bool) throws
         {
             try folder.replace(name, by: Array(text.utf8), isPrivate: isSecret)
-            print("wrote \(folder.path(of: name))")
+            say("wrote \(folder.path(of: name))")
         }
     }
 }

@@ -83,12 +83,12 @@ extension ProcessTests {
         @Test(
             "ends with 64 for wrong settings, and says which",
             arguments: [
-                (["run"], "id:"), (["run", "--id", "0"], "id (--id)"),
-                (["run", "--id", "1", "--data-dir", "/nonexistent/d"], "peers: missing"),
+                (["run", "--id", "0"], "id (--id)"),
+                (["run", "--id", "2", "--data-dir", "/nonexistent/d"], "peers: missing"),
                 (["run", "--id", "1", "--data-dir", "d", "--join", "a"], "join (--join)"),
                 (["group", "members", "g", "--add", "4:boss"], "add"),
                 (["run", "--nonsense"], "nonsense"), (["demo", "--nodes", "2"], "nodes"),
-                (["kv", "get"], "key"), (["status", "--url", "nowhere"], "url"),
+                (["kv", "get"], "key"), (["status", "--url", "ftp://nowhere"], "url"),
                 (["nonsense"], "nonsense"),
             ])
         func usage(arguments: [String], words: String) async throws {
@@ -102,7 +102,7 @@ extension ProcessTests {
             #expect(process.output.isEmpty)
         }
 
-        @Test("ends with 69 when no node can be reached, and with 70 for what isn't built")
+        @Test("ends with 69 when no node can be reached, and with 70 for bench")
         func clientExits() async throws {
             let unreachable = try NodeProcess(["status", "--url", "http://127.0.0.1:1"])
             #expect(try await unreachable.waitForExit() == 69)

@@ -4,18 +4,39 @@ import Testing
 
 @Suite("The command line")
 struct CommandLineTests {
-    private func isUnbuilt(_ arguments: [String]) throws -> Bool {
-        try KraftNode.parseAsRoot(arguments) is any UnbuiltCommand
+    @Test func `an unknown command is named, with the nearest one`() {
+        #expect(
+            KraftNode.unknownCommand(in: ["stauts"])?.hasPrefix(
+                "unknown command 'stauts'; did you mean 'status'?") == true)
+        #expect(
+            KraftNode.unknownCommand(in: ["member", "drian", "3"])?.contains("'drain'?") == true)
+        #expect(KraftNode.unknownCommand(in: ["kv", "get", "stauts"]) == nil)
+        #expect(KraftNode.unknownCommand(in: ["help", "run"]) == nil)
+        #expect(!KraftNode.helpMessage().contains("bench"))
     }
 
-    @Test(
-        "has help for what isn't built, which otherwise takes any arguments",
-        arguments: ["bench"])
-    func unbuilt(name: String) throws {
-        #expect(try isUnbuilt([name]))
-        #expect(try isUnbuilt([name, "x", "--url", "y"]))
-        #expect(try !isUnbuilt([name, "--help"]))
-        #expect(try !isUnbuilt([name, "x", "--url", "y", "-h"]))
+    @Test func `flags may be spelt like keys`() {
+        #expect(
+            KraftNode.respelt([
+                "run", "--cluster_id=a_b", "--Lease", "5s", "--redis=", "--config", "id",
+            ])
+                == ["run", "--cluster-id=a_b", "--lease-ms", "5s", "--redis", "", "--config", "id"])
+    }
+
+    @Test func `a list of nodes needs neither scheme nor port`() {
+        #expect(
+            NodeList(argument: "a, HTTPS://b/,[::1]:9,")?.urls == [
+                "http://a:8001", "https://b", "http://[::1]:9",
+            ])
+        for bad in ["ftp://a", "a:x", "a:99999", "http://"] {
+            #expect(NodeList(argument: bad) == nil, "\(bad)")
+        }
+    }
+
+    @Test func `names stay text in tables`() {
+        var table = TextTable("name")
+        table.add("a\u{1B}[2J\r\n\u{202E}é")
+        #expect(table.lines[1] == #"a\u{1b}[2J\r\n\u{202e}é"#)
     }
 
     @Test("takes a negative amount as its own word, or after an equals sign")

@@ -163,7 +163,7 @@ struct DemoViewTests {
         let text =
             #"{"id":"7","step":"streaming","state":"running","percent":50,"#
             + #""bytes_moved":32000000,"bytes_total":64000000,"waits_for":"node 4"}"#
-        let line = PlanProgress.line(try decoder.decode(PlanInfo.self, from: Data(text.utf8)))
+        let line = try decoder.decode(PlanInfo.self, from: Data(text.utf8)).progress
         #expect(line.hasSuffix(" 50 %  32.0 MB of 64.0 MB  streaming: waits for node 4"))
     }
 

@@ -5,7 +5,10 @@ import Testing
 @Suite struct MemorySettingsTests {
     private func read(_ size: String?, _ mode: String? = nil) throws -> MemorySettings {
         let layer = SettingsLayer(flags: [(.maxMemory, size), (.whenFull, mode)])
-        return try MemorySettings(SettingsReader(layers: [layer]))
+        let reader = SettingsReader(layers: [layer])
+        let settings = MemorySettings(reader)
+        try reader.finish()
+        return settings
     }
 
     @Test(arguments: [

@@ -54,7 +54,7 @@ struct NodeRecordTests {
         #expect(NodeRecord(text) == nil)
     }
 
-    @Test("a new folder goes by the flags, and needs them")
+    @Test("a new folder goes by the flags")
     func new() throws {
         let founder = try NodeEntry(
             settings([(.peers, "1=a:1,2=b:2"), (.groups, "3")]), stored: nil)
@@ -66,9 +66,8 @@ struct NodeRecordTests {
         #expect(joiner.record == NodeRecord(origin: .joined, routing: nil))
         #expect(joiner.join == ["b:2", "c:3"])
         #expect(joiner.record.voters(flags: [1: "a:1"]) == [])
-        #expect { try NodeEntry(settings(), stored: nil) } throws: {
-            ($0 as? NodeFailure)?.exit == NodeExit.usage
-        }
+        #expect(
+            try NodeEntry(settings(), stored: nil).record.origin == .founder([1: "127.0.0.1:7001"]))
     }
 
     @Test("a folder that is known wins over the flags")
@@ -82,7 +81,7 @@ struct NodeRecordTests {
         #expect(more.record.voters(flags: more.peers) == [1, 2])
         #expect(try NodeEntry(settings(), stored: founder).peers == founders)
         let told = try NodeEntry(settings([(.join, "c:3")]), stored: founder)
-        #expect(told.join == [] && told.peers == founders)
+        #expect(told.join == [] && told.seeds == ["c:3"] && told.peers == founders)
         // Who joined makes no groups, whatever it is told.
         let joined = NodeRecord(origin: .joined, routing: routing)
         let listed = try NodeEntry(settings([(.peers, "1=a:1,2=b:2")]), stored: joined)

@@ -12,7 +12,7 @@ private func settings(
 ) throws -> NodeSettings {
     var layers = [SettingsLayer(flags: flags), SettingsLayer(environment: environment)]
     if let yaml { layers.append(try SettingsLayer(yaml: yaml, file: "node.yaml")) }
-    return try NodeSettings(layers)
+    return try NodeSettings(layers, environment: environment)
 }
 
 private func complaint(
@@ -113,7 +113,9 @@ struct SettingsTests {
 
     @Test("an unknown key in the file is an error that names it")
     func unknownKey() {
-        #expect(complaint(minimum, yaml: "grups: 3") == "node.yaml: unknown key 'grups'")
+        #expect(
+            complaint(minimum, yaml: "grups: 3")
+                == "node.yaml: unknown key 'grups'; did you mean 'groups'?")
     }
 
     @Test(
@@ -134,10 +136,11 @@ struct SettingsTests {
     @Test(
         "an error names the field and where it came from",
         arguments: [
-            (SettingsField.id, "0"), (.id, "x"), (.id, "4294967296"), (.dataDirectory, ""),
+            (SettingsField.id, "0"), (.id, "x"), (.id, "4294967296"),
             (.listen, "7001"), (.listen, "a:65536"), (.listen, "::1:80"), (.http, "localhost"),
-            (.advertise, "a:0"), (.clusterID, ""), (.groups, "0"), (.groups, "10001"),
-            (.router, "custom"), (.router, "Hash"), (.logLevel, "loud"),
+            (.advertise, "a:0"), (.clusterID, String(repeating: "x", count: 129)), (.groups, "0"),
+            (.groups, "10001"),
+            (.router, "custom"), (.logLevel, "loud"),
             (.snapshotEntries, "0"), (.snapshotBytes, "many"), (.snapshotMilliseconds, "-1"),
             (.snapshotRate, "1"), (.logSegmentBytes, "4096"), (.logBudgetBytes, "0"),
         ])
@@ -152,7 +155,7 @@ struct SettingsTests {
     @Test(
         "peers are refused that can't be right",
         arguments: [
-            ("", "is not id=host:port"), ("1=a:1,", "is not id=host:port"),
+            ("1=http://a:1", "is not id=host:port"),
             ("1=a:1,1=b:2", "node 1 is given twice"), ("1=a:1,2=a:1", "for two nodes"),
             ("2=a:1,3=b:1", "doesn't list this node"), ("0=a:1", "is not id=host:port"),
             ("1=a", "is not id=host:port"), ("1=a:0", "is not id=host:port"),
@@ -164,7 +167,7 @@ struct SettingsTests {
         #expect(found.contains(words))
     }
 
-    @Test("what is missing is named", arguments: [SettingsField.id, .dataDirectory])
+    @Test("a node among peers must say which it is", arguments: [SettingsField.id])
     func missing(field: SettingsField) {
         #expect(
             complaint(minimum.filter { $0.0 != field }).hasPrefix("\(field.rawValue): missing"))
@@ -178,7 +181,7 @@ struct SettingsTests {
         #expect(found.peers == [:])
         #expect(
             complaint(flags + [(.join, "a:1"), (.peers, "1=a:1")]).contains("excludes peers"))
-        for bad in ["", "a", "a:0", "a:1,"] {
+        for bad in [",", "a", "a:0", "a:1,b"] {
             #expect(complaint(flags + [(.join, bad)]).hasPrefix("join (--join): "), "\(bad)")
         }
         for listen in ["127.0.0.1:0", "0.0.0.0:7001", "[::]:7001"] {
@@ -205,13 +208,13 @@ struct SettingsTests {
 
     @Test("leases are off unless asked for, and times have bounds")
     func times() throws {
-        #expect(try settings(minimum).leaseMilliseconds == nil)
-        #expect(try settings(minimum).catchUpMilliseconds == 60_000)
+        #expect(try settings(minimum).timing.lease == 0)
+        #expect(try settings(minimum).timing.catchUp == 60_000)
         let found = try settings(
             minimum + [(.leaseMilliseconds, "500")], environment: ["KRAFT_CATCH_UP_MS": "2000"])
-        #expect(found.leaseMilliseconds == 500)
-        #expect(found.catchUpMilliseconds == 2_000)
-        #expect(try settings(minimum + [(.leaseMilliseconds, "0")]).leaseMilliseconds == nil)
+        #expect(found.timing.lease == 500)
+        #expect(found.timing.catchUp == 2_000)
+        #expect(try settings(minimum + [(.leaseMilliseconds, "0")]).timing.lease == 0)
         #expect(complaint(minimum + [(.leaseMilliseconds, "60001")]).hasPrefix("lease-ms (--"))
         #expect(complaint(minimum + [(.catchUpMilliseconds, "99")]).hasPrefix("catch-up-ms (--"))
     }
@@ -219,14 +222,16 @@ struct SettingsTests {
     @Test("others are told an HTTP address that they can reach, or none")
     func reachableHTTP() throws {
         func address(_ http: String, _ more: [(SettingsField, String?)] = []) throws -> String? {
-            try settings(minimum + [(.http, http)] + more).reachableHTTP()
+            let found = try settings([(.http, http)] + more)
+            return found.reachableHTTP(own: try NodeEntry(found, stored: nil).address)
         }
         #expect(try address("10.0.0.1:8001") == "10.0.0.1:8001")
         #expect(try address("10.0.0.1:0") == nil)
         #expect(try address("0.0.0.0:8001") == "127.0.0.1:8001")
         #expect(try address("0.0.0.0:8001", [(.advertise, "b.example:7")]) == "b.example:8001")
-        #expect(try address("[::]:8001", [(.listen, "0.0.0.0:1")]) == nil)
+        #expect(
+            try address(":8001", [(.listen, ":1"), (.peers, "1=a.example:1")]) == "a.example:8001")
         let found = try settings(minimum + [(.http, "127.0.0.1:0")])
-        #expect(found.reachableHTTP(bound: "127.0.0.1:4242") == "127.0.0.1:4242")
+        #expect(found.reachableHTTP(own: nil, bound: "127.0.0.1:4242") == "127.0.0.1:4242")
     }
 }

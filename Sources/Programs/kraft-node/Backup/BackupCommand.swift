@@ -30,6 +30,20 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        guard to != "-" else { return try await backUp() }
+        try await ProgressLine.showing(
+            { [to] in "\(Words.size(BackupCommand.size(of: to))) written" }, backUp)
+    }
+
+    private static func size(of folder: String) -> UInt64 {
+        ((try? FileManager.default.subpathsOfDirectory(atPath: folder)) ?? []).reduce(0) {
+            $0
+                + ((try? FileManager.default.attributesOfItem(atPath: "\(folder)/\($1)"))?[.size]
+                    as? UInt64 ?? 0)
+        }
+    }
+
+    private func backUp() async throws {
         do {
             let begun = BackupCommand.unixMilliseconds
             let cluster = try await ClusterClient(options, keyspace: keyspace)
@@ -60,7 +74,13 @@ struct BackupCommand: AsyncParsableCommand {
                 for name in names { items.append(try await back(up: name, cluster, into: folder)) }
             }
             try finish(folder, with: items, of: cluster, begun: begun, companions: companions)
-            print("\(items.count) groups\(companions.map { ", \($0)" }.joined()) are in \(to)")
+            options.tell(
+                "\(items.count) groups\(companions.map { ", \($0)" }.joined()) are in \(to)")
+            guard options.json else { return }
+            say(json: [
+                "to": .string(to), "groups": try JSON(encoding: items),
+                "keyspaces": .array(companions.map(JSON.string)),
+            ])
         } catch let error as KraftError {
             complain(error.message)
             throw BackupCommand.exit(error)
@@ -103,7 +123,7 @@ struct BackupCommand: AsyncParsableCommand {
         }
         let items = try await ClusterBackup(parts, timeout: .milliseconds(options.timeout)).run()
             .map { $0.map(BackupManifest.Item.init) }
-        for item in items.joined() { BackupCommand.report(item) }
+        for item in items.joined() { report(item) }
         guard try await Set(companions()).isSubset(of: names) else {
             throw KraftError(
                 .unavailable,
@@ -141,8 +161,8 @@ struct BackupCommand: AsyncParsableCommand {
         "the backup isn't one cut. It holds each group at another moment, and may have a write "
         + "without an earlier one, or half a transaction"
 
-    private static func report(_ item: BackupManifest.Item) {
-        print("\(item.name): up to \(item.index), \(item.bytes) bytes")
+    private func report(_ item: BackupManifest.Item) {
+        options.tell("\(item.name): up to \(item.index), \(item.bytes) bytes")
     }
 
     /// How often to look whether the groups' keys have stopped moving.
@@ -193,7 +213,7 @@ struct BackupCommand: AsyncParsableCommand {
             try folder.finish(draft)
             return BackupManifest.Item(facts)
         }
-        BackupCommand.report(item)
+        report(item)
         return item
     }
 

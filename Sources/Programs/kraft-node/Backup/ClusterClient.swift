@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import KraftBodies
 import KraftHTTPClient
+import KraftLoop
 import KraftMultiRaft
 import KraftServer
 
@@ -21,7 +22,7 @@ struct ClusterClient {
     /// Tries the given nodes one after the other. Throws an exit code if none can be reached.
     init(_ options: ClusterOptions, keyspace: String? = nil) async throws {
         var found: (NodeClient, ClusterInfo)?
-        for url in options.node.urls {
+        for url in try NodeList.given(options.url) {
             var probe = NodeClient(
                 url: url, timeoutMilliseconds: min(options.timeout, ClusterClient.patience),
                 credentials: try options.access.credentials(for: url))
@@ -32,20 +33,35 @@ struct ClusterClient {
             break
         }
         guard let (client, info) = found else { throw NodeExit.unreachable }
-        entry = client
         self.info = info
         sharding = try await client.sharding(of: keyspace)
         // Without a CA or a token, https:// is a proxy in front of plain nodes.
         var credentials = try options.access.credentials(
             for: client.credentials.token == nil ? "" : client.url)
         credentials.clusterID = info.clusterId
-        members = info.members.reduce(into: [:]) { members, member in
+        members = info.members.reduce(into: [:]) { [credentials] members, member in
             members[member.id] = member.http.map {
                 NodeClient(
                     url: "http://\($0)", timeoutMilliseconds: options.timeout,
                     credentials: credentials)
             }
         }
+        entry = await ClusterClient.direct(members[info.localId], to: info) ?? client
+    }
+
+    /// The node's own address, if it answers there. The one that was given may be that of a service, behind which
+    /// each request can reach another node.
+    private static func direct(_ own: NodeClient?, to info: ClusterInfo) async -> NodeClient? {
+        // On this machine, such an address may be that of another cluster.
+        guard let url = own?.url,
+            NetworkAddress(String(url.dropFirst("http://".count)))?.isLoopback == false
+        else { return nil }
+        var probe = own
+        probe?.isQuiet = true
+        probe?.timeoutMilliseconds = 1_000
+        let told = try? await probe?.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
+        let isSame = told?.clusterId == info.clusterId && told?.localId == info.localId
+        return isSame ? own : nil
     }
 
     /// The keyspace that the command is about, unless it is that of the key-value store.
@@ -113,28 +129,10 @@ extension ShardingInfo {
     }
 }
 
-/// HTTP ports of nodes: `host:port,host:port`.
-struct NodeList: ExpressibleByArgument, Equatable {
-    var urls: [String]
-
-    init?(argument: String) {
-        let parts = argument.split(separator: ",", omittingEmptySubsequences: false)
-        urls = []
-        for part in parts {
-            let isURL = part.hasPrefix("http://") || part.hasPrefix("https://")
-            let url = isURL ? String(part) : "http://\(part)"
-            guard !part.isEmpty, URLComponents(string: url)?.host != nil else { return nil }
-            urls.append(url.hasSuffix("/") ? String(url.dropLast()) : url)
-        }
-    }
-}
-
 /// Options of commands that talk to a whole cluster.
 struct ClusterOptions: ParsableArguments {
-    @Option(
-        help: "HTTP ports of nodes: host:port,… The first one that answers is asked for the others."
-    )
-    var node = NodeList(argument: "127.0.0.1:8001")!
+    @Option(name: [.long, .customLong("node")], help: NodeList.help) var url: NodeList?
+    @Flag(help: "Print one JSON object; all else goes to standard error.") var json = false
     @Option(help: "Only this group. May be repeated; all groups if not given.")
     var group: [String] = []
     @Option(help: "How long each group may take, in milliseconds.") var timeout = 600_000
@@ -148,6 +146,9 @@ struct ClusterOptions: ParsableArguments {
             throw ValidationError("group: one is given twice")
         }
     }
+
+    /// Prints a line about the work, where it doesn't spoil the JSON.
+    func tell(_ line: String) { if json { complain(line) } else { say(line) } }
 
     /// The selected groups. Throws if one of the names isn't in `known`.
     func chosen(from known: [String], _ place: String) throws -> [String] {

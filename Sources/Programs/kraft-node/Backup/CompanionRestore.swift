@@ -18,7 +18,7 @@ struct CompanionRestore {
     private var collections: [(spec: CollectionSpec, contents: Contents<VectorShard>)] = []
 
     /// Checks all their files.
-    init(_ path: String) throws(KraftError) {
+    init(_ path: String, tell: (String) -> Void) throws(KraftError) {
         let manifest = try CompanionRestore.manifest(in: BackupFolder(path))
         isAlone = manifest.keyspace == TaskQueues.keyspace
         var unread = Set(manifest.companions ?? [])
@@ -39,7 +39,7 @@ struct CompanionRestore {
             if let gap = contents.gap {
                 throw KraftError(.storage, "the backup doesn't have all of \(name): \(gap)")
             }
-            print(
+            tell(
                 "\(name) is sound: \(items.count) groups, \(items.reduce(0) { $0 + $1.bytes }) bytes"
             )
             return contents

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import KraftBodies
 import KraftMultiRaft
 
 /// Recovers groups that have lost a majority for good. Works on the folder of a stopped node.
@@ -30,6 +31,10 @@ struct RecoverCommand: ParsableCommand {
     var forget = false
     @Flag(help: "Also accept damaged replicas, which may lack entries that they acknowledged.")
     var acceptDamage = false
+    @Flag(help: "Print the replicas as JSON, as they were before; all else goes to standard error.")
+    var json = false
+
+    private func tell(_ line: String) { if json { complain(line) } else { say(line) } }
 
     func validate() throws {
         guard !(inspect && forget), !(inspect && dryRun) else {
@@ -58,8 +63,9 @@ struct RecoverCommand: ParsableCommand {
         do throws(KraftError) {
             if !inspect, !dryRun { try NodeRecordFile(directory: dataDir).migrate() }
             let quorum = try LostQuorum(dataDir)
+            if json { say(json: RecoverText.json(quorum)) }
             if inspect {
-                for line in RecoverText.inspection(quorum) { print(line) }
+                for line in RecoverText.inspection(quorum) where !json { say(line) }
             } else if forget {
                 try forgetGroups(quorum)
             } else {
@@ -89,7 +95,7 @@ struct RecoverCommand: ParsableCommand {
         let names = try names(quorum)
         if !dryRun { try quorum.forget(names) }
         for name in names {
-            print("\(name): \(dryRun ? "would be" : "is") forgotten on node \(quorum.node)")
+            tell("\(name): \(dryRun ? "would be" : "is") forgotten on node \(quorum.node)")
         }
     }
 
@@ -98,7 +104,7 @@ struct RecoverCommand: ParsableCommand {
         for name in all ? quorum.groups.map(\.name) : try names(quorum) {
             let loss = try quorum.loss(of: name, lost: lost, acceptsDamage: acceptDamage)
             losses.append(loss)
-            for line in RecoverText.plan(loss) { print(line) }
+            for line in RecoverText.plan(loss) { tell(line) }
         }
         let possible = losses.filter { $0.obstacle == nil }
         // If groups were named, all of them must be recoverable.
@@ -106,16 +112,16 @@ struct RecoverCommand: ParsableCommand {
             throw KraftError(.conflict, "nothing was changed: see above")
         }
         guard !dryRun else {
-            print("dry run: nothing was changed")
+            tell("dry run: nothing was changed")
             return
         }
         try quorum.recover(possible.map(\.name), lost: lost, acceptsDamage: acceptDamage) {
             recovered in
-            print(
+            tell(
                 "\(recovered.name): recovered; node \(quorum.node) is its only member, it ends with "
                     + "\(recovered.last.index) of term \(recovered.last.term)")
         }
-        print(
+        tell(
             "start node \(quorum.node), then others with --join. With --placement manual, "
                 + "also add them to the groups: kraft-node member add …")
     }
@@ -142,6 +148,21 @@ enum RecoverText {
                 "\(loss.last.index)", "\(loss.known)", "\(loss.term)", state(group))
         }
         return ["node \(quorum.node)"] + table.lines
+    }
+
+    static func json(_ quorum: LostQuorum) -> JSON {
+        let groups: [JSON] = quorum.groups.map { group in
+            let loss = QuorumLoss(of: group, on: quorum.node, lost: [])
+            return [
+                "name": .string(group.name.string),
+                "members": .array(loss.members.map { .node($0.node) }),
+                "last_term": .unsigned(loss.last.term.rawValue),
+                "last_index": .unsigned(loss.last.index.rawValue),
+                "known": .unsigned(loss.known.rawValue), "term": .unsigned(loss.term.rawValue),
+                "state": .string(state(group)),
+            ]
+        }
+        return ["node": .node(quorum.node), "groups": .array(groups)]
     }
 
     private static func state(_ group: LogReport.Group) -> String {

@@ -43,13 +43,22 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        try await ProgressLine.showing(
+            { [dryRun] in dryRun ? "checking the backup" : "checking and restoring the backup" },
+            restore)
+        if options.json { say(json: ["from": .string(from), "restored": .bool(!dryRun)]) }
+    }
+
+    private func restore() async throws {
         do {
-            var others = options.group.isEmpty ? try CompanionRestore(from) : nil
+            var others =
+                options.group.isEmpty ? try CompanionRestore(from, tell: options.tell) : nil
             if let others, others.isAlone {
                 for step in try await others.steps(options, isDryRun: dryRun) where !dryRun {
                     try await step(.opening)
                 }
-                return print(dryRun ? "the queues can be restored" : "the queues are restored")
+                return options.tell(
+                    dryRun ? "the queues can be restored" : "the queues are restored")
             }
             var keys = try read()
             if let jobs = others?.queues {
@@ -100,7 +109,7 @@ struct RestoreCommand: AsyncParsableCommand {
         var isEarly = false
         for item in manifest.groups { isEarly = try RestoreCommand.check(item, folder).isEarly }
         let keys = try BackupKeys(manifest, folder, isEarly: isEarly)
-        print(
+        options.tell(
             "the backup of cluster '\(manifest.clusterID)' is sound: \(manifest.groups.count) "
                 + "groups, \(manifest.groups.reduce(0) { $0 + $1.bytes }) bytes")
         if !keys.contents.isOneCut { complain("warning: \(BackupCommand.notOneCut)") }
@@ -108,10 +117,10 @@ struct RestoreCommand: AsyncParsableCommand {
             complain("warning: the backup doesn't have all keys: \(gap)")
         }
         if case let count = keys.contents.openTransactionCount, count > 0 {
-            print("\(count) transactions were open: those that were committed take effect")
+            options.tell("\(count) transactions were open: those that were committed take effect")
         }
         if keys.haveMoved {
-            print("keys had moved: groups that own others here get theirs without sessions")
+            options.tell("keys had moved: groups that own others here get theirs without sessions")
         }
         return keys
     }
@@ -128,7 +137,7 @@ struct RestoreCommand: AsyncParsableCommand {
                 for (group, load) in loads {
                     let name = group.mark.name.string
                     let nodes = (members[name]?.nodes ?? []).map { "\($0)" }.joined(separator: ",")
-                    print(
+                    options.tell(
                         "\(name): \(load.machine?.keyCount ?? 0) keys to node \(group.leader), "
                             + "then to all of \(nodes)")
                 }
@@ -140,8 +149,10 @@ struct RestoreCommand: AsyncParsableCommand {
             for step in steps { try await step(phase) }
             try await restore.run(upTo: phase)
         }
-        if !steps.isEmpty { print("\(steps.count) keyspaces of queues and collections: restored") }
-        for group in groups { print("\(group.mark.name): restored") }
+        if !steps.isEmpty {
+            options.tell("\(steps.count) keyspaces of queues and collections: restored")
+        }
+        for group in groups { options.tell("\(group.mark.name): restored") }
     }
 
     private func members(

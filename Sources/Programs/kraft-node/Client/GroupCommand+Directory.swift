@@ -23,8 +23,8 @@ extension GroupCommand {
             var body = NewGroupRequest(name: name)
             (body.start, body.end, body.prefix) = (start, end, prefix)
             if !replicas.isEmpty { body.replicas = replicas.map { NodeID($0) } }
-            _ = try await options.client.post("/v1/groups", body)
-            print("\(name) is created")
+            let answer = try await options.client.post("/v1/groups", body)
+            options.show(answer, "\(name) is created")
         }
     }
 
@@ -37,9 +37,9 @@ extension GroupCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            _ = try await options.client.send(
+            let answer = try await options.client.send(
                 .delete, GroupCommand.path(name), query: [("discard", "\(discard)")])
-            print("\(name) is deleted")
+            options.show(answer, "\(name) is deleted")
         }
     }
 
@@ -52,9 +52,9 @@ extension GroupCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            _ = try await options.client.post(
+            let answer = try await options.client.post(
                 GroupCommand.path(name) + "/home", HomeRequest(datacenter: datacenter))
-            print("\(name) is at home in \(datacenter ?? "no datacenter")")
+            options.show(answer, "\(name) is at home in \(datacenter ?? "no datacenter")")
         }
     }
 }

@@ -19,20 +19,29 @@ struct GroupCommand: AsyncParsableCommand {
     static func path(_ name: String) -> String { "/v1/groups/\(PercentCoding.encode(name.utf8))" }
 
     struct List: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Lists the groups of a node.")
+        static let configuration = CommandConfiguration(
+            abstract: "Lists the groups of the cluster.",
+            discussion: "The role is that of the node that was asked: none if it has no replica.")
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            let groups = try await options.client.send(.get, "/v1/groups").json([GroupInfo].self)
+            let client = try options.client
+            // Nodes of format 3 know only their own.
+            let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
+            let isEarly = info.members.first { $0.id == info.localId }?.format ?? 0 < 4
+            let answer = try await client.send(
+                .get, "/v1/groups", query: isEarly ? [] : [("scope", "cluster")])
             var table = TextTable(
-                "group", "role", "leader", "term", "commit", "applied", "digest", "epoch", "owns")
-            for group in groups {
+                "group", "role", "leader", "term", "commit", "applied", "digest", "epoch", "nodes",
+                "owns")
+            for group in try answer.json([GroupInfo].self) {
                 table.add(
                     group.name, group.role, group.leader.map { "\($0)" } ?? "-", "\(group.term)",
                     "\(group.commitIndex)", "\(group.appliedIndex)", group.digest ?? "-",
-                    group.epoch.map { "\($0)" } ?? "-", group.owns ?? "-")
+                    group.epoch.map { "\($0)" } ?? "-",
+                    group.replicas.map { "\($0.node)" }.joined(separator: ","), group.owns ?? "-")
             }
-            for line in table.lines { print(line) }
+            options.show(answer, lines: table.lines)
         }
     }
 
@@ -59,8 +68,8 @@ struct GroupCommand: AsyncParsableCommand {
 
         func run() async throws {
             let path = GroupCommand.path(name) + "/transfer"
-            _ = try await options.client.post(path, TransferRequest(to: NodeID(to)))
-            print("\(name) is led by node \(to)")
+            let answer = try await options.client.post(path, TransferRequest(to: NodeID(to)))
+            options.show(answer, "\(name) is led by node \(to)")
         }
     }
 
@@ -71,8 +80,9 @@ struct GroupCommand: AsyncParsableCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            _ = try await options.client.send(.post, GroupCommand.path(name) + "/step-down")
-            print("\(name)'s leader steps down")
+            let answer = try await options.client.send(
+                .post, GroupCommand.path(name) + "/step-down")
+            options.show(answer, "\(name)'s leader steps down")
         }
     }
 
@@ -87,9 +97,9 @@ struct GroupCommand: AsyncParsableCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            _ = try await options.client.post(
+            let answer = try await options.client.post(
                 GroupCommand.path(name) + "/elect", ElectRequest(node: node.map { NodeID($0) }))
-            print("\(name) elects")
+            options.show(answer, "\(name) elects")
         }
     }
 
@@ -105,7 +115,9 @@ struct GroupCommand: AsyncParsableCommand {
             let taken = try await options.client.send(
                 .post, GroupCommand.path(name) + "/snapshot"
             ).json(SnapshotInfo.self)
-            print("\(name) is in a snapshot up to \(taken.index), \(taken.bytes) bytes")
+            options.show(
+                taken.json,
+                lines: ["\(name) is in a snapshot up to \(taken.index), \(taken.bytes) bytes"])
         }
     }
 }

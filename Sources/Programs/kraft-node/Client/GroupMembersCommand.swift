@@ -24,7 +24,7 @@ struct GroupMembersCommand: AsyncParsableCommand {
         let deadline = ContinuousClock.now + .milliseconds(options.timeout)
         let plan = try await MemberChange(add: add, remove: remove).begin(in: name, client)
         if wait { try await MemberChange.wait(for: plan, client, until: deadline) }
-        print(plan)
+        options.show(PlanReference(plan).json, lines: [plan])
     }
 
     private func show(_ client: NodeClient) async throws {
@@ -35,7 +35,8 @@ struct GroupMembersCommand: AsyncParsableCommand {
                 "\(replica.node)", replica.kind, replica.node == group.leader ? "yes" : "",
                 "\(replica.matchIndex)", replica.state)
         }
-        for line in table.lines { print(line) }
-        if let change = group.change { print("change in progress: \(change)") }
+        options.show(
+            group.json,
+            lines: table.lines + (group.change.map { ["change in progress: \($0)"] } ?? []))
     }
 }

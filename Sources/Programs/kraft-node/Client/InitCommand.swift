@@ -14,7 +14,10 @@ struct InitCommand: AsyncParsableCommand {
     func run() async throws {
         let outcome = try await options.client.send(.post, "/v1/cluster/init").json(
             FoundingInfo.self)
-        print(outcome.founded ? "the cluster is founded" : "the cluster was founded already")
-        if !outcome.ready { print("this node isn't ready yet: 'kraft-node status' says why") }
+        options.show(
+            outcome.json,
+            lines: [outcome.founded ? "the cluster is founded" : "the cluster was founded already"]
+                + (outcome.ready ? [] : ["this node isn't ready yet: 'kraft-node status' says why"])
+        )
     }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import KraftBodies
 import KraftServer
 
 struct KeyCommand: AsyncParsableCommand {
@@ -62,7 +63,18 @@ struct KeyCommand: AsyncParsableCommand {
             var query = [("consistency", consistency)]
             if let maxStaleness { query.append(("max_staleness_ms", "\(maxStaleness)")) }
             let answer = try await options.client.send(.get, key.path(), query: query)
-            output(answer.body)
+            guard options.json else { return output(answer.body) }
+            func number(_ name: String) -> JSON {
+                answer.headers.first(name: name).flatMap { UInt64($0) }.map(JSON.unsigned) ?? .null
+            }
+            let text = String(validating: answer.body, as: UTF8.self)
+            say(json: [
+                "key": .string(key.key),
+                "value": .string(text ?? Data(answer.body).base64EncodedString()),
+                "encoding": text == nil ? "base64" : "text", "version": number("Kraft-Version"),
+                "group": .string(answer.headers.first(name: "Kraft-Group") ?? ""),
+                "index": number("Kraft-Index"),
+            ])
         }
     }
 

@@ -45,8 +45,7 @@ struct MemberChange {
         for plan: String, _ client: NodeClient, until deadline: ContinuousClock.Instant,
         advice: String = "It continues without that node: ask another one."
     ) async throws {
-        var progress = PlanProgress()
-        defer { progress.end() }
+        defer { ProgressLine.end() }
         while true {
             let path = "/v1/plans/\(PercentCoding.encode(plan.utf8))"
             let info: PlanInfo
@@ -60,17 +59,15 @@ struct MemberChange {
             case "done": return
             case "running": break
             default:
-                progress.end()
                 complain("\(plan) \(info.state): \(info.error ?? "no reason given")")
                 throw NodeExit.internalError
             }
             guard ContinuousClock.now < deadline else {
-                progress.end()
                 let reason = info.waitsFor.map { ": waits for \($0)" } ?? ""
                 complain("\(plan) is still running (\(info.step)\(reason))")
                 throw NodeExit.unreachable
             }
-            progress.show(info)
+            ProgressLine.show(info.progress)
             try await Task.sleep(for: .milliseconds(100))
         }
     }

@@ -9,10 +9,10 @@ struct MemberCommand: AsyncParsableCommand {
             'join' and 'leave' are about the cluster: who is talked to. 'add' and 'remove' are about \
             groups: who holds their data. A node that leaves is removed from its groups first.
 
-            'maintenance', 'rebalance' and 'migrate' aren't for clusters with --placement manual.
+            'drain', 'maintenance', 'rebalance' and 'migrate' aren't for clusters with --placement manual.
             """,
         subcommands: [
-            List.self, Add.self, Remove.self, Join.self, Leave.self, Maintenance.self,
+            List.self, Add.self, Remove.self, Join.self, Leave.self, Drain.self, Maintenance.self,
             Rebalance.self, Migrate.self,
         ])
 
@@ -27,10 +27,10 @@ struct MemberCommand: AsyncParsableCommand {
             for member in members {
                 table.add(
                     "\(member.id)", member.addr ?? "-", member.http ?? "-",
-                    member.status + (member.maintenance == true ? ", maintenance" : ""),
+                    member.state,
                     "\(member.leads)", "\(member.replicas)")
             }
-            for line in table.lines { print(line) }
+            options.show(members.json, lines: table.lines)
         }
     }
 
@@ -57,12 +57,14 @@ struct MemberCommand: AsyncParsableCommand {
                 let info = try await client.send(.get, GroupCommand.path(name))
                     .json(GroupInfo.self)
                 guard let change = change(info) else {
-                    print("\(name): nothing to do")
+                    options.show(
+                        ["group": .string(name), "plan": .null], lines: ["\(name): nothing to do"])
                     continue
                 }
                 let plan = try await change.begin(in: name, client)
                 try await MemberChange.wait(for: plan, client, until: deadline)
-                print("\(name): done")
+                options.show(
+                    ["group": .string(name), "plan": .string(plan)], lines: ["\(name): done"])
             }
         }
     }
@@ -109,9 +111,9 @@ struct MemberCommand: AsyncParsableCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            _ = try await options.client.post(
+            let answer = try await options.client.post(
                 "/v1/cluster/join", RosterRequest(NodeID(node), addr: addr))
-            print("node \(node) is a member")
+            options.show(answer, "node \(node) is a member")
         }
     }
 
@@ -138,16 +140,69 @@ struct MemberCommand: AsyncParsableCommand {
         }
 
         private func leave(_ node: UInt32) async throws {
-            let answer = try await options.client.post(
-                "/v1/cluster/leave", RosterRequest(NodeID(node)))
+            let client = try options.client
+            let progress: @Sendable () async -> String = {
+                await MemberCommand.progress(of: node, client)
+            }
+            let answer = try await ProgressLine.showing(progress) {
+                try await client.post("/v1/cluster/leave", RosterRequest(NodeID(node)))
+            }
             let warnings = try answer.json(DepartureInfo.self).warnings ?? []
             if let first = warnings.first {
                 complain(
                     "\(warnings.count) groups have fewer replicas than they should, for want of "
                         + "nodes: \(first)")
             }
-            print("node \(node) has left")
+            options.show(answer, "node \(node) has left")
         }
+    }
+
+    struct Drain: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Moves all replicas away from a node, which then leaves the cluster.",
+            discussion: "The plan's id is printed. Unlike 'leave', it returns at once.")
+        @Argument(help: "The node.") var node: UInt32
+        @Flag(help: "Return when it has left: after ten minutes at most, or --timeout.") var wait =
+            false
+        @OptionGroup var options: ClientOptions
+
+        func run() async throws {
+            var client = try options.client
+            let answer = try await client.post("/v1/cluster/drain", RosterRequest(NodeID(node)))
+            let plan = try answer.json(PlanReference.self).plan
+            for case .string(let warning) in try JSON(parsing: answer.body).items("warnings")
+                .prefix(1)
+            {
+                complain("warning: groups will have fewer replicas than they should: \(warning)")
+            }
+            if wait {
+                // In the end the node that is drained can't tell any more.
+                let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
+                let isOwn = info.localId == node
+                client.isQuiet = isOwn
+                do {
+                    try await MemberChange.wait(for: plan, client, until: options.longDeadline)
+                } catch {
+                    client.isQuiet = false
+                    guard isOwn, try await MemberCommand.member(node, client)?.status == "left"
+                    else { throw error }
+                }
+            }
+            options.show(answer, plan)
+        }
+    }
+
+    private static func member(_ node: UInt32, _ client: NodeClient) async throws -> MemberInfo? {
+        try await client.send(.get, "/v1/cluster/members").json([MemberInfo].self).first {
+            $0.id == node
+        }
+    }
+
+    private static func progress(of node: UInt32, _ client: NodeClient) async -> String {
+        var client = client
+        client.isQuiet = true
+        return
+            "node \(node) has \((try? await member(node, client)).map { "\($0.replicas)" } ?? "some") replicas left"
     }
 
     struct Maintenance: AsyncParsableCommand {
@@ -158,12 +213,37 @@ struct MemberCommand: AsyncParsableCommand {
             discussion: "Its replicas stay, and aren't replaced so soon while it is away.")
         @Argument(help: "The node.") var node: UInt32
         @Argument(help: "on or off.") var state: State
+        @Flag(
+            help: "With on: return when it leads nothing; after ten minutes at most, or --timeout.")
+        var wait = false
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            _ = try await options.client.post(
+            let answer = try await options.client.post(
                 "/v1/cluster/maintenance", MaintenanceRequest(NodeID(node), enabled: state == .on))
-            print("node \(node): maintenance \(state.rawValue)")
+            if wait, state == .on { try await waitForLeaders() }
+            options.show(answer, "node \(node): maintenance \(state.rawValue)")
+        }
+
+        private func waitForLeaders() async throws {
+            let (client, deadline) = (try options.client, options.longDeadline)
+            defer { ProgressLine.end() }
+            while true {
+                let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
+                let count =
+                    (info.members.first { $0.id == node }?.leads ?? 0)
+                    + (info.metaLeader == node ? 1 : 0)
+                guard count > 0 else { return }
+                let words = "node \(node) still leads \(Words.many(count, "group"))"
+                guard deadline > .now,
+                    info.members.contains(where: { $0.id != node && $0.state == "alive" })
+                else {
+                    complain("\(words); it leads what no other node can")
+                    throw NodeExit.unreachable
+                }
+                ProgressLine.show(words)
+                try await Task.sleep(for: .milliseconds(100))
+            }
         }
     }
 

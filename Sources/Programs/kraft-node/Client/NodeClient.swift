@@ -4,7 +4,7 @@ import KraftBodies
 import KraftHTTPClient
 import KraftServer
 
-/// Talks HTTP to one node, for the subcommands.
+/// Talks HTTP to one node, or to the first of several that can answer, for the subcommands.
 struct NodeClient {
     var url: String
     var timeoutMilliseconds: Int
@@ -13,6 +13,9 @@ struct NodeClient {
     var extraMilliseconds = 0
     /// Don't report errors, because the caller retries.
     var isQuiet = false
+    var hasDetailedExits = false
+    /// All nodes that may be asked, if there are several.
+    var others: NodeChoice?
 
     struct Answer {
         var status: Int
@@ -36,69 +39,77 @@ struct NodeClient {
     }
 
     /// Sends one request. Anything but success ends the command with the matching exit code.
+    ///
+    /// The next node is asked only if the request has certainly had no effect.
     func send(
         _ method: HTTPMethod, _ path: String, query: [(String, String)] = [], body: [UInt8]? = nil
     ) async throws -> Answer {
         let parameters = (query + [("timeout_ms", "\(timeoutMilliseconds)")]).map {
             "\($0)=\(PercentCoding.encode($1.utf8))"
         }
-        let request = HTTPClientRequest(
-            method, "\(url)\(path)?\(parameters.joined(separator: "&"))",
-            body: body.map { .bytes($0) } ?? .none, credentials: credentials)
-        let answer: Answer
-        do {
-            // The node answers by its deadline. Allow a little more for the network.
-            let timeout = Duration.milliseconds(timeoutMilliseconds + extraMilliseconds + 2_000)
-            let response = try await HTTPClient.shared.send(request, timeout: timeout)
-            answer = Answer(status: response.status, headers: response.headers, body: response.body)
-        } catch {
-            // A port with TLS closes a plain connection without a word.
-            let mayNeedTLS = credentials.tls == nil && "\(error)".hasSuffix("end of file")
-            let hint = mayNeedTLS ? "; if it has TLS, give --tls-ca" : ""
-            if !isQuiet { complain("\(url) can't be reached: \(error)\(hint)") }
-            throw NodeExit.unreachable
-        }
-        guard (200..<300).contains(answer.status) else {
-            let error = try? answer.json(ErrorInfo.self).error
-            if isQuiet { throw NodeClient.exit(status: answer.status) }
-            complain(error.map { "\($0.code): \($0.message)" } ?? "status \(answer.status)")
-            if answer.status == 401, credentials.token == nil {
-                complain("set KRAFT_TOKEN, or give --token")
+        let nodes = await nodes()
+        var complaints: [String] = []
+        var exit = NodeExit.unreachable
+        for node in nodes {
+            let request = HTTPClientRequest(
+                method, "\(node.url)\(path)?\(parameters.joined(separator: "&"))",
+                body: body.map { .bytes($0) } ?? .none, credentials: node.credentials)
+            do {
+                // The node answers by its deadline. Allow a little more for the network.
+                let timeout = Duration.milliseconds(timeoutMilliseconds + extraMilliseconds + 2_000)
+                let response = try await HTTPClient.shared.send(request, timeout: timeout)
+                let answer = Answer(
+                    status: response.status, headers: response.headers, body: response.body)
+                if (200..<300).contains(answer.status) {
+                    others?.prefer(node.url)
+                    return answer
+                }
+                let error = try? answer.json(ErrorInfo.self).error
+                complaints.append(
+                    (nodes.count > 1 ? "\(node.url): " : "")
+                        + (error.map { "\($0.code): \($0.message)" } ?? "status \(answer.status)"))
+                if answer.status == 401, credentials.token == nil {
+                    complaints.append("set KRAFT_TOKEN, or give --token")
+                }
+                exit = NodeClient.exit(status: answer.status, isDetailed: hasDetailedExits)
+                // A proxy may answer so after the node has carried the request out.
+                if answer.status >= 500, error == nil, method != .get {
+                    complaints.append("the request may or may not have taken effect")
+                    if hasDetailedExits { exit = NodeExit.outcomeUnknown }
+                }
+                guard answer.status == 503, method == .get || error?.code == "unavailable" else {
+                    break
+                }
+            } catch {
+                // A port with TLS closes a plain connection without a word.
+                let mayNeedTLS = node.credentials.tls == nil && "\(error)".hasSuffix("end of file")
+                complaints.append(
+                    "\(node.url) can't be reached: \(error)\(mayNeedTLS ? "; if it has TLS, give --tls-ca" : "")"
+                )
+                guard method != .get, !error.isNeverSent else { continue }
+                complaints.append("the request may or may not have taken effect")
+                if hasDetailedExits { exit = NodeExit.outcomeUnknown }
+                break
             }
-            throw NodeClient.exit(status: answer.status)
         }
-        return answer
+        for complaint in complaints where !isQuiet { complain(complaint) }
+        throw exit
     }
 
-    static func exit(status: Int) -> ExitCode {
+    /// In the order in which they are asked.
+    private func nodes() async -> [NodeChoice.Node] {
+        await others?.ordered() ?? [(url, credentials)]
+    }
+
+    static func exit(status: Int, isDetailed: Bool = false) -> ExitCode {
         switch status {
         case 400: NodeExit.usage
+        case 401 where isDetailed, 403 where isDetailed: NodeExit.notAllowed
+        case 404 where isDetailed: NodeExit.notFound
+        case 409 where isDetailed, 412 where isDetailed: NodeExit.conditionFailed
+        case 504 where isDetailed: NodeExit.outcomeUnknown
         case 429, 503, 504, 507: NodeExit.unreachable
         default: NodeExit.internalError
-        }
-    }
-}
-
-struct ClientOptions: ParsableArguments {
-    @Option(help: "A node's HTTP address.") var url = "http://127.0.0.1:8001"
-    @Option(help: "How long the request may take, in milliseconds.") var timeout = 5_000
-    @OptionGroup var access: CredentialOptions
-
-    var client: NodeClient {
-        get throws {
-            NodeClient(
-                url: url.hasSuffix("/") ? String(url.dropLast()) : url,
-                timeoutMilliseconds: timeout,
-                credentials: try access.credentials(for: url))
-        }
-    }
-
-    func validate() throws {
-        guard url.hasPrefix("http://") || url.hasPrefix("https://") else {
-            throw ValidationError("url: must begin with http:// or https://")
-        }
-        guard (1...600_000).contains(timeout) else {
-            throw ValidationError("timeout: must be from 1 to 600000")
         }
     }
 }

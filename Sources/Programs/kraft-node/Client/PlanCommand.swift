@@ -11,20 +11,25 @@ struct PlanCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Lists the plans that are running, and the last ones that have ended.")
+            abstract:
+                "Lists the plans that are running, then the last ones that have ended; the newest first."
+        )
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
             let plans = try await options.client.send(.get, "/v1/plans").json([PlanInfo].self)
             var table = TextTable(
-                "plan", "kind", "group", "state", "step", "%", "moved", "waits for")
+                "plan", "kind", "group", "state", "begun", "took", "step", "%", "moved", "waits for"
+            )
             for plan in plans {
+                let times = plan.times(now: Date())
                 table.add(
-                    plan.id, plan.kind ?? "-", plan.group ?? "-", plan.state, plan.step,
+                    plan.id, plan.kind ?? "-", plan.group ?? "-", plan.state, times.begun,
+                    times.took, plan.step,
                     plan.percent.map { "\($0)" } ?? "-", plan.moved ?? "-",
                     plan.waitsFor ?? plan.error ?? "-")
             }
-            for line in table.lines { print(line) }
+            options.show(plans.json, lines: table.lines)
         }
     }
 
@@ -36,7 +41,7 @@ struct PlanCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await options.wait(for: id)
-            print("\(id): done")
+            options.show(["plan": .string(id), "state": "done"], lines: ["\(id): done"])
         }
     }
 
@@ -47,9 +52,9 @@ struct PlanCommand: AsyncParsableCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            _ = try await options.client.send(
+            let answer = try await options.client.send(
                 .delete, "/v1/plans/\(PercentCoding.encode(id.utf8))")
-            print("\(id): cancelled")
+            options.show(answer, "\(id): cancelled")
         }
     }
 }
@@ -59,10 +64,10 @@ extension ClientOptions {
     ///
     /// - `isAwaited`: return when it is done.
     func begin(_ path: String, _ body: (any JSONBody)?, isAwaited: Bool) async throws {
-        let plan = try await client.send(.post, path, body: body?.bytes)
-            .json(PlanReference.self).plan
+        let answer = try await client.send(.post, path, body: body?.bytes)
+        let plan = try answer.json(PlanReference.self).plan
         if isAwaited { try await wait(for: plan) }
-        print(plan)
+        show(answer, plan)
     }
 
     fileprivate func wait(for plan: String) async throws {
@@ -77,40 +82,24 @@ extension PlanInfo {
         guard let bytesMoved, let bytesTotal else { return nil }
         return "\(Words.size(bytesMoved)) of \(Words.size(bytesTotal))"
     }
-}
 
-/// Shows on a terminal how far a plan is.
-struct PlanProgress {
-    private let isShown = isatty(STDERR_FILENO) == 1
-    private var isEmpty = true
-
-    static let width = 20
-
-    mutating func show(_ plan: PlanInfo) {
-        guard isShown else { return }
-        isEmpty = false
-        write("\r" + PlanProgress.line(plan) + Terminal.eraseToEndOfLine)
-    }
-
-    mutating func end() {
-        if !isEmpty { write("\r" + Terminal.eraseToEndOfLine) }
-        isEmpty = true
-    }
-
-    static func line(_ plan: PlanInfo) -> String {
-        let bar = plan.percent.map { percent in
+    /// A bar and some words.
+    var progress: String {
+        let width = 20
+        let bar = percent.map { percent in
             let full = width * min(max(percent, 0), 100) / 100
             return String(repeating: "█", count: full) + String(repeating: "░", count: width - full)
                 + " \(percent) %  "
         }
-        var line = bar ?? ""
-        if let moved = plan.moved { line += "\(moved)  " }
-        line += plan.step
-        if let reason = plan.waitsFor { line += ": waits for \(reason)" }
-        return line
+        return (bar ?? "") + (moved.map { "\($0)  " } ?? "") + step
+            + (waitsFor.map { ": waits for \($0)" } ?? "")
     }
 
-    private func write(_ text: String) {
-        try? FileHandle.standardError.write(contentsOf: Data(text.utf8))
+    /// When it began, in UTC, and how long it has taken.
+    func times(now: Date) -> (begun: String, took: String) {
+        guard let begunUnixMs else { return ("-", "-") }
+        let begun = Date(timeIntervalSince1970: Double(begunUnixMs) / 1_000)
+        let end = endedUnixMs.map { Date(timeIntervalSince1970: Double($0) / 1_000) } ?? now
+        return (begun.ISO8601Format(), Words.span(.seconds(max(0, end.timeIntervalSince(begun)))))
     }
 }

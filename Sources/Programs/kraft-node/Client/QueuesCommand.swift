@@ -55,18 +55,17 @@ struct QueuesCommand: AsyncParsableCommand {
             }
             table.add(name, cells[0], cells[1], cells[2], cells[3], cells[4])
         }
-        for line in table.lines { print(line) }
+        for line in table.lines { say(line) }
     }
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Lists the queues' names.")
-        @Flag(help: "Print JSON.") var json = false
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
             let answer = try await options.client.send(.get, "/v1/queues").document
-            guard !json else { return print(answer.text) }
-            for case .string(let name) in answer.items("queues") { print(name) }
+            guard !options.json else { return print(answer.text) }
+            for case .string(let name) in answer.items("queues") { say(name) }
         }
     }
 
@@ -74,11 +73,10 @@ struct QueuesCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Shows how many jobs a queue has.")
         @OptionGroup var target: Target
-        @Flag(help: "Print JSON.") var json = false
 
         func run() async throws {
             let stats = try await target.send(.get, "stats")
-            if json { print(stats.text) } else { table(of: [(target.queue, stats)]) }
+            if target.options.json { print(stats.text) } else { table(of: [(target.queue, stats)]) }
         }
     }
 
@@ -111,7 +109,7 @@ struct QueuesCommand: AsyncParsableCommand {
                 "idempotency_key": idempotencyKey.map(JSON.string) ?? .null,
             ]
             if case .string(let id)? = try await target.send(.post, "enqueue", body)["job_id"] {
-                print(id)
+                target.options.show(["job_id": .string(id)], lines: [id])
             }
         }
     }

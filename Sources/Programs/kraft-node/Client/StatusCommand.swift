@@ -11,20 +11,32 @@ struct StatusCommand: AsyncParsableCommand {
         let client = try options.client
         let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
         let health = try await client.send(.get, "/v1/health").json(HealthInfo.self)
-        print("cluster \(info.clusterId), seen from node \(info.localId): \(health.status)")
-        for reason in health.reasons { print("  \(reason)") }
-        for warning in health.warnings ?? [] { print("warning: \(warning)") }
+        options.show(
+            ["status": .string(health.status), "cluster": info.json, "health": health.json],
+            lines: StatusCommand.lines(info, health))
+        guard options.hasDetailedExits, health.status != "healthy" else { return }
+        throw health.status == "critical" ? NodeExit.critical : NodeExit.degraded
+    }
+
+    static func lines(_ info: ClusterInfo, _ health: HealthInfo) -> [String] {
+        var lines = ["cluster \(info.clusterId), seen from node \(info.localId): \(health.status)"]
+        lines += health.reasons.map { "  \($0)" } + (health.warnings ?? []).map { "warning: \($0)" }
         var table = TextTable("node", "address", "status", "leads", "replicas", "version", "format")
         for member in info.members {
             table.add(
-                "\(member.id)", member.addr ?? "-", member.status, "\(member.leads)",
+                "\(member.id)", member.addr ?? "-", member.state, "\(member.leads)",
                 "\(member.replicas)", member.version ?? "-", member.format.map { "\($0)" } ?? "-")
         }
-        for line in table.lines { print(line) }
-        guard let format = info.format else { return }
+        lines += table.lines
+        guard let format = info.format else { return lines }
         let lagging = (info.lagging ?? []).map { "node \($0)" }.joined(separator: ", ")
-        print(
+        return lines + [
             "format \(format) is in use"
-                + (lagging.isEmpty ? "" : "; not upgraded or not reached: \(lagging)"))
+                + (lagging.isEmpty ? "" : "; not upgraded or not reached: \(lagging)")
+        ]
     }
+}
+
+extension MemberInfo {
+    var state: String { status + (maintenance == true ? ", maintenance" : "") }
 }

@@ -1,3 +1,5 @@
+import KraftMultiRaft
+
 /// Rows in columns as wide as their widest cell. Numbers are right-aligned.
 struct TextTable {
     private var rows: [[String]]
@@ -6,7 +8,7 @@ struct TextTable {
 
     mutating func add(_ cells: String...) {
         precondition(cells.count == rows[0].count, "a row must have the header's columns")
-        rows.append(cells)
+        rows.append(cells.map(\.visible))
     }
 
     var lines: [String] {

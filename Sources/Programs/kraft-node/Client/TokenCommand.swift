@@ -9,12 +9,13 @@ struct TokenCommand: AsyncParsableCommand {
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Makes a token and prints it. Nothing shows it again.")
+            abstract:
+                "Makes a token and prints it. Nothing shows it again. --json has its id and secret too."
+        )
         @Argument(help: "For lists and audit lines.") var name: String
         @Option(help: "read, write or admin.") var role: String
         @Option(help: "Only keys that begin with this. May be repeated.") var prefix: [String] = []
         @Option(help: "After how many milliseconds it expires. (default: never)") var ttlMs: UInt64?
-        @Flag(help: "Print the id and the secret too, as JSON.") var json = false
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
@@ -22,19 +23,17 @@ struct TokenCommand: AsyncParsableCommand {
                 name: name, role: role, prefixes: prefix.isEmpty ? nil : prefix, ttlMs: ttlMs)
             let issued = try await options.client.post("/v1/tokens", request).json(
                 IssuedTokenInfo.self)
-            print(json ? issued.json.text : issued.token)
+            options.show(issued.json, lines: [issued.token])
         }
     }
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Lists the tokens, without their secrets.")
-        @Flag(help: "Print JSON.") var json = false
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
             let tokens = try await options.client.send(.get, "/v1/tokens").json([TokenInfo].self)
-            guard !json else { return print(tokens.json.text) }
             var table = TextTable("id", "name", "role", "prefixes", "expires")
             for token in tokens {
                 let expiry = token.expiresUnixMs.map {
@@ -45,7 +44,7 @@ struct TokenCommand: AsyncParsableCommand {
                     token.prefixes?.map(\.debugDescription).joined(separator: " ") ?? "-",
                     expiry?.ISO8601Format() ?? "-")
             }
-            for line in table.lines { print(line) }
+            options.show(tokens.json, lines: table.lines)
         }
     }
 
@@ -57,9 +56,9 @@ struct TokenCommand: AsyncParsableCommand {
 
         func run() async throws {
             let id = id.prefix { $0 != "." }
-            _ = try await options.client.send(
+            let answer = try await options.client.send(
                 .delete, "/v1/tokens/\(PercentCoding.encode(id.utf8))")
-            print("\(id): revoked")
+            options.show(answer, "\(id): revoked")
         }
     }
 }

@@ -25,9 +25,12 @@ struct VectorCommand: AsyncParsableCommand {
         @OptionGroup var options: ClientOptions
 
         func run() async throws {
-            for item in try await options.client.send(.list, of: "").items("collections") {
-                if case .string(let name)? = item["name"] { print(name) }
+            let list = try await options.client.send(.list, of: "")
+            var names: [String] = []
+            for case .string(let name)? in list.items("collections").map({ $0["name"] }) {
+                names.append(name)
             }
+            options.show(list, lines: names)
         }
     }
 
@@ -100,7 +103,9 @@ struct VectorCommand: AsyncParsableCommand {
                     )
                 }
             }
-            print("\(count) points are in \(target.collection)")
+            target.options.show(
+                ["points": .integer(Int64(count))],
+                lines: ["\(count) points are in \(target.collection)"])
         }
 
         private func fail(_ line: Int, _ words: String) -> any Error {
@@ -158,7 +163,10 @@ struct VectorCommand: AsyncParsableCommand {
         @OptionGroup var target: Target
 
         func run() async throws {
-            print(try await target.send(.drop) == true ? "deleted" : "there is no such collection")
+            let existed = try await target.send(.drop) == true
+            target.options.show(
+                ["existed": .bool(existed)],
+                lines: [existed ? "deleted" : "there is no such collection"])
         }
     }
 }

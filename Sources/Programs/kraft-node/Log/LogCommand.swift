@@ -45,7 +45,7 @@ struct LogCommand: ParsableCommand {
             if target.json {
                 output(try LogJSON(report).encoded())
             } else {
-                for line in LogText(report).inspection { print(line) }
+                for line in LogText(report).inspection { say(line) }
             }
             if !report.isSound { throw NodeExit.storage }
         }
@@ -64,7 +64,7 @@ struct LogCommand: ParsableCommand {
                 json.groups = nil
                 output(try json.encoded())
             } else {
-                for line in LogText(report).verdict { print(line) }
+                for line in LogText(report).verdict { say(line) }
             }
             if !report.isSound { throw NodeExit.storage }
         }

@@ -10,28 +10,47 @@ struct NodeEntry: Equatable {
     var isChanged = false
     var peers: [NodeID: String]
     var join: [String]
+    /// Where a founder asks for the others, if they have moved.
+    var seeds: [String] = []
+    /// Where other nodes reach this one; nil if that isn't known.
+    var address: HostPort?
 
     /// - `stored`: the record in the data folder.
     init(_ settings: NodeSettings, stored: NodeRecord?) throws(NodeFailure) {
-        peers = settings.peers
-        join = settings.join
-        isNew = stored == nil
+        (peers, join, isNew) = (settings.peers, settings.join, stored == nil)
         if let stored {
             record = stored
             // The cluster gets a directory, which later starts must not forget.
             if settings.placement == .automatic { record.isManualByDefault = false }
             isChanged = record != stored
-            guard case .founder(let founders) = stored.origin else { return }
-            if peers.isEmpty { peers = founders }
-            join = []
-            guard !peers.isEmpty else { throw NodeEntry.missing }
-        } else if !peers.isEmpty {
+        } else if join.isEmpty {
+            if peers.isEmpty {
+                peers = [settings.node: (settings.advertise ?? settings.listen).description]
+            }
             record = NodeRecord(origin: .founder(peers), routing: settings.routing)
-        } else if !join.isEmpty {
-            record = NodeRecord(origin: .joined, routing: nil)
         } else {
-            throw NodeEntry.missing
+            record = NodeRecord(origin: .joined, routing: nil)
         }
+        if case .founder(let founders) = record.origin {
+            if peers.isEmpty { peers = founders }
+            (seeds, join) = (join, [])
+            guard !peers.isEmpty else {
+                throw NodeFailure(NodeExit.usage, "peers: " + NodeSettings.missingPeers)
+            }
+        }
+        let listed = peers[settings.node].flatMap { HostPort($0) }
+        let last = settings.known.addresses
+        // A node that listens elsewhere than last time has moved.
+        let hasMoved =
+            settings.isListenGiven && last.listen != settings.listen
+            && (last.listen != nil || !settings.join.isEmpty)
+        let choices = [
+            settings.advertise, settings.peers.isEmpty ? nil : listed,
+            hasMoved ? settings.listen : nil,
+            last.own, listed, settings.listen,
+        ]
+        address = choices.compactMap { $0 }.first(where: \.isDialable)
+        if listed?.port == 0 { peers[settings.node] = nil }
     }
 
     /// What all nodes of the cluster must agree on.
@@ -40,12 +59,5 @@ struct NodeEntry: Equatable {
         return Founding(
             members: record.voters(flags: peers),
             settings: "router \(routing.name), \(routing.groupCount) groups")
-    }
-
-    private static var missing: NodeFailure {
-        NodeFailure(
-            NodeExit.usage,
-            "peers: missing; list all nodes (1=host:port,2=host:port,…) to start a cluster, or "
-                + "use --join to join one")
     }
 }

@@ -1,5 +1,6 @@
 import Foundation
 import KraftKeyValueService
+import KraftLoop
 import KraftMultiRaft
 import KraftQueueService
 import KraftServer
@@ -32,14 +33,14 @@ struct NodeRunner {
 
     init(_ settings: NodeSettings) {
         self.settings = settings
-        LoggingSystem.bootstrap(StreamLogHandler.standardError)
+        LoggingSystem.bootstrap { LineLogHandler(label: $0, format: settings.logFormat) }
         var logger = Logger(label: "kraft-node")
         logger.logLevel = settings.logLevel
         logger[metadataKey: "node"] = "\(settings.node)"
         self.logger = logger
     }
 
-    private var file: NodeRecordFile { NodeRecordFile(directory: settings.dataDirectory) }
+    var file: NodeRecordFile { NodeRecordFile(directory: settings.dataDirectory) }
 
     /// Returns after an orderly shutdown.
     func run() async throws(NodeFailure) {
@@ -48,6 +49,7 @@ struct NodeRunner {
         let signals = ShutdownSignals { post.yield(.asked(signal: $0)) }
         defer { withExtendedLifetime(signals) {} }
         let entry = try enter()
+        let hadFolder = FileManager.default.fileExists(atPath: settings.dataDirectory)
         do throws(KraftError) {
             var configuration = configuration(entry)
             let tokens = try settings.security.apply(to: &configuration)
@@ -55,11 +57,18 @@ struct NodeRunner {
             try await manager.start()
             do throws(KraftError) {
                 if entry.isNew || entry.isChanged { try file.write(entry.record) }
+                KnownFolder.Addresses(listen: settings.listen, own: entry.address).write(
+                    to: settings.dataDirectory)
                 // Only the HTTP port can end that wait.
                 let isOpen = await !manager.awaitsInitialization
                 if isOpen { try await openGroups(manager, entry) }
                 signals.serve()
-                let failure = try await serve(manager, tokens, entry, isOpen: isOpen, events, post)
+                let (failure, isUnknown) = try await serve(
+                    manager, tokens, entry, isOpen: isOpen, events, post)
+                if isUnknown {
+                    try file.clearLeftOvers()
+                    if !hadFolder { Folder(settings.dataDirectory).removeIfEmpty() }
+                }
                 if let failure { throw failure }
             } catch {
                 await manager.shutdown()
@@ -72,40 +81,18 @@ struct NodeRunner {
         }
     }
 
-    private func enter() throws(NodeFailure) -> NodeEntry {
-        let stored: NodeRecord?
-        do throws(KraftError) {
-            try file.migrate { $0.node == settings.node && $0.clusterID == settings.clusterID }
-            stored = try file.read()
-            try file.checkParts(stored, joins: !settings.join.isEmpty)
-        } catch {
-            throw NodeFailure(error)
-        }
-        let entry = try NodeEntry(settings, stored: stored)
-        if case .founder = entry.record.origin, let routing = entry.record.routing,
-            routing != settings.routing, routing != settings.routing.withWholeKeys
-        {
-            logger.warning(
-                "the data folder's router and groups take precedence over the settings",
-                metadata: [
-                    "router": "\(routing.name)", "groups": "\(routing.groupCount)",
-                ])
-        }
-        return entry
-    }
-
     private func configuration(_ entry: NodeEntry) -> KraftConfiguration {
         var configuration = KraftConfiguration(
             node: settings.node, dataDirectory: settings.dataDirectory,
             listen: settings.listen.description, peers: entry.peers)
-        configuration.join = entry.join
+        (configuration.join, configuration.seeds) = (entry.join, entry.seeds)
         configuration.founding = entry.founding
         configuration.awaitsInitialization = settings.foundsOnInit
         configuration.clusterID = settings.clusterID
-        configuration.advertise = settings.advertise?.description
+        configuration.advertise = entry.address?.description
         configuration.logger = logger
         // If the system chooses the port, it is announced once it is known.
-        configuration.info = info(http: settings.reachableHTTP(), entry.record)
+        configuration.info = info(http: settings.reachableHTTP(own: entry.address), entry.record)
         configuration.machines = MachineProvider { [services = NodeRunner.services(nil)] in
             KeyValueService.owns($0, beside: services) ? NodeRunner.makeStore() : nil
         }
@@ -114,10 +101,7 @@ struct NodeRunner {
         let isAutomatic = entry.record.placement(given: settings.placement) == .automatic
         configuration.placement =
             isAutomatic && entry.record.origin != .joined ? .automatic : .asOthers
-        if let lease = settings.leaseMilliseconds {
-            configuration.timing.leaseDuration = .milliseconds(lease)
-        }
-        configuration.timing.catchUpTimeout = .milliseconds(settings.catchUpMilliseconds)
+        settings.timing.apply(to: &configuration.timing)
         settings.storage.apply(to: &configuration)
         settings.memory.apply(to: &configuration)
         if let limit = configuration.maxMemoryBytes {
@@ -144,12 +128,13 @@ struct NodeRunner {
 
     // MARK: Serving
 
-    /// Serves until something ends it, then shuts down. Returns the error if there was one.
+    /// Serves until something ends it, then shuts down. Returns the error if there was one, and whether the
+    /// node was to join a cluster that hasn't let it in.
     private func serve(
         _ manager: KraftMultiRaft, _ tokens: AccessTokens?, _ entry: NodeEntry, isOpen: Bool,
         _ events: AsyncStream<Event>,
         _ post: AsyncStream<Event>.Continuation
-    ) async throws(KraftError) -> KraftError? {
+    ) async throws(KraftError) -> (KraftError?, isUnknown: Bool) {
         let record = entry.record
         let services = NodeRunner.services(tokens)
         let store = KeyValueService(
@@ -194,12 +179,16 @@ struct NodeRunner {
                     if let learned = await learnRouting(manager) { post.yield(learned) }
                 }
             }
-            let failure = await waitForEnd(manager, store, record, events)
+            let failure = await waitForEnd(manager, store, entry, events)
+            Supervisor.tell("STOPPING=1")
+            if failure == nil { await server.leave() }
             serving.cancel()
             await serving.value
+            let status = await manager.status()
+            let isUnknown = status.isJoining && !status.dialFailures.isEmpty
             await manager.shutdown()
             tasks.cancelAll()
-            return failure
+            return (failure, isUnknown)
         }
     }
 
@@ -212,15 +201,15 @@ struct NodeRunner {
     }
 
     private func waitForEnd(
-        _ manager: KraftMultiRaft, _ store: KeyValueService, _ record: NodeRecord,
+        _ manager: KraftMultiRaft, _ store: KeyValueService, _ entry: NodeEntry,
         _ events: AsyncStream<Event>
     ) async -> KraftError? {
-        var record = record
-        var http = settings.reachableHTTP()
+        var record = entry.record
+        var http = settings.reachableHTTP(own: entry.address)
         for await event in events {
             switch event {
             case .listening(let bound, let redis):
-                http = settings.reachableHTTP(bound: bound)
+                http = settings.reachableHTTP(own: entry.address, bound: bound)
                 await tell(manager, http, record)
                 announce(bound, redis, peer: manager.boundAddress ?? settings.listen.description)
             case .learned(let routing, let isManualByDefault):
@@ -287,5 +276,6 @@ struct NodeRunner {
     private func announce(_ http: String, _ redis: String?, peer: String) {
         let redis = redis.map { " redis=\($0)" } ?? ""
         output("ready id=\(settings.node) http=\(http) peer=\(peer)\(redis)\n".utf8)
+        Supervisor.tell("READY=1")
     }
 }

@@ -6,7 +6,7 @@ struct RunCommand: AsyncParsableCommand {
         commandName: "run",
         abstract: "Runs a node.",
         discussion: """
-            A flag takes precedence over the environment (--data-dir is KRAFT_DATA_DIR), which \
+            Without any setting it is a cluster of one. A flag takes precedence over the environment (--data-dir is KRAFT_DATA_DIR), which \
             takes precedence over the file, a YAML mapping with the flags' names as keys.
 
             Prints 'ready id=… http=… peer=…' on standard output when its listeners are open, and \
@@ -29,89 +29,43 @@ struct RunCommand: AsyncParsableCommand {
             either option, or with none.
             """)
 
-    @Option(help: "This node's number, from 1.") var id: String?
-    @Option(help: "The folder for all of the node's data.") var dataDir: String?
-    @Option(help: "Peer port, host:port. Port 0 picks a free one. (default: 127.0.0.1:7001)")
-    var listen: String?
-    @Option(help: "The address that other nodes use for the peer port, if it differs.")
-    var advertise: String?
-    @Option(help: "HTTP port, host:port. Port 0 picks a free one. (default: 127.0.0.1:8001)")
-    var http: String?
-    @Option(help: "Redis port, host:port. Port 0 picks a free one. (default: none)")
-    var redis: String?
-    @Option(help: "The cluster's id. Nodes with another one are refused. (default: kraft)")
-    var clusterId: String?
-    @Option(help: "All nodes, including this one: 1=host:port,2=host:port,…") var peers: String?
-    @Option(help: "Peer ports of a running cluster to join: host:port,host:port,…")
-    var join: String?
-    @Option(
-        help: """
-            When an unused data folder begins a cluster: auto, or on-init, which waits for 'kraft-node \
-            init' and is the one for production. (default: auto)
-            """)
-    var founding: String?
-    @Option(help: "Number of groups. (default: 8)") var groups: String?
-    @Option(
-        help: """
-            hash, consistent-hash, range or prefix; hash-whole-keys and consistent-hash-whole-keys \
-            ignore a {tag} in a key. (default: hash)
-            """)
-    var router: String?
-    @Option(
-        help: "Who places replicas and leaders: manual or automatic. (default: automatic)")
-    var placement: String?
-    @Option(
-        help: "Where the node is. Automatic placement spreads a group's replicas over datacenters.")
-    var datacenter: String?
-    @Option(
-        help: """
-            How long a leader's lease lasts. Under a lease, reads with consistency=lease don't ask \
-            other nodes; 0 is off. (default: 0)
-            """)
-    var leaseMs: String?
-    @Option(help: "How long new members of a group may take to catch up. (default: 60000)")
-    var catchUpMs: String?
-    @Option(help: "A snapshot replaces a group's log after this many entries … (default: 100000)")
-    var snapshotEntries: String?
-    @Option(help: "… or this many bytes of entries … (default: 67108864)")
-    var snapshotBytes: String?
-    @Option(help: "… or this much time if there are new entries; 0 is off. (default: 0)")
-    var snapshotIntervalMs: String?
-    @Option(
-        help: "Snapshot bytes sent per second; four times as many are written. (default: 16777216)"
-    )
-    var snapshotRateBytes: String?
-    @Option(help: "Size of the log's files, at least 8388608. (default: 33554432)")
-    var logSegmentBytes: String?
-    @Option(help: "Above this size, the log frees its oldest files. (default: 536870912)")
-    var logBudgetBytes: String?
-    @Option(
-        help: """
-            How much memory the node may use: a size such as 512MiB, off, or auto for a safe share \
-            of what the system allows. (default: auto)
-            """)
-    var maxMemory: String?
-    @Option(help: "What happens near that limit: refuse writes, or evict keys. (default: refuse)")
-    var whenFull: String?
-    @Option(
-        help:
-            "This node's certificate, in PEM. With key and CA, all ports use TLS. See 'cert create'."
-    )
-    var tlsCert: String?
-    @Option(help: "The certificate's key.") var tlsKey: String?
-    @Option(help: "The CAs that issue the nodes' certificates.") var tlsCa: String?
-    @Option(help: "Ports that take plain connections too: peer,http,redis.") var tlsOptional:
-        String?
-    @Option(help: "A file with the admin token. With it, requests need a token.")
-    var adminTokenFile: String?
-    @Flag(help: "Let requests without a token pass, and count them.") var authOptional = false
-    @Option(help: "Web pages that may use the HTTP port: https://app.example.com,… (default: none)")
-    var allowOrigins: String?
-    @Option(help: "The names that HTTP requests may have as their Host. (default: all)")
-    var allowHosts: String?
+    @Option(help: SettingsField.id.help) var id: String?
+    @Option(help: SettingsField.dataDirectory.help) var dataDir: String?
+    @Option(help: SettingsField.listen.help) var listen: String?
+    @Option(help: SettingsField.advertise.help) var advertise: String?
+    @Option(help: SettingsField.http.help) var http: String?
+    @Option(help: SettingsField.redis.help) var redis: String?
+    @Option(help: SettingsField.clusterID.help) var clusterId: String?
+    @Option(help: SettingsField.peers.help) var peers: String?
+    @Option(help: SettingsField.join.help) var join: String?
+    @Option(help: SettingsField.founding.help) var founding: String?
+    @Option(help: SettingsField.groups.help) var groups: String?
+    @Option(help: SettingsField.router.help) var router: String?
+    @Option(help: SettingsField.placement.help) var placement: String?
+    @Option(help: SettingsField.datacenter.help) var datacenter: String?
+    @Option(help: SettingsField.heartbeatMilliseconds.help) var heartbeatIntervalMs: String?
+    @Option(help: SettingsField.electionMilliseconds.help) var electionTimeoutMs: String?
+    @Option(help: SettingsField.leaseMilliseconds.help) var leaseMs: String?
+    @Option(help: SettingsField.catchUpMilliseconds.help) var catchUpMs: String?
+    @Option(help: SettingsField.snapshotEntries.help) var snapshotEntries: String?
+    @Option(help: SettingsField.snapshotBytes.help) var snapshotBytes: String?
+    @Option(help: SettingsField.snapshotMilliseconds.help) var snapshotIntervalMs: String?
+    @Option(help: SettingsField.snapshotRate.help) var snapshotRateBytes: String?
+    @Option(help: SettingsField.logSegmentBytes.help) var logSegmentBytes: String?
+    @Option(help: SettingsField.logBudgetBytes.help) var logBudgetBytes: String?
+    @Option(help: SettingsField.maxMemory.help) var maxMemory: String?
+    @Option(help: SettingsField.whenFull.help) var whenFull: String?
+    @Option(help: SettingsField.logLevel.help) var logLevel: String?
+    @Option(help: SettingsField.logFormat.help) var logFormat: String?
+    @Option(help: SettingsField.tlsCertificate.help) var tlsCert: String?
+    @Option(help: SettingsField.tlsKey.help) var tlsKey: String?
+    @Option(help: SettingsField.tlsAuthorities.help) var tlsCa: String?
+    @Option(help: SettingsField.tlsOptional.help) var tlsOptional: String?
+    @Option(help: SettingsField.adminTokenFile.help) var adminTokenFile: String?
+    @Option(help: SettingsField.allowOrigins.help) var allowOrigins: String?
+    @Option(help: SettingsField.allowHosts.help) var allowHosts: String?
+    @Flag(help: SettingsField.authOptional.help) var authOptional = false
     @Option(help: "A YAML file with settings.") var config: String?
-    @Option(help: "trace, debug, info, notice, warning, error or critical. (default: info)")
-    var logLevel: String?
     @Flag(help: .hidden) var dieWithStdin = false
 
     func run() async throws {
@@ -120,7 +74,7 @@ struct RunCommand: AsyncParsableCommand {
             let settings = try settings(environment: ProcessInfo.processInfo.environment)
             try await NodeRunner(settings).run()
         } catch let error as SettingsError {
-            complain("\(error)")
+            for line in error.lines { complain(line) }
             throw NodeExit.usage
         } catch let failure as NodeFailure {
             complain(failure.message)
@@ -139,22 +93,30 @@ struct RunCommand: AsyncParsableCommand {
                 (.snapshotBytes, snapshotBytes), (.snapshotMilliseconds, snapshotIntervalMs),
                 (.snapshotRate, snapshotRateBytes), (.logSegmentBytes, logSegmentBytes),
                 (.logBudgetBytes, logBudgetBytes), (.maxMemory, maxMemory), (.whenFull, whenFull),
-                (.logLevel, logLevel), (.tlsCertificate, tlsCert), (.tlsKey, tlsKey),
+                (.heartbeatMilliseconds, heartbeatIntervalMs),
+                (.electionMilliseconds, electionTimeoutMs),
+                (.logLevel, logLevel), (.logFormat, logFormat), (.tlsCertificate, tlsCert),
+                (.tlsKey, tlsKey),
                 (.tlsAuthorities, tlsCa), (.tlsOptional, tlsOptional),
                 (.adminTokenFile, adminTokenFile), (.authOptional, authOptional ? "true" : nil),
                 (.allowOrigins, allowOrigins), (.allowHosts, allowHosts),
             ]),
             SettingsLayer(environment: environment),
         ]
-        if let file = config ?? environment["KRAFT_CONFIG"] {
-            guard let data = FileManager.default.contents(atPath: file) else {
-                throw SettingsError("config: '\(file)' can't be read")
+        for text in [config, environment["KRAFT_CONFIG"]].compactMap({ $0 }) {
+            do throws(SettingsError) {
+                let entry = SettingsLayer.Entry(text: text, origin: "config")
+                guard
+                    let file = try SettingsText(environment: environment).value(
+                        of: entry, isPath: true)
+                else { continue }
+                layers.append(try SettingsLayer(file: file))
+            } catch {
+                // Without the file, other settings would only seem to be wrong.
+                throw SettingsError(text.contains("$") ? "config: \(error)" : "\(error)")
             }
-            guard let yaml = String(validating: data, as: UTF8.self) else {
-                throw SettingsError("config: '\(file)' is not UTF-8")
-            }
-            layers.append(try SettingsLayer(yaml: yaml, file: file))
+            break
         }
-        return try NodeSettings(layers)
+        return try NodeSettings(layers, environment: environment, folder: KnownFolder.read)
     }
 }

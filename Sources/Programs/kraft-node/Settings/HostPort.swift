@@ -16,10 +16,20 @@ struct HostPort: Equatable, CustomStringConvertible {
             // In an IPv6 address without brackets, it isn't clear where the port begins.
             guard !host.contains(":") else { return nil }
         }
-        guard !host.isEmpty, !host.contains(where: \.isWhitespace) else { return nil }
+        guard !host.isEmpty, host.utf8.count <= 240,
+            host.utf8.allSatisfy({ (33...126).contains($0) && !"/,=[]".utf8.contains($0) })
+        else { return nil }
         self.host = String(host)
         self.port = Int(port)
     }
+
+    /// Also reads `:7001`, which stands for all IPv4 addresses.
+    init?(listening text: String) {
+        self.init(text.hasPrefix(":") && !text.hasPrefix("::") ? "0.0.0.0" + text : text)
+    }
+
+    /// Whether other nodes can be told this address.
+    var isDialable: Bool { port > 0 && !isWildcard }
 
     /// Whether it stands for all addresses of the machine. Others can't dial such an address.
     var isWildcard: Bool { host == "0.0.0.0" || host == "::" }

@@ -14,23 +14,21 @@ struct MemorySettings: Equatable {
     var limit: Limit
     var evicts: Bool
 
-    init(_ reader: SettingsReader) throws(SettingsError) {
-        limit = try reader.value(
-            .maxMemory, default: "auto",
+    init(_ reader: SettingsReader) {
+        limit = reader.value(
+            .maxMemory,
             "auto, off, or a size of at least 64MiB (67.2MB), such as 4GiB"
         ) { text in
             if let named = ["auto": Limit.automatic, "off": .none, "0": .none][text.lowercased()] {
                 return named
             }
-            return MemorySettings.size(text).flatMap {
+            return SettingsText.size(text).flatMap {
                 $0 >= KraftConfiguration.memoryMinimumBytes ? .bytes($0) : nil
             }
         }
-        evicts = try reader.value(.whenFull, default: "refuse", "refuse or evict") {
-            ["refuse": false, "evict": true][$0.lowercased()]
-        }
-        guard limit != .none || !evicts else {
-            throw SettingsError("when-full: evict needs a limit, but max-memory is off")
+        evicts = reader.choice(.whenFull, ["refuse": false, "evict": true])
+        if limit == .none, evicts {
+            reader.refuse(.whenFull, "evict needs a limit, but max-memory is off")
         }
     }
 
@@ -45,22 +43,6 @@ struct MemorySettings: Equatable {
             let machine = Int(clamping: ProcessInfo.processInfo.physicalMemory)
             configuration.maxMemoryBytes = MemorySettings.share(ofMachine: machine, read: read)
         }
-    }
-
-    /// A number of bytes, or of a unit. `MB` is 1,000,000 bytes. `MiB` and `Mi` are 1,048,576, and so is `M`, as for
-    /// Docker and systemd.
-    static func size(_ text: String) -> Int? {
-        let digits = text.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
-        let unit = text.dropFirst(digits.count).drop { $0 == " " }.lowercased()
-        var factors: [String: Double] = ["": 1, "b": 1]
-        for (place, letter) in ["k", "m", "g", "t"].enumerated() {
-            for end in ["", "i", "ib"] { factors[letter + end] = pow(1_024, Double(place + 1)) }
-            factors[letter + "b"] = pow(1_000, Double(place + 1))
-        }
-        guard let number = Double(digits), let factor = factors[unit], number * factor < 1e18 else {
-            return nil
-        }
-        return Int(number * factor)
     }
 
     /// The default limit: 80 % of the machine or the cgroup, or half of the process's limits on addresses, which also

@@ -119,6 +119,22 @@ struct NodeRecordFile {
         return record
     }
 
+    /// Whether the folder has only what a start has left that entered no cluster.
+    var isLeftOver: Bool {
+        do throws(KraftError) {
+            return try read()?.routing == nil && LogFolder.isBlank(directory)
+        } catch {
+            return false
+        }
+    }
+
+    /// Removes what such a start has left.
+    func clearLeftOvers() throws(KraftError) {
+        guard try read()?.routing == nil, try LogFolder.exists(in: directory) else { return }
+        try LogFolder.clear(
+            directory, with: [NodeRecordFile.fileName, KnownFolder.Addresses.fileName])
+    }
+
     /// Throws `storage` if the folder has been used, but lacks this file or the log.
     ///
     /// - `joins`: the node can learn the routing from others.

@@ -26,14 +26,16 @@ struct NodeSettings: Equatable {
     var placement: Placement?
     /// Where the node is, so that the replicas of a group can be in different places.
     var datacenter: String?
-    /// Nil means no leases.
-    var leaseMilliseconds: UInt64?
-    /// How long new members of a group may take to catch up.
-    var catchUpMilliseconds: UInt64
+    var timing: TimingSettings
     var storage: StorageSettings
     var memory: MemorySettings
     var security: SecuritySettings
     var logLevel: Logger.Level
+    var logFormat: LineLogHandler.Format
+    let known: KnownFolder
+    let isListenGiven: Bool
+    let isRoutingGiven: Bool
+    private(set) var warnings: [String] = []
 
     /// Who decides which nodes hold and lead the groups.
     enum Placement: String, CaseIterable {
@@ -49,210 +51,157 @@ struct NodeSettings: Equatable {
 
     static let groupLimit = 10_000
     static let nodeLimit = 128
-    static let listenDefault = "127.0.0.1:7001"
-    static let httpDefault = "127.0.0.1:8001"
 
+    /// Throws all that is wrong.
+    ///
     /// - `layers`: in order of precedence, the highest first.
-    init(_ layers: [SettingsLayer]) throws(SettingsError) {
-        let reader = SettingsReader(layers: layers)
-        // Either of the two says how the node enters its cluster. So the highest layer that has one
-        // decides, and the other in a lower layer doesn't count.
-        let entrance = layers.first { $0.entries[.peers] != nil || $0.entries[.join] != nil }
-        if let join = entrance?.entries[.join], entrance?.entries[.peers] != nil {
-            throw SettingsError("join (\(join.origin)): excludes peers; give one of the two")
+    /// - `folder`: looks into a data folder.
+    init(
+        _ layers: [SettingsLayer], environment: [String: String] = [:],
+        folder: (String) -> KnownFolder = { _ in KnownFolder() }
+    ) throws(SettingsError) {
+        let reader = SettingsReader(layers: layers, environment: environment)
+        reader.keepLiteral(.dataDirectory) { folder($0).owner != nil }
+        dataDirectory = reader.value(.dataDirectory, "a folder's path") {
+            $0.hasPrefix("~") ? "./" + $0 : $0
         }
-        let node = try reader.required(.id, "a node's number, from 1") { text in
-            UInt32(text).flatMap { $0 > 0 ? NodeID($0) : nil }
+        var known = reader.isWrong(.dataDirectory) ? KnownFolder() : folder(dataDirectory)
+        if known.isJoining, reader.text(.peers) ?? reader.text(.join) != nil {
+            known = KnownFolder()
         }
-        self.node = node
-        dataDirectory = try reader.required(.dataDirectory, "a folder's path") { text in
-            text.isEmpty ? nil : text
+        reader.keepLiteral(.clusterID) { $0 == known.owner?.clusterID }
+        self.known = known
+        let node = reader.value(.id, "a node's number, from 1") {
+            UInt32($0).flatMap { $0 > 0 ? NodeID($0) : nil }
         }
-        listen = try reader.value(.listen, default: NodeSettings.listenDefault, "host:port") {
-            HostPort($0)
+        self.node = reader.text(.id) == nil ? known.owner?.node ?? node : node
+        let clusterID = reader.value(.clusterID, "1 to 128 bytes") {
+            $0.utf8.count <= 128 ? $0 : nil
         }
-        http = try reader.value(.http, default: NodeSettings.httpDefault, "host:port") {
-            HostPort($0)
-        }
-        redis = try reader.optional(.redis, "host:port") { HostPort($0) }
-        advertise = try reader.optional(.advertise, "host:port with a port from 1") {
+        self.clusterID =
+            reader.text(.clusterID) == nil ? known.owner?.clusterID ?? clusterID : clusterID
+        let port = "host:port, or :port for all addresses"
+        let listen = reader.value(.listen, port, HostPort.init(listening:))
+        isListenGiven = reader.text(.listen) != nil
+        self.listen = isListenGiven ? listen : known.addresses.listen ?? listen
+        http = reader.value(.http, port, HostPort.init(listening:))
+        let hasRedis = !["none", "off", "false"].contains(reader.text(.redis)?.lowercased() ?? "")
+        redis = hasRedis ? reader.optional(.redis, port, HostPort.init(listening:)) : nil
+        advertise = reader.optional(.advertise, "host:port with a port from 1") {
             HostPort($0).flatMap { $0.port > 0 ? $0 : nil }
         }
-        clusterID = try reader.value(.clusterID, default: "kraft", "1 to 128 bytes") { text in
-            (1...128).contains(text.utf8.count) ? text : nil
+        groupCount = reader.number(.groups, 1...NodeSettings.groupLimit)
+        let routing = reader.value(.router, "hash, consistent-hash, range or prefix") {
+            BootstrapRouting(kind: $0.lowercased().replacing("_", with: "-"), groupCount: 1)
         }
-        groupCount = try reader.value(
-            .groups, default: "8", "a number from 1 to \(NodeSettings.groupLimit)"
-        ) { text in
-            Int(text).flatMap { (1...NodeSettings.groupLimit).contains($0) ? $0 : nil }
-        }
-        let routing = try reader.value(
-            .router, default: "hash", "hash, consistent-hash, range or prefix"
-        ) { BootstrapRouting(kind: $0, groupCount: 1) }
         (router, hashing) = (routing.kind, routing.hashing)
-        foundsOnInit = try reader.value(.founding, default: "auto", "auto or on-init") {
-            ["auto": false, "on-init": true][$0]
+        isRoutingGiven = reader.text(.router) != nil || reader.text(.groups) != nil
+        foundsOnInit = reader.choice(.founding, ["auto": false, "on-init": true])
+        placement = reader.optional(.placement, "manual or automatic") {
+            Placement(rawValue: $0.lowercased())
         }
-        placement = try reader.optional(.placement, "manual or automatic") {
-            Placement(rawValue: $0)
-        }
-        datacenter = try reader.optional(.datacenter, "1 to 64 of A-Z a-z 0-9 . _ -") {
+        datacenter = reader.optional(.datacenter, "1 to 64 of A-Z a-z 0-9 . _ -") {
             KraftConfiguration.isDatacenter($0) ? $0 : nil
         }
-        logLevel = try reader.value(
-            .logLevel, default: "info",
-            Logger.Level.allCases.map(\.rawValue).joined(separator: ", ")
-        ) { Logger.Level(rawValue: $0) }
-        let lease: UInt64 = try reader.milliseconds(.leaseMilliseconds, default: "0", 0...60_000)
-        leaseMilliseconds = lease == 0 ? nil : lease
-        catchUpMilliseconds = try reader.milliseconds(
-            .catchUpMilliseconds, default: "60000", 100...86_400_000)
-        (storage, security) = (try StorageSettings(reader), try SecuritySettings(reader))
-        memory = try MemorySettings(reader)
-        peers = try NodeSettings.peers(entrance?.entries[.peers], node: node)
-        join = try NodeSettings.join(entrance?.entries[.join])
-        if !join.isEmpty, advertise == nil, listen.port == 0 || listen.isWildcard {
-            throw SettingsError(
-                "advertise: missing; a node that joins must have an address that others can reach, and "
-                    + "\(listen) doesn't")
+        logLevel = reader.value(
+            .logLevel, Logger.Level.allCases.map(\.rawValue).joined(separator: ", ")
+        ) {
+            ["warn": .warning, "fatal": .critical][$0.lowercased()]
+                ?? Logger.Level(rawValue: $0.lowercased())
+        }
+        logFormat = reader.choice(.logFormat, ["text": .text, "json": .json])
+        (timing, storage) = (TimingSettings(reader), StorageSettings(reader))
+        (security, memory) = (SecuritySettings(reader), MemorySettings(reader))
+        (peers, join) = ([:], [])
+        readEntrance(reader)
+        warnings = reader.warnings
+        try reader.finish()
+    }
+
+    /// Either `peers` or `join` says how the node enters its cluster. So the highest layer that has one
+    /// decides, and the other in a lower layer doesn't count.
+    private mutating func readEntrance(_ reader: SettingsReader) {
+        let (ofPeers, ofJoin) = (reader.place(of: .peers) ?? .max, reader.place(of: .join) ?? .max)
+        if ofPeers < ofJoin {
+            peers = readPeers(reader)
+        } else if ofJoin < ofPeers {
+            join = readJoin(reader)
+        } else if ofJoin < .max {
+            reader.refuse(.join, "excludes peers; give one of the two")
+        }
+        guard known.owner == nil,
+            ![.id, .dataDirectory, .peers, .join, .listen, .advertise].contains(
+                where: reader.isWrong)
+        else { return }
+        let own = advertise ?? peers[node].flatMap { HostPort($0) } ?? listen
+        if peers.isEmpty, join.isEmpty, node != 1 {
+            reader.refuse(.peers, NodeSettings.missingPeers)
+        } else if !join.isEmpty, reader.text(.id) == nil {
+            reader.refuse(.id, "missing; a node that joins needs a number that no other has")
+        } else if own.isWildcard || own.port == 0 && !join.isEmpty {
+            reader.refuse(
+                .advertise,
+                (advertise == nil ? "missing; " : "")
+                    + "other nodes can't dial \(own). Set --advertise HOST:"
+                    + "\(own.port > 0 ? "\(own.port)" : "PORT") to this node's name or address")
         }
     }
 
-    private static func join(_ entry: SettingsLayer.Entry?) throws(SettingsError) -> [String] {
-        guard let entry else { return [] }
-        var seeds: [String] = []
-        for item in entry.text.split(separator: ",", omittingEmptySubsequences: false) {
-            guard let address = HostPort(item.trimmingWhitespace()), address.port > 0 else {
-                throw SettingsError(
-                    "join (\(entry.origin)): '\(item)' is not host:port with a port from 1")
-            }
-            seeds.append(address.description)
-        }
-        guard seeds.count <= nodeLimit else {
-            throw SettingsError("join (\(entry.origin)): over \(nodeLimit) nodes")
-        }
-        return seeds
-    }
+    static let missingPeers =
+        "missing; list all nodes (1=host:port,2=host:port,…) to start a cluster, or use --join to join one"
 
-    /// The address at which others reach this node's HTTP port; nil while it isn't known.
-    func reachableHTTP(bound: String? = nil) -> String? {
-        guard let found = bound.flatMap({ HostPort($0) }) ?? (http.port > 0 ? http : nil) else {
+    private func readJoin(_ reader: SettingsReader) -> [String] {
+        let items = reader.items(.join)
+        if !(1...NodeSettings.nodeLimit).contains(items.count) {
+            reader.refuse(.join, "must have 1 to \(NodeSettings.nodeLimit) nodes")
+        }
+        return items.compactMap { item in
+            if let address = HostPort(item), address.port > 0 { return address.description }
+            reader.refuse(.join, "'\(item)' is not host:port with a port from 1")
             return nil
         }
-        guard found.isWildcard else { return found.description }
-        guard let host = advertise?.host ?? (listen.isWildcard ? nil : listen.host) else {
-            return nil
-        }
-        var reachable = found
-        reachable.host = host
-        return reachable.description
     }
 
-    private static func peers(
-        _ entry: SettingsLayer.Entry?, node: NodeID
-    ) throws(SettingsError) -> [NodeID: String] {
-        guard let entry else { return [:] }
-        func fail(_ words: String) -> SettingsError {
-            SettingsError("peers (\(entry.origin)): \(words)")
-        }
+    private func readPeers(_ reader: SettingsReader) -> [NodeID: String] {
         var peers: [NodeID: String] = [:]
-        for item in entry.text.split(separator: ",", omittingEmptySubsequences: false) {
+        let items = reader.items(.peers)
+        if items.count > NodeSettings.nodeLimit {
+            reader.refuse(.peers, "over \(NodeSettings.nodeLimit) nodes")
+        }
+        for item in items.prefix(NodeSettings.nodeLimit) {
             let parts = item.split(separator: "=", maxSplits: 1)
-            guard parts.count == 2, let number = UInt32(parts[0].trimmingWhitespace()), number > 0,
-                let address = HostPort(parts[1].trimmingWhitespace()), address.port > 0
-            else { throw fail("'\(item)' is not id=host:port with an id and a port from 1") }
-            guard peers[NodeID(number)] == nil else { throw fail("node \(number) is given twice") }
-            guard !peers.values.contains(address.description) else {
-                throw fail("\(address) is given for two nodes")
+            guard parts.count == 2, let number = UInt32(parts[0]), number > 0,
+                let address = HostPort(String(parts[1])), address.port > 0
+            else {
+                reader.refuse(.peers, "'\(item)' is not id=host:port with an id and a port from 1")
+                continue
+            }
+            if peers[NodeID(number)] != nil {
+                reader.refuse(.peers, "node \(number) is given twice")
+            }
+            if peers.values.contains(address.description) {
+                reader.refuse(.peers, "\(address) is given for two nodes")
             }
             peers[NodeID(number)] = address.description
         }
-        guard peers[node] != nil else { throw fail("doesn't list this node, \(node)") }
-        guard peers.count <= nodeLimit else { throw fail("over \(nodeLimit) nodes") }
+        if peers[node] == nil, !reader.isWrong(.peers), !reader.isWrong(.id) {
+            reader.refuse(
+                .peers, "doesn't list this node, \(node); a later node needs --join instead")
+        } else if reader.text(.id) == nil, known.owner == nil, peers.count > 1, !reader.isWrong(.id)
+        {
+            reader.refuse(.id, "missing; say which of the peers this node is")
+        }
         return peers
     }
-}
 
-/// Parses the settings one by one.
-struct SettingsReader {
-    var layers: [SettingsLayer]
-
-    func entry(_ field: SettingsField) -> SettingsLayer.Entry? {
-        SettingsLayer.find(field, in: layers)
-    }
-
-    func optional<Value>(
-        _ field: SettingsField, _ expected: String, _ parse: (String) -> Value?
-    ) throws(SettingsError) -> Value? {
-        guard let entry = entry(field) else { return nil }
-        guard let value = parse(entry.text) else {
-            throw SettingsError(
-                "\(field.rawValue) (\(entry.origin)): '\(entry.text)' is not \(expected)")
+    /// The address at which others reach this node's HTTP port; nil while it isn't known.
+    ///
+    /// - `own`: where they reach its peer port.
+    func reachableHTTP(own: HostPort?, bound: String? = nil) -> String? {
+        guard var found = bound.flatMap({ HostPort($0) }) ?? (http.port > 0 ? http : nil) else {
+            return nil
         }
-        return value
-    }
-
-    func required<Value>(
-        _ field: SettingsField, _ expected: String, _ parse: (String) -> Value?
-    ) throws(SettingsError) -> Value {
-        guard let value = try optional(field, expected, parse) else {
-            throw SettingsError(
-                "\(field.rawValue): missing; give --\(field.rawValue), \(expected)")
-        }
-        return value
-    }
-
-    /// Items with commas between them.
-    func list(
-        _ field: SettingsField, _ expected: String, _ isLegal: (String) -> Bool
-    ) throws(SettingsError) -> [String]? {
-        try optional(field, "a list of \(expected)") { text in
-            let items = text.split(separator: ",").map { $0.trimmingWhitespace() }.filter {
-                !$0.isEmpty
-            }
-            return items.allSatisfy(isLegal) ? items : nil
-        }.flatMap { $0.isEmpty ? nil : $0 }
-    }
-
-    func milliseconds(
-        _ field: SettingsField, default text: String, _ range: ClosedRange<UInt64>
-    ) throws(SettingsError) -> UInt64 {
-        try value(
-            field, default: text,
-            "a number of milliseconds from \(range.lowerBound) to \(range.upperBound)"
-        ) { text in
-            UInt64(text).flatMap { range.contains($0) ? $0 : nil }
-        }
-    }
-
-    func number(
-        _ field: SettingsField, default number: Int, _ range: ClosedRange<Int>
-    ) throws(SettingsError) -> Int {
-        try value(
-            field, default: "\(number)",
-            "a number from \(range.lowerBound) to \(range.upperBound)"
-        ) { text in
-            Int(text).flatMap { range.contains($0) ? $0 : nil }
-        }
-    }
-
-    func value<Value>(
-        _ field: SettingsField, default text: String, _ expected: String,
-        _ parse: (String) -> Value?
-    ) throws(SettingsError) -> Value {
-        if let value = try optional(field, expected, parse) { return value }
-        guard let value = parse(text) else {
-            preconditionFailure("the default of \(field.rawValue) must be valid")
-        }
-        return value
-    }
-}
-
-extension Substring {
-    fileprivate func trimmingWhitespace() -> String {
-        var text = self
-        while text.first?.isWhitespace == true { text.removeFirst() }
-        while text.last?.isWhitespace == true { text.removeLast() }
-        return String(text)
+        if found.isWildcard { found.host = (own ?? listen).host }
+        return found.isWildcard ? nil : found.description
     }
 }

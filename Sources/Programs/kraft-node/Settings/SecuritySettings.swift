@@ -15,31 +15,33 @@ struct SecuritySettings: Equatable {
     private var isAuthOptional: Bool
     let browsers: BrowserPolicy
 
-    init(_ reader: SettingsReader) throws(SettingsError) {
-        paths = SecuritySettings.files.compactMap { reader.entry($0)?.text }
+    init(_ reader: SettingsReader) {
+        paths = SecuritySettings.files.compactMap(reader.text)
         optionalPorts =
-            try reader.list(
-                .tlsOptional, "peer, http and redis", ["peer", "http", "redis"].contains) ?? []
-        if !paths.isEmpty || !optionalPorts.isEmpty,
-            let missing = SecuritySettings.files.first(where: { reader.entry($0) == nil })
-        {
-            throw SettingsError(
-                "\(missing.rawValue): missing; TLS needs --tls-cert, --tls-key and --tls-ca")
+            reader.list(.tlsOptional, "peer, http and redis", ["peer", "http", "redis"].contains)
+            ?? []
+        for file in SecuritySettings.files where !paths.isEmpty || !optionalPorts.isEmpty {
+            guard reader.text(file) == nil, !reader.isWrong(file) else { continue }
+            reader.refuse(file, "missing; TLS needs --tls-cert, --tls-key and --tls-ca")
         }
-        adminTokenFile = reader.entry(.adminTokenFile)?.text
-        isAuthOptional = try reader.value(.authOptional, default: "false", "true or false") {
-            ["true": true, "1": true, "yes": true, "false": false, "0": false, "no": false][
-                $0.lowercased()]
+        adminTokenFile = reader.text(.adminTokenFile)
+        isAuthOptional = reader.value(.authOptional, "true or false") { text in
+            let words = ["true", "1", "yes", "on", "false", "0", "no", "off"]
+            return words.firstIndex(of: text.lowercased()).map { $0 < 4 }
         }
         if isAuthOptional, adminTokenFile == nil {
-            throw SettingsError("admin-token-file: missing; --auth-optional needs it")
+            reader.refuse(.adminTokenFile, "missing; --auth-optional needs it")
         }
-        let origins = try reader.list(
+        // A template that has lost a value must not open a port without a word.
+        for file in SecuritySettings.files + [.adminTokenFile] where reader.isEmpty(file) {
+            reader.warnings.append("\(file.rawValue) is empty, and counts as not set")
+        }
+        let origins = reader.list(
             .allowOrigins, "origins such as https://app.example.com, without a path"
         ) {
             $0 == "*" || $0.contains("://") && $0.count { $0 == "/" } == 2
         }
-        let hosts = try reader.list(.allowHosts, "names without a port") {
+        let hosts = reader.list(.allowHosts, "names without a port") {
             !$0.contains("/") && HostPort($0) == nil && !$0.contains("*")
         }
         browsers = BrowserPolicy(origins: origins ?? [], hosts: hosts)

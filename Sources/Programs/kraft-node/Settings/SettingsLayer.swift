@@ -1,52 +1,10 @@
-/// A setting of `kraft-node run`. The raw value is its name as a flag and in the file.
-enum SettingsField: String, CaseIterable, Sendable {
-    case id
-    case dataDirectory = "data-dir"
-    case listen
-    case advertise
-    case http
-    case redis
-    case clusterID = "cluster-id"
-    case peers
-    case join
-    case founding
-    case groups
-    case router
-    case placement
-    case datacenter
-    case leaseMilliseconds = "lease-ms"
-    case catchUpMilliseconds = "catch-up-ms"
-    case snapshotEntries = "snapshot-entries"
-    case snapshotBytes = "snapshot-bytes"
-    case snapshotMilliseconds = "snapshot-interval-ms"
-    case snapshotRate = "snapshot-rate-bytes"
-    case logSegmentBytes = "log-segment-bytes"
-    case logBudgetBytes = "log-budget-bytes"
-    case maxMemory = "max-memory"
-    case whenFull = "when-full"
-    case logLevel = "log-level"
-    case tlsCertificate = "tls-cert"
-    case tlsKey = "tls-key"
-    case tlsAuthorities = "tls-ca"
-    case tlsOptional = "tls-optional"
-    case adminTokenFile = "admin-token-file"
-    case authOptional = "auth-optional"
-    case allowOrigins = "allow-origins"
-    case allowHosts = "allow-hosts"
-
-    /// Whether it has items, which a file may give as a list.
-    var isList: Bool { [.peers, .join, .tlsOptional, .allowOrigins, .allowHosts].contains(self) }
-
-    /// Its name in the environment: `data-dir` is `KRAFT_DATA_DIR`.
-    var environmentName: String {
-        "KRAFT_" + rawValue.uppercased().replacing("-", with: "_")
-    }
-}
-
-/// An invalid configuration. The message names the field and where it came from.
+/// An invalid configuration. Each line names a field and where it came from.
 struct SettingsError: Error, Equatable, CustomStringConvertible {
-    var description: String
-    init(_ description: String) { self.description = description }
+    var lines: [String]
+    var description: String { lines.joined(separator: "\n") }
+
+    init(_ line: String) { lines = [line] }
+    init(lines: [String]) { self.lines = lines }
 }
 
 /// The settings from one source, not yet parsed.
@@ -55,35 +13,39 @@ struct SettingsLayer: Equatable {
     struct Entry: Equatable {
         var text: String
         var origin: String
+        /// It stood in quotes in a file, so it isn't `null`.
+        var isQuoted = false
+        /// YAML takes it for no value.
+        var isNull = false
     }
 
-    private(set) var entries: [SettingsField: Entry] = [:]
+    var entries: [SettingsField: Entry] = [:]
+    /// What is wrong with the source, beside its values.
+    var problems: [String] = []
+    var warnings: [String] = []
 
-    mutating func set(_ field: SettingsField, _ text: String, origin: String) {
-        entries[field] = Entry(text: text, origin: origin)
-    }
-
-    /// Reads the environment. Unknown names are ignored, because container systems set `KRAFT_…`
+    /// Reads the environment. Unknown names are no error, because container systems set `KRAFT_…`
     /// variables of their own.
     init(environment: [String: String]) {
-        for field in SettingsField.allCases {
-            if let text = environment[field.environmentName] {
-                set(field, text, origin: field.environmentName)
+        let names = SettingsField.allCases.map(\.environmentName)
+        for (name, text) in environment.sorted(by: { $0.key < $1.key })
+        where name.uppercased().hasPrefix("KRAFT_") {
+            if let field = SettingsField(named: String(name.dropFirst(6))) {
+                guard name == field.environmentName || environment[field.environmentName] == nil
+                else { continue }
+                entries[field] = Entry(text: text, origin: name)
+            } else if let near = name.uppercased().nearest(
+                among: names + ["KRAFT_CONFIG"], within: 2),
+                near != name, !["KRAFT_URL", "KRAFT_TOKEN", "KRAFT_PORT"].contains(name)
+            {
+                warnings.append("\(name) is no setting; did you mean \(near)?")
             }
         }
     }
 
     init(flags: [(SettingsField, String?)]) {
         for case (let field, let text?) in flags {
-            set(field, text, origin: "--\(field.rawValue)")
+            entries[field] = Entry(text: text, origin: "--\(field.rawValue)")
         }
-    }
-
-    /// The entry from the first layer that has the field.
-    static func find(_ field: SettingsField, in layers: [SettingsLayer]) -> Entry? {
-        for layer in layers {
-            if let entry = layer.entries[field] { return entry }
-        }
-        return nil
     }
 }

@@ -15,23 +15,15 @@ struct StorageSettings: Equatable {
     /// If the log grows larger, its oldest segments are freed.
     var logBudgetBytes: Int
 
-    init(_ reader: SettingsReader) throws(SettingsError) {
-        let snapshots = EngineConfiguration.Snapshots()
-        let log = EngineConfiguration.LogLimits()
+    init(_ reader: SettingsReader) {
         let most = 1 << 50
-        snapshotEntries = try reader.number(
-            .snapshotEntries, default: snapshots.entryLimit, 1...most)
-        snapshotBytes = try reader.number(
-            .snapshotBytes, default: snapshots.sizeLimitBytes, 1...most)
-        followsState = reader.entry(.snapshotBytes) == nil
-        snapshotMilliseconds = try reader.milliseconds(
-            .snapshotMilliseconds, default: "0", 0...(7 * 86_400_000))
-        snapshotRate = try reader.number(
-            .snapshotRate, default: snapshots.bytesPerSecond, (64 << 10)...most)
-        logSegmentBytes = try reader.number(
-            .logSegmentBytes, default: log.segmentSizeBytes, (8 << 20)...(1 << 30))
-        logBudgetBytes = try reader.number(
-            .logBudgetBytes, default: log.budgetSizeBytes, (32 << 20)...most)
+        snapshotEntries = reader.number(.snapshotEntries, 1...most)
+        snapshotBytes = reader.bytes(.snapshotBytes, 1...most)
+        followsState = reader.text(.snapshotBytes) == nil
+        snapshotMilliseconds = reader.milliseconds(.snapshotMilliseconds, 0...(7 * 86_400_000))
+        snapshotRate = reader.bytes(.snapshotRate, (64 << 10)...most)
+        logSegmentBytes = reader.bytes(.logSegmentBytes, (8 << 20)...(1 << 30))
+        logBudgetBytes = reader.bytes(.logBudgetBytes, (32 << 20)...most)
     }
 
     func apply(to configuration: inout KraftConfiguration) {

@@ -1,0 +1,58 @@
+import ArgumentParser
+import Foundation
+import KraftBodies
+
+/// What all commands have that ask a cluster.
+struct ClientOptions: ParsableArguments {
+    @Option(help: NodeList.help) var url: NodeList?
+    @Option(
+        name: .customLong("timeout"),
+        help: "How long the request may take, in milliseconds. (default: 5000)")
+    var givenTimeout: Int?
+    @Flag(help: "Print JSON.") var json = false
+    @Flag(
+        help:
+            "Tell by the exit code what was refused: see 'kraft-node --help'. Or KRAFT_DETAILED_EXIT_CODES=1."
+    )
+    var detailedExitCodes = false
+    @OptionGroup var access: CredentialOptions
+
+    var timeout: Int { givenTimeout ?? 5_000 }
+
+    /// For work that is known to take long.
+    var longDeadline: ContinuousClock.Instant { .now + .milliseconds(givenTimeout ?? 600_000) }
+
+    var hasDetailedExits: Bool {
+        let word = ProcessInfo.processInfo.environment["KRAFT_DETAILED_EXIT_CODES"] ?? ""
+        return detailedExitCodes || ["1", "true", "yes", "on"].contains(word.lowercased())
+    }
+
+    var client: NodeClient {
+        get throws {
+            let nodes = try NodeList.given(url).map {
+                (url: $0, credentials: try access.credentials(for: $0))
+            }
+            return NodeClient(
+                url: nodes[0].url, timeoutMilliseconds: timeout, credentials: nodes[0].credentials,
+                hasDetailedExits: hasDetailedExits,
+                others: nodes.count > 1 ? NodeChoice(nodes) : nil)
+        }
+    }
+
+    func validate() throws {
+        guard (1...600_000).contains(timeout) else {
+            throw ValidationError("timeout: must be from 1 to 600000")
+        }
+    }
+
+    /// Prints an answer as it is with `--json`, and otherwise these lines.
+    func show(_ answer: NodeClient.Answer, _ lines: String...) { show(answer, lines: lines) }
+
+    func show(_ answer: NodeClient.Answer, lines: [String]) {
+        show(.raw(String(decoding: answer.body, as: UTF8.self)), lines: lines)
+    }
+
+    func show(_ document: JSON, lines: [String]) {
+        if json { say(json: document) } else { lines.forEach(say) }
+    }
+}

@@ -1,0 +1,144 @@
+import ArgumentParser
+
+/// A setting of `kraft-node run`. The raw value is its name as a flag and in the file.
+enum SettingsField: String, CaseIterable, Sendable {
+    case id
+    case dataDirectory = "data-dir"
+    case listen
+    case advertise
+    case http
+    case redis
+    case clusterID = "cluster-id"
+    case peers
+    case join
+    case founding
+    case groups
+    case router
+    case placement
+    case datacenter
+    case heartbeatMilliseconds = "heartbeat-interval-ms"
+    case electionMilliseconds = "election-timeout-ms"
+    case leaseMilliseconds = "lease-ms"
+    case catchUpMilliseconds = "catch-up-ms"
+    case snapshotEntries = "snapshot-entries"
+    case snapshotBytes = "snapshot-bytes"
+    case snapshotMilliseconds = "snapshot-interval-ms"
+    case snapshotRate = "snapshot-rate-bytes"
+    case logSegmentBytes = "log-segment-bytes"
+    case logBudgetBytes = "log-budget-bytes"
+    case maxMemory = "max-memory"
+    case whenFull = "when-full"
+    case logLevel = "log-level"
+    case logFormat = "log-format"
+    case tlsCertificate = "tls-cert"
+    case tlsKey = "tls-key"
+    case tlsAuthorities = "tls-ca"
+    case tlsOptional = "tls-optional"
+    case adminTokenFile = "admin-token-file"
+    case authOptional = "auth-optional"
+    case allowOrigins = "allow-origins"
+    case allowHosts = "allow-hosts"
+
+    /// Ignores case and what separates words, and a unit at the end may be missing: `clusterId`, `catch_up`.
+    init?(named name: String) {
+        let letters = name.lowercased().filter { !"-_ ".contains($0) }
+        let spellings = [letters, letters + "ms", letters + "bytes"]
+        guard
+            let field = SettingsField.allCases.first(where: {
+                spellings.contains($0.rawValue.replacing("-", with: ""))
+            })
+        else { return nil }
+        self = field
+    }
+
+    /// Whether it has items, which a file may give as a list.
+    var isList: Bool { [.peers, .join, .tlsOptional, .allowOrigins, .allowHosts].contains(self) }
+
+    var isPath: Bool {
+        [.dataDirectory, .tlsCertificate, .tlsKey, .tlsAuthorities, .adminTokenFile].contains(self)
+    }
+
+    /// Its name in the environment: `data-dir` is `KRAFT_DATA_DIR`.
+    var environmentName: String {
+        "KRAFT_" + rawValue.uppercased().replacing("-", with: "_")
+    }
+
+    var help: ArgumentHelp {
+        ArgumentHelp(manual.meaning + (manual.standard.map { " (default: \($0))" } ?? ""))
+    }
+
+    /// Its default, and what `--help` and the table in `docs/settings.md` say.
+    var manual: (standard: String?, meaning: String) {
+        switch self {
+        case .id: ("1", "This node's number, from 1. A used folder knows it.")
+        case .dataDirectory: ("kraft-data", "The folder for all of the node's data.")
+        case .listen:
+            (
+                "127.0.0.1:7001",
+                "The peer port: host:port, or :port for all addresses. A used folder knows it."
+            )
+        case .advertise:
+            (nil, "Where other nodes reach the peer port, if neither peers nor listen says so.")
+        case .http: ("127.0.0.1:8001", "The HTTP port, like listen. Port 0 picks a free one.")
+        case .redis: ("none", "The Redis port, like listen.")
+        case .clusterID:
+            (
+                "kraft",
+                "The cluster's id. Nodes with another one are refused. A used folder knows it."
+            )
+        case .peers:
+            (nil, "The cluster's first nodes, including this one: 1=host:port,2=host:port,…")
+        case .join:
+            (nil, "Peer ports of a cluster to join, or to find again: host:port,host:port,…")
+        case .founding:
+            (
+                "auto",
+                "When an unused folder begins a cluster: auto, or on-init, which waits for 'kraft-node init'."
+            )
+        case .groups: ("8", "With how many groups a cluster begins, up to 10000.")
+        case .router:
+            (
+                "hash",
+                "hash, consistent-hash, range or prefix; hash-whole-keys and consistent-hash-whole-keys ignore a {tag} in a key."
+            )
+        case .placement: ("automatic", "Who places replicas and leaders: automatic or manual.")
+        case .datacenter:
+            (nil, "Where the node is. A group's replicas are spread over datacenters.")
+        case .heartbeatMilliseconds:
+            ("100", "How often the node tells each other one that it is alive.")
+        case .electionMilliseconds:
+            ("750", "After this silence a node counts as dead. At least three heartbeat intervals.")
+        case .leaseMilliseconds:
+            (
+                "0",
+                "How long a leader answers reads with consistency=lease without asking others; 0 is off."
+            )
+        case .catchUpMilliseconds:
+            ("60000", "How long new members of a group may take to catch up.")
+        case .snapshotEntries:
+            ("100000", "A snapshot replaces a group's log after this many entries.")
+        case .snapshotBytes: ("67108864", "The same, after this many bytes of entries.")
+        case .snapshotMilliseconds:
+            ("0", "The same, after this time if there are entries; 0 is off.")
+        case .snapshotRate:
+            ("16777216", "Snapshot bytes sent per second; four times as many are written.")
+        case .logSegmentBytes: ("33554432", "The size of the log's files, at least 8MiB.")
+        case .logBudgetBytes: ("536870912", "Above this size, the log frees its oldest files.")
+        case .maxMemory:
+            ("auto", "How much memory the node may use: a size, off, or auto for a safe share.")
+        case .whenFull: ("refuse", "What happens near that limit: refuse writes, or evict keys.")
+        case .logLevel: ("info", "trace, debug, info, notice, warning, error or critical.")
+        case .logFormat: ("text", "text, or json for one object a line.")
+        case .tlsCertificate:
+            (nil, "This node's certificate, in PEM. With key and CA, all ports use TLS.")
+        case .tlsKey: (nil, "The certificate's key.")
+        case .tlsAuthorities: (nil, "The CAs that issue the nodes' certificates.")
+        case .tlsOptional: (nil, "Ports that take plain connections too: peer,http,redis.")
+        case .adminTokenFile: (nil, "A file with the admin token. With it, requests need a token.")
+        case .authOptional: ("false", "Let requests without a token pass, and count them.")
+        case .allowOrigins:
+            (nil, "Other web pages that may use the HTTP port: https://app.example.com,…")
+        case .allowHosts: (nil, "The only names that HTTP requests may have as their Host.")
+        }
+    }
+}

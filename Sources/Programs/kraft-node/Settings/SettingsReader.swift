@@ -1,0 +1,137 @@
+import KraftBase
+
+/// Parses the settings one by one, and collects what is wrong with them. A wrong one reads as if it weren't set.
+final class SettingsReader {
+    private let layers: [SettingsLayer]
+    /// Each setting from the first layer in which it is set, and the place of that layer.
+    private var found: [SettingsField: (entry: SettingsLayer.Entry, place: Int)] = [:]
+    private var problems: [(field: SettingsField?, line: String)]
+    var warnings: [String]
+
+    /// - `layers`: in order of precedence, the highest first.
+    init(layers: [SettingsLayer], environment: [String: String] = [:]) {
+        self.layers = layers
+        problems = layers.flatMap(\.problems).map { (nil, $0) }
+        warnings = layers.flatMap(\.warnings)
+        let texts = SettingsText(environment: environment)
+        for field in SettingsField.allCases {
+            for (place, layer) in layers.enumerated() {
+                guard var entry = layer.entries[field] else { continue }
+                do throws(SettingsError) {
+                    guard let text = try texts.value(of: entry, isPath: field.isPath) else {
+                        continue
+                    }
+                    // Quotes keep the blanks of a cluster's id, so that any cluster can be joined.
+                    let isExact =
+                        field == .clusterID && entry.isQuoted && text == entry.text.trimmed
+                    if !isExact { entry.text = text }
+                    found[field] = (entry, place)
+                } catch {
+                    problems.append((field, "\(field.rawValue) (\(entry.origin)): \(error)"))
+                }
+                break
+            }
+        }
+    }
+
+    func text(_ field: SettingsField) -> String? { found[field]?.entry.text }
+
+    /// The place of the layer that sets the field.
+    func place(of field: SettingsField) -> Int? { found[field]?.place }
+
+    /// Whether the field is named somewhere, but has no value.
+    func isEmpty(_ field: SettingsField) -> Bool {
+        found[field] == nil && layers.contains { $0.entries[field] != nil }
+    }
+
+    func isWrong(_ field: SettingsField) -> Bool { problems.contains { $0.field == field } }
+
+    func refuse(_ field: SettingsField, _ words: String) {
+        let origin = found[field].map { " (\($0.entry.origin))" } ?? ""
+        problems.append((field, "\(field.rawValue)\(origin): \(words)"))
+    }
+
+    /// Throws all that is wrong.
+    func finish() throws(SettingsError) {
+        guard problems.isEmpty else { throw SettingsError(lines: problems.map(\.line.visible)) }
+    }
+
+    /// Takes a setting letter by letter, if a data folder was made with that reading.
+    func keepLiteral(_ field: SettingsField, if isInUse: (String) -> Bool) {
+        guard let place = layers.firstIndex(where: { $0.entries[field] != nil }),
+            let entry = layers[place].entries[field], entry.text != text(field), isInUse(entry.text)
+        else { return }
+        problems.removeAll { $0.field == field }
+        found[field] = (entry, place)
+        warnings.append(
+            "\(field.rawValue) (\(entry.origin)): '\(entry.text)' is taken literally, because the data "
+                + "folder was made with it")
+    }
+
+    // MARK: Values
+
+    func optional<Value>(
+        _ field: SettingsField, _ expected: String, _ parse: (String) -> Value?
+    ) -> Value? {
+        guard let text = text(field) else { return nil }
+        let value = parse(text)
+        if value == nil { refuse(field, "'\(text.prefix(200))' is not \(expected)") }
+        return value
+    }
+
+    func value<Value>(
+        _ field: SettingsField, _ expected: String, _ parse: (String) -> Value?
+    ) -> Value {
+        guard let value = optional(field, expected, parse) ?? field.manual.standard.flatMap(parse)
+        else { preconditionFailure("the default of \(field.rawValue) must be valid") }
+        return value
+    }
+
+    /// One of some words, in any case.
+    func choice<Value>(_ field: SettingsField, _ words: KeyValuePairs<String, Value>) -> Value {
+        value(field, words.map(\.key).joined(separator: " or ")) { text in
+            words.first { $0.key == text.lowercased().replacing("_", with: "-") }?.value
+        }
+    }
+
+    /// Items with commas, semicolons or white space between them.
+    func items(_ field: SettingsField) -> [String] {
+        let text = (text(field) ?? "").replacing(/\s*=\s*/, with: "=")
+        return text.split { ",;".contains($0) || $0.isWhitespace }.map(String.init)
+    }
+
+    func list(_ field: SettingsField, _ expected: String, _ isLegal: (String) -> Bool) -> [String]?
+    {
+        let items = items(field).map { $0.lowercased() }
+        return optional(field, "a list of \(expected)") { _ in
+            items.allSatisfy(isLegal) ? items : nil
+        }
+        .flatMap { $0.isEmpty ? nil : $0 }
+    }
+
+    func milliseconds(_ field: SettingsField, _ range: ClosedRange<Int>) -> UInt64 {
+        UInt64(
+            bounded(
+                field, range, "a time such as 500ms or 5s, in milliseconds",
+                SettingsText.milliseconds))
+    }
+
+    func bytes(_ field: SettingsField, _ range: ClosedRange<Int>) -> Int {
+        bounded(field, range, "a size such as 64MiB, in bytes") {
+            SettingsText.size(field == .snapshotRate ? $0.replacing("/s", with: "") : $0)
+        }
+    }
+
+    func number(_ field: SettingsField, _ range: ClosedRange<Int>) -> Int {
+        bounded(field, range, "a number", SettingsText.whole)
+    }
+
+    private func bounded(
+        _ field: SettingsField, _ range: ClosedRange<Int>, _ what: String, _ parse: (String) -> Int?
+    ) -> Int {
+        let most = range.upperBound < 1 << 40 ? " to \(range.upperBound)" : ""
+        return value(field, "\(what) from \(range.lowerBound)\(most)") { text in
+            parse(text).flatMap { range.contains($0) ? $0 : nil }
+        }
+    }
+}

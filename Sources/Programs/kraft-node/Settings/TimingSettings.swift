@@ -1,0 +1,42 @@
+import KraftMultiRaft
+
+/// The settings of `kraft-node run` that depend on the network, in milliseconds.
+struct TimingSettings: Equatable {
+    var heartbeat: UInt64
+    var election: UInt64
+    /// 0 means no leases.
+    var lease: UInt64
+    var catchUp: UInt64
+
+    init(_ reader: SettingsReader) {
+        heartbeat = reader.milliseconds(.heartbeatMilliseconds, 10...10_000)
+        election = reader.milliseconds(.electionMilliseconds, 100...60_000)
+        lease = reader.milliseconds(.leaseMilliseconds, 0...60_000)
+        catchUp = reader.milliseconds(.catchUpMilliseconds, 100...86_400_000)
+        guard !reader.isWrong(.heartbeatMilliseconds) else { return }
+        if election < 3 * heartbeat, !reader.isWrong(.electionMilliseconds) {
+            reader.refuse(
+                .electionMilliseconds,
+                "\(election) is too short for a heartbeat-interval-ms of \(heartbeat); write at least \(3 * heartbeat)"
+            )
+        }
+        if reader.text(.heartbeatMilliseconds) != nil, (1..<2 * heartbeat).contains(lease) {
+            reader.refuse(
+                .leaseMilliseconds,
+                "\(lease) ends before a heartbeat-interval-ms of \(heartbeat) renews it; write 0 or at least \(2 * heartbeat)"
+            )
+        }
+    }
+
+    func apply(to timing: inout EngineConfiguration.Timing) {
+        (timing.beatInterval, timing.electionTimeout) = (
+            .milliseconds(heartbeat), .milliseconds(election)
+        )
+        (timing.leaseDuration, timing.catchUpTimeout) = (
+            .milliseconds(lease), .milliseconds(catchUp)
+        )
+        // Campaigns and handshakes take round trips too.
+        timing.electionSpread = .milliseconds(election * 2 / 5)
+        timing.handshakeTimeout = max(timing.handshakeTimeout, .milliseconds(election * 2))
+    }
+}
