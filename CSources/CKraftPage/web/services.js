@@ -1,1 +1,222 @@
-// services
+// Plans and migrations, queues, and collections.
+
+/** How many queues or collections are shown at once. Each costs a request at every refresh. */
+const SERVICE_PAGE_SIZE = 10;
+const SERVICE_PAUSE_MS = 5000;
+
+// Plans and migrations
+
+const MIGRATION_PHASES = ["planned", "dual_write", "streaming", "catching_up", "committing",
+  "cleanup"];
+const MEMBER_PHASES = ["staging", "joint", "final"];
+const PLAN_STATUS = { running: "busy", done: "healthy", failed: "critical" };
+
+const plans = new Feed(() => get("v1/plans"), () => {
+  if (!overview.data) return null;
+  return plans.data?.some((plan) => plan.state === "running") ? 2000 : SERVICE_PAUSE_MS;
+});
+
+const migrations = new Feed(() => get("v1/cluster/migrations"), () => {
+  if (!overview.data?.has_directory) return null;
+  return migrations.data?.length > 0 ? 2000 : SERVICE_PAUSE_MS;
+});
+
+const planPager = new Pager(5, () => drawPlans());
+const migrationPager = new Pager(5, () => drawPlans());
+
+function drawPlans() {
+  const [list, moves] = [plans.data ?? [], migrations.data ?? []];
+  const running = list.filter((plan) => plan.state === "running").length;
+  const summary = [running > 0 && `${count(running)} running`,
+    moves.length > 0 && plural(moves.length, "migration")].filter(Boolean).join(" · ");
+  render(byId("plans"),
+    heading("Plans and migrations", summary),
+    plans.problem("Plans") ?? (migrations.error && migrations.problem("Migrations")),
+    moves.length > 0 && h("div", { key: "migrations" },
+      table("Migrations", ["Migration", "Nodes", "Phase", "Progress", numberColumn("Rate"),
+        actionsColumn()], migrationPager.slice(moves).map(migrationRow)),
+      migrationPager.controls(moves.length)),
+    list.length > 0 && h("div", { key: "plans" },
+      table("Plans", ["Plan", "State", "Phase", "Progress", "Time", actionsColumn()],
+        planPager.slice(list).map(planRow)),
+      planPager.controls(list.length)),
+    plans.data && list.length + moves.length === 0 && empty("Nothing is under way."));
+}
+
+function planRow(plan) {
+  const isRunning = plan.state === "running";
+  const note = plan.error ?? (plan.waits_for && `Waits for: ${plan.waits_for}`);
+  return h("tr", { key: plan.id },
+    h("td.wraps", null, h("b", null, capitalized(words(plan.kind))), " ",
+      plan.group != null && groupLink(plan.group), " ", muted(`#${plan.id}`), note && detail(note)),
+    cell(badge(PLAN_STATUS[plan.state], plan.state)),
+    cell(isRunning ? phase(plan.step) : muted(NONE)),
+    cell(isRunning ? progress(plan) : muted(plan.percent == null ? NONE : `${plan.percent} %`)),
+    cell(planTime(plan)),
+    actionsCell(isRunning && cancelPlanButton(plan)));
+}
+
+function planTime({ begun_unix_ms: begun, ended_unix_ms: ended }) {
+  if (ended != null) {
+    return [`${duration(nodeNow() - ended)} ago`,
+      begun != null && muted(` · took ${duration(ended - begun)}`)];
+  }
+  return begun == null ? muted(NONE) : `for ${duration(nodeNow() - begun)}`;
+}
+
+function migrationRow(move) {
+  return h("tr", { key: `${move.id} ${move.group} ${move.to}` },
+    cell(groupLink(move.group), " ", muted(words(move.kind ?? ""))),
+    cell([move.from != null && `from ${move.from}`, move.to != null && `to ${move.to}`]
+      .filter(Boolean).join(" ")),
+    cell(phase(move.phase)), cell(progress(move)),
+    numberCell(move.rate_bytes_s == null ? NONE : `${bytes(move.rate_bytes_s)}/s`),
+    actionsCell(cancelMigrationButton(move)));
+}
+
+function phase(name) {
+  const phases = [MIGRATION_PHASES, MEMBER_PHASES].find((list) => list.includes(name));
+  const reached = phases?.indexOf(name);
+  return [
+    phases && h("span.steps", { role: "img", "aria-label": `${reached + 1} of ${phases.length}` },
+      phases.map((step, index) => h("i", { title: words(step), class: index <= reached && "on" }))),
+    capitalized(words(name ?? NONE)),
+  ];
+}
+
+function progress({ percent, bytes_moved: moved, bytes_total: total }) {
+  if (percent == null) return muted(NONE);
+  return [`${count(percent)} %`, total > 0 && muted(` · ${bytes(moved)} of ${bytes(total)}`),
+    meter(percent / 100)];
+}
+
+// Queues and collections
+
+/** A list of names, with the details of those on one page. */
+class Service {
+  constructor(options) {
+    Object.assign(this, options, { search: "" });
+    this.pager = new Pager(SERVICE_PAGE_SIZE, () => this.reload());
+    this.feed = new Feed(() => this.load(), () => (this.isInUse ? SERVICE_PAUSE_MS : null));
+  }
+
+  /** The first request to a service creates its keyspace, which looking at the page must not. */
+  get isInUse() {
+    return findKeyspace(this.keyspace) != null && this.feed.error?.status !== 404;
+  }
+
+  matches(names) {
+    return names.filter((name) => name.toLowerCase().includes(this.search.toLowerCase()));
+  }
+
+  /** Asks one name after the other, so that the browser has connections left for the verdict. */
+  async load() {
+    const { generation } = this.feed;
+    const names = (await this.loadNames()).sort(byName);
+    const details = new Map();
+    let isAnswering = true;
+    for (const name of this.pager.slice(this.matches(names))) {
+      if (generation !== this.feed.generation) break;
+      try {
+        if (isAnswering) details.set(name, { value: await this.loadOne(name) });
+        else details.set(name, { error: "Not asked, because the node doesn't answer" });
+      } catch (error) {
+        details.set(name, { error: `Can't be read: ${error.message}` });
+        isAnswering = error.status !== 0;
+      }
+    }
+    return { names, details };
+  }
+
+  reload() {
+    this.feed.expire();
+    this.draw();
+  }
+
+  draw() {
+    const section = byId(this.title.toLowerCase());
+    section.hidden = !this.isInUse;
+    const all = this.feed.data?.names ?? [];
+    const names = this.matches(all);
+    const filter = (all.length > SERVICE_PAGE_SIZE || this.search !== "") && h("input", {
+      type: "search", placeholder: "Name", "aria-label": `Filter ${this.title.toLowerCase()}`,
+      oninput: (event) => {
+        this.search = event.target.value;
+        this.reload();
+      },
+    });
+    render(section,
+      heading(this.title, this.feed.data && count(all.length), filter),
+      this.feed.problem(this.title),
+      names.length > 0
+        ? table(this.title, this.columns, this.pager.slice(names).map((name) => this.row(name)))
+        : this.feed.data && empty(all.length > 0 ? "No name matches." : "There are none."),
+      this.pager.controls(names.length));
+  }
+
+  row(name) {
+    const { value, error } = this.feed.data.details.get(name) ?? {};
+    return h("tr", { key: name }, h("td.wraps", null, h("b", null, name)),
+      value ? this.cells(name, value) : h("td.wraps", { colspan: this.columns.length - 1 },
+        error ? badge("degraded", error) : muted("Loading…")));
+  }
+}
+
+const queues = new Service({
+  title: "Queues",
+  keyspace: "kraft-queues",
+  loadNames: async () => (await get("v1/queues")).queues,
+  loadOne: (name) => get(path`v1/queues/${name}/stats`),
+  columns: ["Queue", ...["Ready", "Delayed", "In flight", "Oldest", "Dead letters"]
+    .map(numberColumn), actionsColumn()],
+  cells: (name, stats) => [
+    numberCell(count(stats.ready - stats.delayed)), numberCell(count(stats.delayed)),
+    numberCell(count(stats.inflight)),
+    numberCell(stats.oldest_ms > 0 ? duration(stats.oldest_ms) : NONE),
+    numberCell(stats.dlq > 0 ? badge("degraded", count(stats.dlq)) : "0"),
+    actionsCell(stats.dlq > 0 && redriveButton(name, stats.dlq)),
+  ],
+});
+
+const MOST_SHARD_LINKS = 4;
+
+const collections = new Service({
+  title: "Collections",
+  keyspace: "kraft-vectors",
+  loadNames: async () => (await get("collections")).result.collections.map(({ name }) => name),
+  loadOne: async (name) => (await get(path`collections/${name}`)).result,
+  columns: ["Collection", "Index", "Vectors", numberColumn("Points"), numberColumn("Size"),
+    "Shards"],
+  cells: (name, collection) => {
+    const shards = findKeyspace(collection.keyspace)?.groups ?? [];
+    return [
+      cell(collection.status === "green" ? badge("healthy", "ready") : badge("busy", "building")),
+      h("td.wraps", null, vectorsText(collection.config.params.vectors)),
+      numberCell(count(collection.points_count)),
+      numberCell(bytes(sum(shards, (shard) => shard.bytes))),
+      h("td.wraps", null, shardLinks(collection.keyspace, shards)),
+    ];
+  },
+});
+
+function vectorsText(vectors) {
+  const text = ({ size, distance }) => `${count(size)} dimensions, ${distance}`;
+  if (typeof vectors.size === "number") return text(vectors);
+  return Object.entries(vectors).map(([name, vector]) => `${name}: ${text(vector)}`).join("; ");
+}
+
+function shardLinks(keyspace, shards) {
+  const worstFirst = [...shards].sort((a, b) => severity(b.status) - severity(a.status));
+  const showAll = () => {
+    const select = byId("groups").querySelector("select");
+    select.value = keyspace;
+    filterGroups({ keyspace });
+    select.focus();
+  };
+  return h("div.shards", null,
+    worstFirst.slice(0, MOST_SHARD_LINKS).map((shard) => h("span.badge", { key: shard.name },
+      h("span", { role: "img", "aria-label": shard.status }, icon(shard.status)),
+      groupLink(shard.name))),
+    shards.length > MOST_SHARD_LINKS
+      && button(`All ${count(shards.length)}`, showAll, { class: "link" }));
+}
