@@ -73,7 +73,7 @@ function notify(status, text, warnings) {
 const post = (url, body) => request("POST", url, { body });
 
 function actionButton(text, label, action) {
-  return button(text, () => confirmAction(action), { key: text, "aria-label": label });
+  return button(text, () => confirmAction(action), { "aria-label": label });
 }
 
 function nodeActions({ id, mode }) {

@@ -194,7 +194,7 @@ function findingList(findings, { linksGroups }) {
     h("div", null,
       h("p", null, finding.text, " ",
         finding.since_unix_ms != null && h("span.since", { title: clock(finding.since_unix_ms) },
-          `for ${duration(nodeNow() - finding.since_unix_ms)}`), " ",
+          `Began ${duration(nodeNow() - finding.since_unix_ms)} ago.`), " ",
         linksGroups && finding.group != null && groupLink(finding.group, `Show ${finding.group}`)),
       finding.remedy ? h("p.remedy", null, h("b", null, "What to do: "), finding.remedy) : null))));
 }

@@ -9,6 +9,8 @@ const MOST_MAP_COLUMNS = 64;
 const LEAST_MAP_COLUMNS = 8;
 /** The least pause between two loads of all groups, even if their counts keep changing. */
 const LEAST_GROUPS_PAUSE_MS = 2000;
+/** The width that a keyspace gets for its name, if there is room for all names. */
+const MAP_NAME_PX = 62;
 const NO_KEYSPACE = "no keyspace";
 
 const byName = new Intl.Collator("en", { numeric: true }).compare;
@@ -190,9 +192,12 @@ function mapColumn(groups) {
 }
 
 function groupMap(groups) {
-  const room = Math.floor((byId("groups").clientWidth - MAP_LABELS_PX) / MAP_COLUMN_PX);
+  const widthPx = byId("groups").clientWidth - MAP_LABELS_PX;
+  const namesPx = runsOf(groups, (group) => group.keyspace).length * MAP_NAME_PX;
+  const hasRoomForNames = namesPx < widthPx / 2;
+  const room = Math.floor((widthPx - (hasRoomForNames ? namesPx : 0)) / MAP_COLUMN_PX);
   const columns = mapColumns(groups, Math.max(LEAST_MAP_COLUMNS, Math.min(MOST_MAP_COLUMNS, room)));
-  const nodes = overview.data.nodes.filter((node) => node.state !== "left");
+  const nodes = overview.data.nodes.filter((node) => !hasLeft(node));
   const most = (value) => Math.max(...columns.map(value));
   const scale = {
     bytes: most((column) => column.bytes), writes: most((column) => column.writes),
@@ -203,6 +208,7 @@ function groupMap(groups) {
   return h("div.map", { key: "map" },
     h("div.matrix", {
       role: "toolbar", "aria-label": "Map of groups over nodes", onkeydown: moveInMap,
+      css: { "--name": `${hasRoomForNames ? MAP_NAME_PX : 0}px` },
     },
     h("div.labels", { "aria-hidden": "true" }, h("span"), h("span", null, "Status"),
       nodes.map((node) => h("span", null, `Node ${node.id}`,
@@ -210,10 +216,12 @@ function groupMap(groups) {
       h("span.tall", null, "Size"), h("span.tall", null, "Writes")),
     runsOf(columns, (column) => column.keyspace).map((band) => h("div.band",
       { css: { "--columns": band.length } },
-      h("span.name", { title: band[0].keyspace }, band[0].keyspace),
+      h("span.name", { title: band[0].keyspace }, shortName(band[0].keyspace)),
       h("div.columns", null, band.map((column) => columnButton(column, index++, nodes, scale)))))),
     mapLegend(groups, scale));
 }
+
+const shortName = (name) => (name === NO_KEYSPACE ? "others" : name.replace(/^kraft-/, ""));
 
 function columnButton(column, index, nodes, scale) {
   const { groups } = column;
