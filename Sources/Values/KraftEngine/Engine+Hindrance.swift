@@ -21,6 +21,9 @@ extension Engine {
         "beside a sound majority, wait for that, or let it leave and join with an empty folder; "
         + "otherwise see 'kraft-node recover'"
 
+    /// Which voters a group lacks for a majority; nil if it has one.
+    package func wantOfVoters(in slot: GroupSlot) -> String? { wantOfVoters(slot.rawValue) }
+
     private func wantOfVoters(_ place: Int) -> String? {
         let membership = groups[place].raft.membership
         let missing = groups[place].missingOn

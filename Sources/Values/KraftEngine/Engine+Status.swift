@@ -109,7 +109,33 @@ extension Engine {
                 queuedBytes: peer.link.queuedBytes, hasLeft: member.hasLeft,
                 groupsLed: peer.report.groupsLed, groups: peer.report.groups,
                 info: peer.report.info, stranger: isRefused ? peer.report.stranger : nil,
-                newestFormat: peer.report.newestFormat, memory: peer.report.memory)
+                newestFormat: peer.report.newestFormat, memory: peer.report.memory,
+                clockOffsetMilliseconds: peer.report.wallClock.flatMap { theirs in
+                    clock.wall.map {
+                        Int64(clamping: theirs.time(at: now).milliseconds)
+                            - Int64(clamping: $0.time(at: now).milliseconds)
+                    }
+                })
+        }
+    }
+
+    /// Calls `visit` for each voter that lacks entries of a group that is led here, and with `.none` for each group
+    /// without a leader. Allocates nothing.
+    package func forEachWait(
+        _ visit: (GroupID, NodeID, _ match: LogIndex, _ last: LogIndex) -> Void
+    ) {
+        for slot in groups.indices where groups.isLive(slot) {
+            if groups[slot].raft.leader.isNone { visit(groups[slot].id, .none, .zero, .zero) }
+            guard groups[slot].raft.isLeader else { continue }
+            let last = groups[slot].raft.log.lastIndex
+            for position in groups[slot].raft.membership.members.indices {
+                let match = matchIndex(groups[slot].raft, position)
+                guard match < last, groups[slot].raft.membership.kind(of: position) != .learner
+                else { continue }
+                visit(
+                    groups[slot].id, groups[slot].raft.membership.members[position].node, match,
+                    last)
+            }
         }
     }
 

@@ -169,6 +169,8 @@ public struct PeerStatus: Sendable {
     /// started.
     public var newestFormat: FormatVersion? = nil
     package var memory = MemoryLevel()
+    /// How far its wall clock is ahead of this node's; nil if that isn't known.
+    public var clockOffsetMilliseconds: Int64? = nil
 }
 
 /// A node that claims to be another one.
@@ -213,5 +215,8 @@ public struct NodeMetrics: Sendable {
     public var snapshotsInstalled: UInt64 = 0
     public var snapshotBytesSent: UInt64 = 0
     public var snapshotBytesReceived: UInt64 = 0
+    /// Requests that were sent on to another node, and those of them that it didn't serve or answer.
+    public var requestsForwarded: UInt64 = 0
+    public var forwardErrors: UInt64 = 0
     public init() {}
 }

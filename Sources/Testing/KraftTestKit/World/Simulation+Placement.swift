@@ -29,6 +29,15 @@ extension Simulation {
         nodes[position(of: node)].box?.engine.format
     }
 
+    /// Nil if the node can't answer now.
+    package func inspect<Value>(_ id: NodeID, _ body: (borrowing Engine, Instant) -> Value)
+        -> Value?
+    {
+        let node = nodes[position(of: id)]
+        guard let box = node.box, !node.isPaused else { return nil }
+        return body(box.engine, instant(node))
+    }
+
     /// `own`, and the group continues at a later epoch.
     package func own(
         _ part: KeyPart, by group: String, at epoch: Epoch, atLeast least: Epoch, on node: NodeID,

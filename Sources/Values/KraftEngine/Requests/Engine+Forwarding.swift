@@ -9,6 +9,7 @@ extension Engine {
         _ proposal: ParkedProposal, of slot: Int, to place: Int, now: Instant
     ) {
         rare.proposalsForwarded += 1
+        counters.requestsForwarded += 1
         let request = peers[place].forwarded.add(
             ForwardedRequest(slot: slot, serial: groups[slot].serial, proposal: proposal))
         let header = NodeMessage.ForwardedProposal(
@@ -118,7 +119,7 @@ extension Engine {
                 request,
                 .done(index: outcome.index, replyStart: start, replyCount: reply.count))
         case NodeMessage.ForwardedOutcome.forgotten: settle(request, .forgotten)
-        case NodeMessage.ForwardedOutcome.unknown: settle(request, .unknown)
+        case NodeMessage.ForwardedOutcome.unknown: giveUp([request])
         default:
             let refusal = Completion.Refusal(rawValue: outcome.code) ?? .unavailable
             let isAlive =
@@ -127,6 +128,9 @@ extension Engine {
             // The old leader may have been removed from the group in the meantime.
             let mayMove =
                 refusal == .unavailable || refusal == .groupStopped || refusal == .groupNotFound
+            if mayMove || refusal == .overloaded || refusal == .nodeStopped {
+                counters.forwardErrors += 1
+            }
             if mayMove, isAlive, now < request.proposal.deadline {
                 // The proposal took no effect there, so it can be retried at the real leader.
                 parkAgain(request, now: now)
@@ -180,6 +184,7 @@ extension Engine {
 
     /// Nobody is waiting for the answers any more. The proposals may or may not take effect.
     private mutating func giveUp(_ requests: [ForwardedRequest]) {
+        counters.forwardErrors += UInt64(requests.count)
         for request in requests { settle(request, .unknown) }
     }
 

@@ -1,0 +1,209 @@
+import KraftRouting
+import RaftCore
+
+/// What follows from the nodes' reports. A pure function of them, of the directory's table and of the time.
+package struct Diagnosis: Sendable {
+    typealias Finding = Explanation.Finding
+
+    private static let findingLimit = 20
+    /// Beats carry the time with their delay, so less says little.
+    private static let clockLimitMilliseconds: Int64 = 2_000
+
+    /// By name. Without Kraft's own.
+    package private(set) var groups: [GroupDiagnosis] = []
+    private var internalGroups: [GroupDiagnosis] = []
+    private var nodeFindings: [Finding] = []
+    private let members: [NodeID]
+    private let unixMilliseconds: UInt64
+
+    /// - `conditions`: of the nodes that have answered, the one that asks first. A node may leave out a sound replica whose
+    ///   leader it hears.
+    /// - `listed`: the groups that should exist, and how many replicas each should have.
+    package init(
+        _ conditions: [NodeCondition], listed: [(name: GroupName, copies: Int)],
+        unixMilliseconds: UInt64
+    ) {
+        self.unixMilliseconds = unixMilliseconds
+        let peers = conditions.flatMap(\.peers)
+        let (answered, left) = (conditions.map(\.node), peers.filter(\.hasLeft).map(\.node))
+        members = Set(answered + peers.map(\.node)).subtracting(left).sorted()  // ordered: sorted
+        let down = members.filter { node in
+            !answered.contains(node) && !peers.contains { $0.node == node && $0.isAlive }
+        }
+        for condition in conditions
+        where condition.node == answered[0] || !left.contains(condition.node) {
+            nodeFindings += condition.troubles.map {
+                finding(
+                    .init(rawValue: $0.code), "node \(condition.node) \($0.text)", [condition.node],
+                    age: $0.age)
+            }
+        }
+        findAbsent(conditions, down: down)
+        findClocks(conditions)
+        var views: [String: [GroupDiagnosis.View]] = [:]  // ordered: sorted below
+        for condition in conditions {
+            for group in condition.groups {
+                views[group.name, default: []].append((condition.node, group))
+            }
+        }
+        // ordered: looked up only
+        let copies = Dictionary(listed.map { ($0.name.string, $0.copies) }) { first, _ in first }
+        for (name, count) in listed where down.count >= count && views[name.string] == nil {
+            views[name.string] = []
+        }
+        let cluster = GroupDiagnosis.Cluster(
+            answered: answered, down: down,
+            silence: { node in peers.filter { $0.node == node }.compactMap(\.silence).min() })
+        for (name, views) in views.sorted(by: { $0.key < $1.key }) {
+            // Whoever runs a single node knows that.
+            let group = GroupDiagnosis(
+                name, views, copies: peers.isEmpty ? nil : copies[name], in: cluster)
+            if GroupName(name)?.isInternal == true {
+                internalGroups.append(group)
+            } else {
+                groups.append(group)
+            }
+        }
+        if let problem = internalGroups.flatMap(\.problems).first(where: { $0.code == .noQuorum }) {
+            nodeFindings.append(
+                finding(
+                    .noDirectory, "the directory has no quorum", problem.nodes, age: problem.age))
+        }
+    }
+
+    private func finding(_ code: Explanation.Code, _ text: String, _ nodes: [NodeID], age: UInt64?)
+        -> Finding
+    {
+        Finding(
+            code: code, text: text, nodes: nodes,
+            sinceUnixMilliseconds: age.map { unixMilliseconds - min($0, unixMilliseconds) })
+    }
+
+    private mutating func findAbsent(_ conditions: [NodeCondition], down: [NodeID]) {
+        let isAlone = down.count > 1 && down.count == members.count - 1
+        for node in members {
+            let deaf = conditions.filter { members.contains($0.node) }.compactMap { condition in
+                condition.peers.first { $0.node == node && !$0.isAlive }.map {
+                    (node: condition.node, peer: $0)
+                }
+            }
+            guard !deaf.isEmpty else { continue }
+            let why = deaf.compactMap(\.peer.failure).first.map { " (\($0))" } ?? ""
+            let age = deaf.compactMap(\.peer.silence).min()
+            if down.contains(node) {
+                // Such a node can't tell that from being cut off itself.
+                let state = isAlone ? "can't be reached from node \(deaf[0].node)" : "is down"
+                nodeFindings.append(
+                    finding(.nodeDown, "node \(node) \(state)\(why)", [node], age: age))
+                continue
+            }
+            let others = deaf.map(\.node).filter { other in
+                !nodeFindings.contains {
+                    $0.code == .linkDown && $0.nodes.contains(node) && $0.nodes.contains(other)
+                }
+            }
+            guard !others.isEmpty else { continue }
+            let text = "node \(node) runs, but isn't heard by \(others.named)\(why)"
+            nodeFindings.append(finding(.linkDown, text, (others + [node]).sorted(), age: age))
+        }
+    }
+
+    /// Blames the clocks that are far from the median.
+    private mutating func findClocks(_ conditions: [NodeCondition]) {
+        guard let own = conditions.first else { return }
+        let offsets: [(NodeID, Int64)] =
+            [(own.node, 0)]
+            + own.peers.filter(\.isAlive).compactMap { peer in
+                peer.clockOffset.map { (peer.node, $0) }
+            }
+        let median = offsets.map(\.1).sorted()[offsets.count / 2]
+        for (node, offset) in offsets where abs(offset - median) > Diagnosis.clockLimitMilliseconds
+        {
+            let text =
+                "the clock of node \(node) is \(abs(offset - median) / 1_000) s \(offset > median ? "ahead" : "behind")"
+            nodeFindings.append(finding(.clock, text, [node], age: nil))
+        }
+    }
+
+    // MARK: Explanations
+
+    package var ofCluster: Explanation {
+        let nodes = members.count == 1 ? "1 node serves" : "\(members.count) nodes serve"
+        return explain(
+            "cluster", "The cluster", nodeFindings + findings(of: groups),
+            fine: "\(nodes) \(groups.count) group\(groups.count == 1 ? "" : "s")")
+    }
+
+    /// Nil if there is no such member.
+    package func of(node: NodeID) -> Explanation? {
+        let all = (nodeFindings + findings(of: groups)).filter { $0.nodes.contains(node) }
+        guard members.contains(node) || !all.isEmpty else { return nil }
+        return explain(
+            "node \(node)", "Node \(node)", all,
+            fine: "the others hear it, and its replicas keep up")
+    }
+
+    /// Nil if no node has the group.
+    package func of(group name: String) -> Explanation? {
+        guard let group = (groups + internalGroups).first(where: { $0.name == name }) else {
+            return nil
+        }
+        let causes = nodeFindings.filter { finding in
+            finding.code != .noDirectory && finding.nodes.allSatisfy(group.nodes.contains)
+        }
+        var explanation = explain(
+            "group \(name)", "Group \(name)", causes + findings(of: [group]),
+            fine: "node \(group.leader) leads, and no replica is behind")
+        (explanation.group, explanation.leader) = (name, group.leader.isNone ? nil : group.leader)
+        (explanation.term, explanation.commitIndex) = (group.best?.term, group.best?.commit)
+        explanation.replicas = group.replicas
+        return explanation
+    }
+
+    private func explain(_ subject: String, _ name: String, _ findings: [Finding], fine: String)
+        -> Explanation
+    {
+        let sorted =
+            findings.filter { $0.status == .critical } + findings.filter { $0.status != .critical }
+        let status = sorted.first?.status ?? .healthy
+        return Explanation(
+            subject: subject, status: status,
+            summary: "\(name) is \(status.rawValue): \(sorted.first?.text ?? fine).",
+            findings: Array(sorted.prefix(Diagnosis.findingLimit)))
+    }
+
+    /// One for all groups that have the same problem on the same nodes.
+    private func findings(of groups: [GroupDiagnosis]) -> [Finding] {
+        struct Kind: Hashable {
+            var code: Explanation.Code
+            var nodes: [NodeID]
+        }
+        var places: [Kind: Int] = [:]  // ordered: looked up only
+        var found: [(problem: GroupDiagnosis.Problem, example: String, count: Int)] = []
+        for group in groups {
+            for problem in group.problems {
+                let place = places[Kind(code: problem.code, nodes: problem.nodes)] ?? found.count
+                places[Kind(code: problem.code, nodes: problem.nodes)] = place
+                if place == found.count { found.append((problem, group.name, 0)) }
+                found[place].count += 1
+                found[place].problem.age = [found[place].problem.age, problem.age].compactMap { $0 }
+                    .max()
+            }
+        }
+        return found.map { problem, example, count in
+            let subject = count == 1 ? "group \(example) has" : "\(count) groups have"
+            var finding = finding(
+                problem.code, "\(subject) \(problem.text)", problem.nodes, age: problem.age)
+            (finding.group, finding.groupCount) = (example, count)
+            return finding
+        }
+    }
+}
+
+extension [NodeID] {
+    /// `node 1`, `nodes 1 and 2`, `nodes 1, 2 and 3`.
+    var named: String {
+        guard let last, count > 1 else { return "node \(first ?? .none)" }
+        return "nodes \(dropLast().map(\.description).joined(separator: ", ")) and \(last)"
+    }
+}

@@ -1,0 +1,96 @@
+extension Explanation {
+    /// The kind of a finding. Later versions may add others.
+    public struct Code: RawRepresentable, Hashable, Sendable {
+        public let rawValue: String
+        public init(rawValue: String) { self.rawValue = rawValue }
+
+        public static let nodeDown = Code(rawValue: "node_down")
+        public static let linkDown = Code(rawValue: "link_down")
+        public static let noQuorum = Code(rawValue: "no_quorum")
+        public static let noLeader = Code(rawValue: "no_leader")
+        public static let electing = Code(rawValue: "electing")
+        public static let commitHeld = Code(rawValue: "commit_held")
+        public static let lagging = Code(rawValue: "lagging")
+        public static let tooFewCopies = Code(rawValue: "too_few_copies")
+        public static let diverged = Code(rawValue: "diverged")
+        public static let halted = Code(rawValue: "halted")
+        public static let unrestored = Code(rawValue: "unrestored")
+        public static let damaged = Code(rawValue: "damaged")
+        public static let divided = Code(rawValue: "divided")
+        public static let stopped = Code(rawValue: "stopped")
+        public static let noDirectory = Code(rawValue: "no_directory")
+        public static let diskSlow = Code(rawValue: "disk_slow")
+        public static let diskFull = Code(rawValue: "disk_full")
+        public static let diskStalled = Code(rawValue: "disk_stalled")
+        public static let diskFailed = Code(rawValue: "disk_failed")
+        public static let memoryFull = Code(rawValue: "memory_full")
+        public static let certificate = Code(rawValue: "certificate")
+        public static let clock = Code(rawValue: "clock")
+        public static let shutOut = Code(rawValue: "shut_out")
+        public static let hasLeft = Code(rawValue: "has_left")
+        public static let foundingConflict = Code(rawValue: "founding_conflict")
+        public static let outvoted = Code(rawValue: "outvoted")
+        public static let notFounded = Code(rawValue: "not_founded")
+        public static let notJoined = Code(rawValue: "not_joined")
+
+        var status: Status {
+            let critical: [Code] = [
+                .noQuorum, .noLeader, .commitHeld, .divided, .hasLeft, .outvoted, .notFounded,
+                .notJoined,
+            ]
+            return critical.contains(self) ? .critical : .degraded
+        }
+
+        var remedy: String {
+            switch self {
+            case .nodeDown:
+                "Start it again on its folder, or check the network to it. If it is gone for good, let it leave; placement replaces its replicas by itself where there is a spare node."
+            case .linkDown:
+                "Check the network and firewalls between these nodes, and the addresses in their settings."
+            case .noQuorum:
+                "Bring back one of these nodes with its data. Only if they are lost for good, see 'kraft-node recover'."
+            case .noLeader:
+                "Enough voters are alive, so look at their disks, their links and the state of their replicas."
+            case .electing: "Wait a moment."
+            case .commitHeld: "Look at the disks of these nodes, and at their links to the leader."
+            case .lagging:
+                "It catches up by itself unless its disk or its link is too slow for the load."
+            case .tooFewCopies:
+                "Add a node with --join, or ask for fewer with 'kraft-node group replication'."
+            case .diverged:
+                "Find what isn't deterministic in the state machine, then remove the odd replica and add it again."
+            case .halted: "Install a program that can apply the command, and start the group again."
+            case .unrestored:
+                "The node's log says why. Install a program that can read the snapshot, or mend the disk."
+            case .damaged:
+                "It is replaced by itself while the others are a majority. If it happens again, replace the disk."
+            case .divided:
+                "Decide which of the two groups to keep, and remove the other from its nodes."
+            case .stopped:
+                "The node's program has to start or open the group, unless it is restoring it just now."
+            case .noDirectory:
+                "Bring back the cluster's first nodes. Data is served meanwhile, but plans and placement wait."
+            case .diskSlow: "Find what else uses the disk, or replace it. Others lead meanwhile."
+            case .diskFull: "Make space on the disk, but delete nothing in the data folder."
+            case .diskStalled: "Check the disk or its volume. Others lead meanwhile."
+            case .diskFailed: "Check the disk, then start the node again."
+            case .memoryFull: "Delete data, raise its memory limit, or add nodes."
+            case .certificate:
+                "Replace the certificate's files; the node reads them again by itself."
+            case .clock:
+                "Run NTP on all nodes. No write is at risk, but keys and leases may expire early or late."
+            case .shutOut:
+                "Start it on its true folder, or let it leave and join with an empty one."
+            case .hasLeft:
+                "Ask a member. To bring this node back, empty its folder and start it with --join."
+            case .foundingConflict:
+                "Empty the folder of the node whose settings were wrong, and let it join."
+            case .outvoted:
+                "Correct the settings of the odd node, empty its folder, and let it join."
+            case .notFounded: "If this is a new cluster, run 'kraft-node init' once."
+            case .notJoined: "Check the addresses in --join and the cluster id."
+            default: "See the node's log."
+            }
+        }
+    }
+}

@@ -1,0 +1,150 @@
+import RaftCore
+
+/// What follows for one group from what its replicas report.
+package struct GroupDiagnosis: Sendable {
+    typealias View = (node: NodeID, group: NodeCondition.Group)
+
+    struct Problem {
+        var code: Explanation.Code
+        /// What follows "the group has".
+        var text: String
+        var nodes: [NodeID]
+        var age: UInt64?
+    }
+
+    struct Cluster {
+        var answered: [NodeID]
+        var down: [NodeID]
+        var silence: (NodeID) -> UInt64?
+    }
+
+    /// A voter lags if it has lacked entries for this long. An election may take twice that.
+    private static let lagLimitMilliseconds: UInt64 = 1_000
+
+    package let name: String
+    /// The leader's view, or else the newest.
+    package let best: NodeCondition.Group?
+    package private(set) var leader = NodeID.none
+    private(set) var problems: [Problem] = []
+    private let views: [View]
+    private let down: [NodeID]
+    private var holdingUp: [NodeID] = []
+
+    package var nodes: [NodeID] { best?.members.map(\.node) ?? [] }
+
+    package var status: Explanation.Status {
+        problems.map(\.code.status).max()
+            ?? (nodes.contains(where: down.contains) ? .degraded : .healthy)
+    }
+
+    init(_ name: String, _ views: [View], copies: Int?, in cluster: Cluster) {
+        func rank(_ view: View) -> (Int, UInt64, UInt64) {
+            (view.group.leader == view.node ? 1 : 0, view.group.term, view.group.commit)
+        }
+        let newest = views.max { rank($0) < rank($1) }
+        (self.name, self.views, best, down) = (name, views, newest?.group, cluster.down)
+        guard let (reporter, group) = newest else {
+            problems = [
+                Problem(code: .noQuorum, text: "no replica that can be reached", nodes: down)
+            ]
+            return
+        }
+        // The node that it follows may have left itself out, or be too old to answer.
+        if !down.contains(group.leader) { leader = group.leader }
+        judgeQuorum(group, isLeaders: reporter == group.leader, cluster)
+        judgeStates(group)
+        let voterCount = group.members.count(where: \.votes)
+        if let copies, voterCount < copies, !leader.isNone {
+            problems.append(
+                Problem(
+                    code: .tooFewCopies, text: "only \(voterCount) of \(copies) replicas", nodes: []
+                ))
+        }
+    }
+
+    private func state(on node: NodeID) -> String? {
+        if best?.members.contains(where: { $0.node == node && $0.state == "damaged" }) == true {
+            return "damaged"
+        }
+        return views.first { $0.node == node }?.group.state
+    }
+
+    private mutating func judgeQuorum(
+        _ group: NodeCondition.Group, isLeaders: Bool, _ cluster: Cluster
+    ) {
+        let voters = group.members.filter(\.votes)
+        let lost = voters.map(\.node).filter {
+            down.contains($0) || ["damaged", "stopped"].contains(state(on: $0))
+        }
+        // A replica that hasn't learned its members yet knows nothing.
+        guard !voters.isEmpty else { return }
+        let limit = GroupDiagnosis.lagLimitMilliseconds
+        if leader.isNone {
+            let age = views.compactMap(\.group.leaderless).min()
+            if 2 * lost.count >= voters.count {
+                holdingUp = lost
+                let text = "no quorum without \(lost.named)"
+                problems.append(
+                    Problem(
+                        code: .noQuorum, text: text, nodes: lost,
+                        age: lost.compactMap(cluster.silence).min() ?? age))
+            } else if age ?? 0 < 2 * limit {
+                problems.append(
+                    Problem(code: .electing, text: "an election under way", nodes: [], age: age))
+            } else {
+                problems.append(Problem(code: .noLeader, text: "no leader", nodes: [], age: age))
+            }
+            return
+        }
+        guard isLeaders else { return }
+        let late = voters.filter { $0.lag >= limit }
+        let blocking = late.filter { $0.match <= group.commit }
+        if group.commit < group.last, 2 * blocking.count >= voters.count {
+            holdingUp = blocking.map(\.node)
+            let text = "writes that wait for \(holdingUp.named)"
+            return problems.append(
+                Problem(
+                    code: .commitHeld, text: text, nodes: holdingUp, age: blocking.map(\.lag).min())
+            )
+        }
+        for member in late where !lost.contains(member.node) {
+            let text = "a replica that is behind on node \(member.node)"
+            problems.append(
+                Problem(code: .lagging, text: text, nodes: [member.node], age: member.lag))
+        }
+    }
+
+    private mutating func judgeStates(_ group: NodeCondition.Group) {
+        for node in nodes {
+            guard let state = state(on: node), state != "running" else { continue }
+            let why = views.first { $0.node == node }?.group.trouble.map { " (\($0))" } ?? ""
+            let code = state == "recovering" ? .stopped : Explanation.Code(rawValue: state)
+            problems.append(
+                Problem(
+                    code: code, text: "a replica that is \(state) on node \(node)\(why)",
+                    nodes: [node]))
+        }
+        if let divergence = group.divergence {
+            problems.append(
+                Problem(code: .diverged, text: "replicas that differ (\(divergence))", nodes: []))
+        }
+    }
+
+    var replicas: [Explanation.Replica] {
+        guard let best else { return [] }
+        let isLeaders = views.contains { $0.node == leader && $0.group.leader == leader }
+        return best.members.map { member in
+            let own = views.first { $0.node == member.node }?.group
+            var word = member.node == leader ? "leader" : "follower"
+            if ["unreachable", "snapshot"].contains(member.state) { word = member.state }
+            if let state = state(on: member.node), state != "running" { word = state }
+            return Explanation.Replica(
+                node: member.node, kind: member.kind,
+                state: down.contains(member.node) ? "down" : word,
+                matchIndex: isLeaders ? member.match : own?.last, appliedIndex: own?.applied,
+                lagEntries: isLeaders ? best.last - min(best.last, member.match) : nil,
+                lagMilliseconds: isLeaders ? member.lag : nil,
+                holdsUpCommit: holdingUp.contains(member.node))
+        }
+    }
+}

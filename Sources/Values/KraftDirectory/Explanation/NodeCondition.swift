@@ -1,0 +1,152 @@
+import KraftEngine
+import KraftRouting
+import RaftCore
+
+/// What a node says about itself and its groups, for explanations. Times are milliseconds before it said so.
+///
+/// It is encoded as `docs/value-format.md` describes, so properties keep their names.
+package struct NodeCondition: Codable, Sendable {
+    package struct Peer: Codable, Sendable, Hashable {
+        package var node: NodeID
+        package var isAlive: Bool
+        package var hasLeft: Bool
+        /// Nil if it has never been heard.
+        var silence: UInt64?
+        var clockOffset: Int64?
+        /// Why dialling it fails.
+        package var failure: String?
+    }
+
+    /// Something that is wrong with the node itself.
+    package struct Trouble: Codable, Sendable {
+        package var code: String
+        /// What follows the node's name in a sentence.
+        var text: String
+        var age: UInt64?
+
+        package init(_ code: Explanation.Code, _ text: String, age: UInt64? = nil) {
+            (self.code, self.text, self.age) = (code.rawValue, text, age)
+        }
+    }
+
+    package struct Member: Codable, Sendable {
+        package var node: NodeID
+        var kind: String
+        var state: String
+        var match: UInt64
+        /// For how long it has lacked entries that the leader has.
+        var lag: UInt64
+
+        var votes: Bool { kind != "learner" }
+    }
+
+    package struct Group: Codable, Sendable {
+        package var name: String
+        var state: String
+        package var leader: NodeID
+        var term: UInt64
+        var commit: UInt64
+        var applied: UInt64
+        var last: UInt64
+        package var members: [Member]
+        var trouble: String?
+        var divergence: String?
+        /// For how long it has had no leader.
+        var leaderless: UInt64?
+        /// These are only filled in on the leader.
+        package var keyCount = 0
+        package var byteCount = 0
+        package var commandCount: UInt64 = 0
+    }
+
+    package var node: NodeID
+    package var peers: [Peer]
+    package var troubles: [Trouble] = []
+    package var groups: [Group] = []
+}
+
+/// Remembers since when things are wrong on a node, which its engine doesn't.
+package struct TroubleWatch: Sendable {
+    private struct Wait: Hashable {
+        var group: GroupID
+        /// `.none` stands for the wait for a leader.
+        var node: NodeID
+    }
+
+    /// The leader's last index when the wait was seen first.
+    private var waits: [Wait: (index: LogIndex, since: Instant)] = [:]  // ordered: looked up only
+    private var disk = (condition: DiskCondition.sound, since: Instant.zero)
+
+    package init() {}
+
+    /// Call this about once a second, and before the others.
+    package mutating func look(at engine: borrowing Engine, now: Instant) {
+        let earlier = waits
+        waits = [:]
+        engine.forEachWait { group, node, match, last in
+            let wait = Wait(group: group, node: node)
+            let known = earlier[wait].flatMap { node.isNone || match < $0.index ? $0 : nil }
+            waits[wait] = known ?? (last, now)
+        }
+        if engine.diskCondition != disk.condition { disk = (engine.diskCondition, now) }
+    }
+
+    /// The longest time for which one of a node's replicas has lacked entries.
+    package func lag(of node: NodeID, now: Instant) -> Nanoseconds {
+        waits.lazy.filter { $0.key.node == node }.map { now - $0.value.since }.max() ?? .zero
+    }
+
+    /// - `slots`: the groups to describe.
+    package func condition(
+        of node: NodeID, _ engine: borrowing Engine, slots: [GroupSlot], now: Instant
+    ) -> NodeCondition {
+        let peers = engine.peerStatus(now: now).map {
+            NodeCondition.Peer(
+                node: $0.node, isAlive: $0.isAlive, hasLeft: $0.hasLeft,
+                silence: $0.sinceHeard.map { $0.rawValue / 1_000_000 },
+                clockOffset: $0.clockOffsetMilliseconds)
+        }
+        var condition = NodeCondition(node: node, peers: peers)
+        let age = (now - disk.since).rawValue / 1_000_000
+        switch disk.condition {
+        case .sound: break
+        case .slow: condition.troubles.append(.init(.diskSlow, "has a slow disk", age: age))
+        case .full: condition.troubles.append(.init(.diskFull, "has a full disk", age: age))
+        case .stalled:
+            condition.troubles.append(.init(.diskStalled, "has a disk that hangs", age: age))
+        case .failed:
+            condition.troubles.append(.init(.diskFailed, "has a disk that has failed", age: age))
+        }
+        if engine.isShutOut {
+            condition.troubles.append(
+                .init(.shutOut, "runs on another data folder than the cluster knows"))
+        }
+        if engine.hasLeft { condition.troubles.append(.init(.hasLeft, "has left the cluster")) }
+        if let conflict = engine.foundingConflict {
+            let text =
+                "was founded with \(conflict.own), but node \(conflict.node) with \(conflict.other)"
+            condition.troubles.append(
+                .init(conflict.isOutvoted ? .outvoted : .foundingConflict, text))
+        }
+        for slot in slots { condition.groups.append(describe(engine.status(of: slot), now)) }
+        return condition
+    }
+
+    private func describe(_ group: GroupStatus, _ now: Instant) -> NodeCondition.Group {
+        func age(_ node: NodeID) -> UInt64? {
+            waits[Wait(group: group.id, node: node)].map { (now - $0.since).rawValue / 1_000_000 }
+        }
+        return NodeCondition.Group(
+            name: group.name.string, state: group.state.rawValue, leader: group.leader,
+            term: group.term.rawValue, commit: group.commitIndex.rawValue,
+            applied: group.appliedIndex.rawValue, last: group.lastIndex.rawValue,
+            members: group.replicas.map {
+                let kind = $0.kind == .voter ? "voter" : $0.kind == .learner ? "learner" : "witness"
+                return .init(
+                    node: $0.node, kind: kind, state: $0.state, match: $0.matchIndex.rawValue,
+                    lag: age($0.node) ?? 0)
+            },
+            trouble: group.trouble, divergence: group.divergence?.description,
+            leaderless: age(.none))
+    }
+}
