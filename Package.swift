@@ -99,6 +99,8 @@ let package = Package(
             name: "CKraftUV", dependencies: ["CLibuv"], path: "CSources/CKraftUV",
             exclude: ["README.md"]),
 
+        .target(name: "CKraftPage", path: "CSources/CKraftPage", exclude: ["README.md", "web"]),
+
         .target(name: "CKraftVectors", path: "CSources/CKraftVectors", exclude: ["README.md"]),
 
         .target(
@@ -133,7 +135,9 @@ let package = Package(
         module(
             "Sources/Runtime/KraftClient", ["KraftKeyspaces", "KraftHTTPClient", "KraftBodies"]),
 
-        module("Sources/Server/KraftServer", ["KraftMultiRaft", "KraftHTTP", "KraftBodies"]),
+        module(
+            "Sources/Server/KraftServer",
+            ["KraftMultiRaft", "KraftHTTP", "KraftBodies", "CKraftPage"]),
         module("Sources/Server/KraftTokens", ["KraftServer", "KraftTLS"]),
 
         module("Sources/Services/KeyValue/KraftKeyValue", ["KraftMachines"], busy),

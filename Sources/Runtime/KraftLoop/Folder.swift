@@ -78,7 +78,7 @@ package struct Folder: Sendable {
     /// The size of the file system, used and free; nil if unknown.
     package var fileSystemSizeBytes: Int? { fileSystemBytes { ($0.f_blocks, $0.f_blocks) } }
     /// The space that this user may still use; nil if unknown.
-    var freeSizeBytes: Int? { fileSystemBytes { ($0.f_bavail, $0.f_blocks) } }
+    package var freeSizeBytes: Int? { fileSystemBytes { ($0.f_bavail, $0.f_blocks) } }
 
     private func fileSystemBytes(
         _ blocks: (statvfs) -> (count: fsblkcnt_t, all: fsblkcnt_t)

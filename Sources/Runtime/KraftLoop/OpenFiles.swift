@@ -38,10 +38,13 @@ package enum OpenFiles {
     #endif
 
     /// How many descriptors the process may have. The program may change that at any time.
-    private static var limit: Int {
+    package static var limit: Int {
         var limits = rlimit()
         return getrlimit(resource, &limits) == 0 ? Int(clamping: limits.rlim_cur) : 1_024
     }
+
+    /// How many it has; nil if the system can't tell.
+    package static var count: Int? { try? Folder("/dev/fd").names().count }
 
     /// Raises the process's limit as far as the system allows without privileges, and returns each
     /// port's share of it. Only for servers that own their process.

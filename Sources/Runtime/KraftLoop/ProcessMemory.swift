@@ -1,5 +1,14 @@
 import CKraftUV
 
+/// The processor time of the whole process.
+package var processSeconds: Double {
+    var usage = uv_rusage_t()
+    uv_getrusage(&usage)
+    return [usage.ru_utime, usage.ru_stime].reduce(0) {
+        $0 + Double($1.tv_sec) + Double($1.tv_usec) / 1e6
+    }
+}
+
 /// The memory of the whole process. For any thread.
 package enum ProcessMemory {
     /// Nil if the system can't tell, as when there is no file descriptor left.

@@ -74,7 +74,7 @@ extension NodeRuntime {
                 foundingConflict: driver.engine.foundingConflict,
                 groupsLed: driver.engine.groupsLed,
                 peers: driver.engine.peerStatus(now: driver.now),
-                groups: driver.groupStatuses, metrics: driver.engine.nodeMetrics,
+                groups: driver.groupStatuses, metrics: driver.nodeMetrics,
                 log: driver.engine.logStatus, disk: driver.engine.diskCondition,
                 memory: driver.memoryStatus,
                 format: driver.engine.format, lagging: driver.engine.nodes(lagging: .newest),

@@ -101,6 +101,7 @@ public final class KraftMultiRaft: Service, Sendable {
                 metadata: ["address": "\(address)"])
         }
         if configuration.placement != .manual { agent.start(self) }
+        publishSeries()
     }
 
     /// Whether this caller has to start the node; false if it is running.

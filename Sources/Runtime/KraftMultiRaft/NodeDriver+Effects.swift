@@ -20,7 +20,9 @@ extension NodeDriver {
 
     private func carryOutLog() {
         for write in effects.logWrites {
+            let start = now
             files.write(write) { [self] error in
+                watching.syncs.record((now - start).rawValue)
                 if let error {
                     step(
                         .logWriteFailed(

@@ -61,6 +61,7 @@ extension NodeDriver {
             for server in servers { server.disconnected(from: peer) }
         case .peerAlive(let peer, let isAlive):
             peersSeen[peer, default: (false, false)].isAlive = isAlive
+            watching.quorum.isStale = true
             logger.notice(
                 isAlive ? "peer is heard again" : "peer is not heard any more",
                 metadata: ["peer": "\(peer)"])
@@ -136,13 +137,9 @@ extension NodeDriver {
     private func reportLeader(_ slot: GroupSlot, _ leader: NodeID, _ term: Term) {
         guard groups.indices.contains(slot.rawValue), let name = groups[slot.rawValue]?.name
         else { return }
+        noteLeader(leader, term, of: slot)
         groups[slot.rawValue]?.leader = leader
         groups[slot.rawValue]?.term = term
-        // With thousands of groups these are many lines at once, so they are only logged at debug
-        // level.
-        logger.debug(
-            "leader changed",
-            metadata: ["group": "\(name)", "term": "\(term)", "leader": "\(leader)"])
         hub.publish(.leaderChanged(group: name, leader: leader, term: term))
     }
 
@@ -174,8 +171,10 @@ extension NodeDriver {
         let now = now
         if meter.due == .never { meter.due = now + .seconds(1) }
         guard now >= meter.due else { return }
+        watch()
+        tellStory()
         meter.publish(
-            engine.nodeMetrics, log: engine.logStatus, groups: engine.slots.count,
+            nodeMetrics, log: engine.logStatus, groups: engine.slots.count,
             groupsLed: engine.groupsLed, peersConnected: peersSeen.values.count { $0.isConnected })
     }
 }

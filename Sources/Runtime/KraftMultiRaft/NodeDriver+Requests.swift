@@ -129,7 +129,6 @@ extension NodeDriver {
 
     package func slot(of name: GroupName) -> GroupSlot? { engine.slot(of: name) }
     package func status(of slot: GroupSlot) -> GroupStatus { engine.status(of: slot) }
-    package var nodeMetrics: NodeMetrics { engine.nodeMetrics }
 }
 
 /// Receives the completions of loop-confined requests. Called on the loop; it may make more

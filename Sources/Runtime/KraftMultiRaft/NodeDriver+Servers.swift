@@ -96,6 +96,8 @@ extension NodeDriver {
 
     package func isAlive(_ node: NodeID) -> Bool { peersSeen[node]?.isAlive == true }
 
+    package var info: String { engine.info }
+
     package var peers: [PeerStatus] { engine.peerStatus(now: now) }
 
     // MARK: For the driver

@@ -45,6 +45,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     var restores: [GroupName] = []
     var peersSeen: [NodeID: (isConnected: Bool, isAlive: Bool)] = [:]
     var dials = Dials()
+    @exclusivity(unchecked) var watching = Watching()
     var caches: CacheKeeper?
     var memory: MemoryWatch?
     @exclusivity(unchecked) var memoryLooks = MemoryLooks()
@@ -92,7 +93,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         (places, self.place) = (place?.all, place?.number ?? 0)
         self.logger = logger
         self.whenFenced = whenFenced
-        meter = NodeMeter(node: node, adapter: adapter)
+        meter = NodeMeter(node: node, adapter: adapter ?? (place == nil ? nil : ""))
         files.whenShort = { error in
             guard let error else { return logger.notice("the log has file descriptors again") }
             logger.warning(
@@ -226,10 +227,14 @@ struct DrivenGroup {
     var name: GroupName
     var box: MachineBox
     var leader = NodeID.none
+    /// The leader before the present wait for one.
+    var lostLeader = (node: NodeID.none, cause: Loss.start)
     var contradictions: UInt32 = 0
     var term = Term.zero
     /// The group with which this one has exchanged keys last.
     private(set) var partner: (group: GroupID, since: Instant)?
+
+    enum Loss: UInt8 { case start, node, quorum, disk, choice }
 
     /// Keys are on their way between this group and another. Returns whether that is new: a large part
     /// moves in many slices, one soon after the other.

@@ -1,10 +1,11 @@
 import Metrics
 
-/// The node's metrics. There are few, labelled only with the node, and the adapter if it isn't the
-/// shared one.
+/// The node's metrics. There are few, labelled only with the node. If that has dedicated adapters, each has a label
+/// for the adapter too, which is empty for the shared one.
 struct NodeMeter {
     /// When to update the metrics next; `.never` if nothing has happened since the last update.
     var due = Instant.never
+    let node: NodeID
     private var last = NodeMetrics()
     private let groups: Gauge
     private let groupsLed: Gauge
@@ -14,6 +15,7 @@ struct NodeMeter {
     private let counters: [(counter: Counter, value: NodeMetrics.Path)]
 
     init(node: NodeID, adapter: String?) {
+        self.node = node
         let label = NodeMeter.dimensions(node: node, adapter: adapter)
         groups = Gauge(label: "kraft_groups", dimensions: label)
         groupsLed = Gauge(label: "kraft_groups_led", dimensions: label)
@@ -24,6 +26,14 @@ struct NodeMeter {
             (Counter(label: $0.name, dimensions: label), $0.value)
         }
     }
+
+    /// Those of all its metrics.
+    static let names = Set(
+        [
+            "kraft_groups", "kraft_groups_led", "kraft_peers_connected", "kraft_log_segments",
+            "kraft_log_size_bytes",
+        ]
+            + NodeMetrics.counters.map(\.name))
 
     static func dimensions(node: NodeID, adapter: String?) -> [(String, String)] {
         [("node", "\(node)")] + (adapter.map { [("adapter", $0)] } ?? [])
@@ -62,6 +72,8 @@ extension NodeMetrics {
             ("kraft_log_written_bytes_total", \.logBytesWritten),
             ("kraft_entries_appended_total", \.entriesAppended),
             ("kraft_proposals_refused_total", \.proposalsRefused),
+            ("kraft_forwarded_requests_total", \.requestsForwarded),
+            ("kraft_forwarded_errors_total", \.forwardErrors),
             ("kraft_groups_halted_total", \.groupsHalted),
             ("kraft_divergences_total", \.divergences),
             ("kraft_snapshots_total", \.snapshotsTaken),

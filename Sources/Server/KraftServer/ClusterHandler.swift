@@ -33,7 +33,11 @@ final class ClusterHandler: Sendable {
                 try await self.readiness()
             },
             HTTPRoute("GET", "/metrics", needs: .read.noKeys, options: .whileStopping) { _ in
-                await self.metrics()
+                await self.metrics(hasGroups: true)
+            },
+            HTTPRoute("GET", "/metrics/summary", needs: .read.noKeys, options: .whileStopping) {
+                _ in
+                await self.metrics(hasGroups: false)
             },
             HTTPRoute("GET", "/v1/health", needs: .read.noKeys) { _ in await self.health() },
             HTTPRoute("GET", "/v1/cluster/info", needs: .read.noKeys) { _ in
@@ -98,10 +102,7 @@ final class ClusterHandler: Sendable {
             nowUnixMilliseconds: Int64(Date().timeIntervalSince1970 * 1_000))
     }
 
-    /// The keyspace that is meant if a request names none.
-    private var mainTable: KeyspaceTable? {
-        manager.keyspaces.table(named: "kv") ?? manager.keyspaces.tables.min { $0.name < $1.name }
-    }
+    private var mainTable: KeyspaceTable? { manager.mainTable }
 
     /// Which group of a keyspace owns which keys. Other nodes are asked about groups that aren't here.
     private func sharding(_ request: ServerRequest) async throws(HTTPFault) -> HTTPAnswer {
@@ -311,12 +312,10 @@ final class ClusterHandler: Sendable {
         return .json(["status": "ready"])
     }
 
-    func metrics() async -> HTTPAnswer {
-        var metrics = MetricsText(
-            await manager.status(), groups: await manager.metrics(),
-            incomplete: manager.agent.shortages.count
-        )
-        metrics.writeSecurity(manager.configuration)
+    func metrics(hasGroups: Bool) async -> HTTPAnswer {
+        let status = await manager.status()
+        var metrics = MetricsText(status, groups: hasGroups ? await manager.metrics() : nil)
+        for family in await manager.series(beside: status) { metrics.write(family) }
         for service in services { for metric in await service.metrics() { metrics.write(metric) } }
         return .text(metrics.text, contentType: MetricsText.contentType)
     }

@@ -4,7 +4,7 @@ import Logging
 import ServiceLifecycle
 import Synchronization
 
-/// The HTTP port of a node: its groups, the cluster, backups, health and metrics, and the routes of services.
+/// The HTTP port of a node: its groups, the cluster, backups, health, metrics, the admin page, and the routes of services.
 ///
 /// <!-- snippet: let kraft: KraftMultiRaft -->
 /// ```swift
@@ -69,13 +69,14 @@ public final class KraftServer: Service, Sendable {
         let arrangement = ArrangementRoutes(self, services)
         let cluster = ClusterHandler(self, services)
         dispatcher.begin(
-            with: cluster.routes + arrangement.routes + BackupHandler(self).routes,
+            with: cluster.routes + arrangement.routes + BackupHandler(self).routes
+                + WatchRoutes(self).routes,
             serviceCount: services.count)
         defer { dispatcher.end() }
         // Services may wait for the cluster. If that waits to be founded, only the port can end the wait.
         let listensFirst = await kraft.awaitsInitialization
         if !listensFirst {
-            for service in services { dispatcher.add(try await service.start(on: self)) }
+            for service in services { try await start(service) }
         }
         await cluster.begin()
         let (ends, ender) = AsyncThrowingStream<Never, any Error>.makeStream()
@@ -125,11 +126,15 @@ public final class KraftServer: Service, Sendable {
         }
     }
 
+    private func start(_ service: any KraftService) async throws {
+        dispatcher.add(try await service.start(on: self), of: service.metricLabel)
+    }
+
     private func serve(startsServices: Bool) async throws {
         let (failures, fail) = AsyncThrowingStream<Never, any Error>.makeStream()
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             for service in services {
-                if startsServices { dispatcher.add(try await service.start(on: self)) }
+                if startsServices { try await start(service) }
                 tasks.addTask {
                     do { try await service.run() } catch { fail.finish(throwing: error) }
                 }
@@ -160,7 +165,7 @@ public final class KraftServer: Service, Sendable {
     /// Opens another port on the node's loop, for a service's own protocol. It stays open until the node shuts down.
     ///
     /// - `address`: `host:port`. Port 0 picks a free one.
-    /// - `name`: stands for it in `KraftConfiguration.tlsOptional`, and in warnings.
+    /// - `name`: stands for it in `KraftConfiguration.tlsOptional`, in metrics and in warnings.
     /// - `make`: is called once, on the loop.
     ///
     /// Returns the port's address. Throws `configuration` if it can't listen.
@@ -172,7 +177,7 @@ public final class KraftServer: Service, Sendable {
             let (gate, encryption) = (
                 kraft.configuration.gate, kraft.configuration.encryption(of: name)
             )
-            return ((), try ServicePort.open(driver, address, gate, encryption, make))
+            return ((), try ServicePort.open(driver, name, address, gate, encryption, make))
         }.address
     }
 

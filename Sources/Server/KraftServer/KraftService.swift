@@ -14,6 +14,9 @@ public protocol KraftService: Sendable {
     /// their groups for its own. One that ends in `-` stands for all that begin with it.
     var keyspaces: [String] { get }
 
+    /// The label `service` of its requests' metrics. By default the type's name in lower case, without "service".
+    var metricLabel: String { get }
+
     /// Opens the service's keyspaces, and its own ports if it has any. Returns its routes.
     ///
     /// Called once, after the node has started. An error ends the server.
@@ -73,6 +76,7 @@ public protocol TransactionGuest: Sendable {
 
 extension KraftService {
     public var keyspaces: [String] { [] }
+    public var metricLabel: String { "\(Self.self)".lowercased().replacing("service", with: "") }
     public func run() async throws {}
     public func obstacle() async -> String? { nil }
     public func metrics() async -> [ServiceMetric] { [] }

@@ -39,6 +39,7 @@ enum ClusterCall: Codable, BinaryCodable {
     // For each node.
     case plans
     case depart(NodeID)
+    case bulletin(NodeBulletin.Scope)
 
     enum Deletion: Codable {
         case ifEmpty
@@ -51,7 +52,9 @@ enum ClusterCall: Codable, BinaryCodable {
     /// Whether it can be repeated when its answer is lost.
     var isRead: Bool {
         switch self {
-        case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans: true
+        case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
+            .bulletin:
+            true
         default: false
         }
     }
@@ -301,6 +304,7 @@ extension KraftCluster {
                 kraft.ownPlans.times.stamped)
         case .cancel(let id): try await cancelHere(id, deadline)
         case .plans: return await plansHere()
+        case .bulletin(let scope): return try await bulletin(scope)
         case .depart(let node): return try await groups.depart(node)
         }
         return true

@@ -266,7 +266,10 @@ final class ServedClient: TCPConnectionDelegate {
             request.timeoutMilliseconds, ServedClient.patienceMilliseconds)
         underWayCount += 1
         underWayBytes += content.count
-        port.serve(request, identity) { [self, byteCount = content.count] answer in
+        port.serve(request, identity) {
+            [self, byteCount = content.count, start = port.driver.loop.now] answer in
+            port.driver.requestMeter("client").count(
+                answer.content.ending, nanoseconds: port.driver.loop.now - start)
             underWayCount -= 1
             underWayBytes -= byteCount
             lastUse = port.driver.loop.now

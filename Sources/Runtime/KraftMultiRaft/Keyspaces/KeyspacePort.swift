@@ -16,6 +16,8 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         var node: NodeID
         var group: String
         var deadline: Instant
+        /// It is a client's, and leaves the node from here.
+        var isForwarded: Bool
         var then: (NodeAnswer) -> Void
     }
 
@@ -50,7 +52,9 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         nextNumber += 1
         let deadline =
             driver.now + .milliseconds(request.timeoutMilliseconds) + KeyspacePort.patience
-        asked[number] = Asked(node: node, group: request.group, deadline: deadline, then: then)
+        asked[number] = Asked(
+            node: node, group: request.group, deadline: deadline,
+            isForwarded: node != self.node && driver.place == 0 && !request.isOfCluster, then: then)
         startTimer()
         if node == self.node {
             keyspaces.answer(request, on: driver) { [self] in settle(number, $0) }
@@ -94,7 +98,11 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
     }
 
     private func settle(_ number: UInt64, _ answer: NodeAnswer) {
-        asked.removeValue(forKey: number)?.then(answer)
+        guard let asked = asked.removeValue(forKey: number) else { return }
+        if asked.isForwarded {
+            driver.countForward(hasFailed: ![.ok, .clientError].contains(answer.content.ending))
+        }
+        asked.then(answer)
     }
 
     private func lose(_ reason: String, where isLost: (Asked) -> Bool) {
@@ -197,6 +205,13 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
 
     func readReady(_ token: RequestToken, _ slot: GroupSlot) {
         preconditionFailure("it has no requests on the loop")
+    }
+}
+
+extension KeyspaceAnswer {
+    var ending: RequestEnding {
+        guard case .failed(let code, _, _) = self else { return .ok }
+        return RequestEnding(KraftError.Code(rawValue: code))
     }
 }
 

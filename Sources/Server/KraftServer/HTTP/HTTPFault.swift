@@ -49,10 +49,6 @@ public struct HTTPFault: Error, Equatable {
 
     public static func tooLarge(_ message: String) -> HTTPFault { HTTPFault(.tooLarge, message) }
 
-    static func notImplemented(_ what: String) -> HTTPFault {
-        HTTPFault(.notImplemented, "\(what) isn't built yet")
-    }
-
     public init(_ code: KraftError.Code, _ message: String) {
         (status, self.code) = HTTPFault.status(of: code)
         self.message = message

@@ -43,9 +43,12 @@ final class Relay: Sendable {
         if case .node(let node)? = fault.elsewhere {
             candidates = candidates.filter { $0 == node }
         }
+        var hasFailed = true
+        defer { manager.withDriver { [hasFailed] in $0.countForward(hasFailed: hasFailed) } }
         let (node, answer) = try await PassingOn.pass(
             request, on: candidates, instead: fault, deadline: deadline,
             deliver: { await deliver(request, to: $0, within: $1) })
+        hasFailed = answer.status >= 500
         if let group { state.withLock { $0.holders[group] = node } }
         return answer
     }

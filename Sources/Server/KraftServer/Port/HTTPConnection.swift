@@ -306,7 +306,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     func answer(body: [UInt8], headers: (LoopRequest.Headers) -> Void) {
         audit(status: 200)
         guard !isClosed else { return release() }
-        stream.beginAnswer(200)
+        beginAnswer(200, request?.route)
         headers(LoopRequest.Headers(connection: self))
         stream.endHead(bodyCount: body.count, commonFields)
         stream.addBody(body)
@@ -374,11 +374,17 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             request?.route ?? port.routes.dialect(of: stream.head)
             ?? (try? port.routes.route(
                 stream.head.effectiveMethod, stream.head.target.prefix { $0 != "?" }))
-        write(route?.answer(to: fault) ?? .fault(fault))
+        write(route?.answer(to: fault) ?? .fault(fault), route)
     }
 
-    private func write(_ answer: HTTPAnswer) {
-        stream.beginAnswer(answer.status)
+    /// A request that another node has forwarded is counted there.
+    private func beginAnswer(_ status: Int, _ route: HTTPRoute?) {
+        if case .socket = client { port.count(status, route, since: receivingSince) }
+        stream.beginAnswer(status)
+    }
+
+    private func write(_ answer: HTTPAnswer, _ route: HTTPRoute? = nil) {
+        beginAnswer(answer.status, route ?? request?.route)
         for header in answer.headers { stream.addField(header.name, header.value) }
         if answer.status == 304 {
             stream.endHead(commonFields)
@@ -452,7 +458,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     func beginLongAnswer(_ headers: [HTTPAnswer.Header], bodyCount: Int) -> Bool {
         guard !isClosed else { return false }
         audit(status: 200)
-        stream.beginAnswer(200)
+        beginAnswer(200, request?.route)
         for header in headers { stream.addField(header.name, header.value) }
         stream.endHead(bodyCount: bodyCount, commonFields)
         return true

@@ -27,6 +27,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     /// The port's number if it takes requests without a token.
     @exclusivity(unchecked) private(set) var openPort: UInt16?
     @exclusivity(unchecked) private var table: RouteTable
+    @exclusivity(unchecked) private var meters: [RequestMeter]
     private let book: AddressBook
     private let hasTLS: Bool
     private let whenEnded: () -> Void
@@ -51,6 +52,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         (self.driver, loop, self.whenEnded) = (driver, driver.loop, whenEnded)
         (dispatcher, table, book) = (server.dispatcher, server.dispatcher.table, server.book)
         budget = BodyBudget(limitBytes: driver.bufferLimit(upTo: KraftServer.bodyBudgetBytes))
+        meters = table.services.map(driver.requestMeter)
         hasTLS = server.kraft.configuration.tls != nil
         fields = AnswerFields(node: server.kraft.node)
         (doorkeeper, browsers) = (Doorkeeper(server.kraft), server.browsers)
@@ -73,8 +75,21 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     var boundPort: UInt16 { listener?.bound.port ?? 0 }
 
     var routes: RouteTable {
-        if table.isIncomplete { table = dispatcher.table }
+        if table.isIncomplete {
+            table = dispatcher.table
+            meters = table.services.map(driver.requestMeter)
+        }
         return table
+    }
+
+    /// - `route`: nil if the request had none.
+    func count(_ status: Int, _ route: HTTPRoute?, since start: UInt64) {
+        let place = route?.service.load(ordering: .relaxed) ?? 0
+        guard place < meters.count else { return }
+        let waits = route?.options.contains(.endsWithClient) == true
+        meters[place].count(
+            RequestEnding(status: status),
+            nanoseconds: waits ? nil : loop.now - min(loop.now, start))
     }
 
     func address(of node: NodeID) -> String? { book.address(of: node, among: driver.peers) }

@@ -52,14 +52,15 @@ public final class ServicePort {
     private let driver: NodeDriver
     private let loop: EventLoop
     private let delays: Delays
+    private let meter: RequestMeter
     private var listener: TCPListener?
     private var sweeper: LoopTimer?
 
     /// If there is one, the handler must ask it about each request.
     public let gate: AccessGate?
 
-    private init(_ driver: NodeDriver, _ gate: AccessGate?) {
-        self.gate = gate
+    private init(_ driver: NodeDriver, _ name: String, _ gate: AccessGate?) {
+        (self.gate, meter) = (gate, driver.requestMeter(name))
         (self.driver, loop, delays) = (driver, driver.loop, Delays(driver.loop))
     }
 
@@ -77,6 +78,13 @@ public final class ServicePort {
     /// How much the handler should keep of all clients' requests, and again of their answers.
     public var bufferLimitBytes: Int { driver.bufferLimit(upTo: KraftServer.bodyBudgetBytes) }
 
+    /// Counts requests that have ended, for metrics and the admin page.
+    ///
+    /// - `start`: what `now` was when they arrived.
+    public func count(_ ending: RequestEnding, since start: UInt64, times: Int = 1) {
+        meter.count(ending, nanoseconds: now - min(now, start), times: max(0, times))
+    }
+
     /// Calls `then` once, and never before this call returns.
     public func after(milliseconds: UInt64, then: @escaping () -> Void) {
         delays.add(milliseconds, then: then)
@@ -84,10 +92,10 @@ public final class ServicePort {
 
     /// Returns the number of the port.
     static func open(
-        _ driver: NodeDriver, _ address: NetworkAddress, _ gate: AccessGate?,
+        _ driver: NodeDriver, _ name: String, _ address: NetworkAddress, _ gate: AccessGate?,
         _ encryption: Encryption?, _ make: (ServicePort) -> any PortHandler
     ) throws(LoopError) -> UInt16 {
-        let port = ServicePort(driver, gate)
+        let port = ServicePort(driver, name, gate)
         let server = Server(port, make(port))
         var limits = TCPListener.Limits()
         (limits.connections, limits.letsWait) = (KraftServer.connectionLimit, true)

@@ -12,6 +12,7 @@ final class Dispatcher: Sendable {
         var services: [HTTPRoute] = []
         var own: [HTTPRoute] = []
         var missingCount = 0
+        var labels: [String] = []
     }
 
     init(kraft: KraftMultiRaft, relay: Relay, book: AddressBook) {
@@ -26,7 +27,7 @@ final class Dispatcher: Sendable {
             RouteTable(
                 routes: $0.services.filter { $0.dialect?.header == nil } + $0.own,
                 dialects: $0.services.filter { $0.dialect?.header != nil },
-                isIncomplete: $0.missingCount > 0)
+                isIncomplete: $0.missingCount > 0, services: [RequestMeter.ownService] + $0.labels)
         }
     }
 
@@ -35,9 +36,11 @@ final class Dispatcher: Sendable {
     }
 
     /// A service has started.
-    func add(_ routes: [HTTPRoute]) {
+    func add(_ routes: [HTTPRoute], of service: String) {
         state.withLock { state in
             guard state.missingCount > 0 else { return }
+            state.labels.append(service)
+            for route in routes { route.service.store(state.labels.count, ordering: .relaxed) }
             state.services += routes
             state.missingCount -= 1
         }

@@ -1,4 +1,5 @@
 import KraftHTTP
+import Synchronization
 
 /// A method and a path, and how requests for them are answered.
 public final class HTTPRoute: Sendable {
@@ -54,6 +55,8 @@ public final class HTTPRoute: Sendable {
     let bodyLimitBytes: Int
     let options: Options
     let dialect: Dialect?
+    /// Its place in `RouteTable.services`.
+    let service = Atomic(0)
     let onLoop: (@Sendable (LoopRequest) throws -> Bool)?
     let answer: @Sendable (ServerRequest) async throws -> HTTPAnswer
     /// Sends an answer that is too large to keep in memory, in place of `answer`.

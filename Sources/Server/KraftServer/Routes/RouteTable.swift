@@ -2,12 +2,6 @@ import KraftHTTP
 
 /// Finds the route of a request. If several fit, the first one gets it.
 struct RouteTable: Sendable {
-    /// What the interface reserves. A service may take these paths.
-    private static let unbuilt = [
-        ("/", "the admin page"),
-        ("/v1/groups/{group}/explain", "explain of a group"),
-    ].map { (pattern: PathPattern($0.0), what: $0.1) }
-
     static let starting = HTTPFault(.unavailable, "the node's services are starting")
 
     var routes: [HTTPRoute] = []
@@ -15,6 +9,8 @@ struct RouteTable: Sendable {
     var dialects: [HTTPRoute] = []
     /// Services will add more routes.
     var isIncomplete = false
+    /// The labels of the server's own routes and of each service.
+    var services: [String] = []
 
     func dialect(of head: HTTPHead) -> HTTPRoute? {
         dialects.first { route in
@@ -45,7 +41,7 @@ struct RouteTable: Sendable {
 
     /// - `path`: still percent-encoded, without the query.
     ///
-    /// Throws `not_found` for unknown paths, `not_implemented` for reserved ones, `bad_request` for a method that
+    /// Throws `not_found` for unknown paths, `bad_request` for a method that
     /// the path doesn't have, and `unavailable` in place of these while routes are missing.
     func route(_ method: String, _ path: Substring) throws(HTTPFault) -> HTTPRoute {
         guard path.first == "/" else { throw .badRequest("path: must start with '/'") }
@@ -67,14 +63,12 @@ struct RouteTable: Sendable {
         let fitting = routes.filter { $0.pattern.matches(path) }
         let methods = fitting.map(\.method).filter { $0 != "*" }
         if methods.isEmpty, let any = fitting.first { return .success(any) }
-        let reserved = RouteTable.unbuilt.first { methods.isEmpty && $0.pattern.matches(path) }
-        if reserved != nil, method == "POST", path.count == 1 {
+        if method == "POST", path.count == 1 {
             return .failure(
                 HTTPFault(
                     .notImplemented, "SQS is only spoken in AWS JSON 1.0, not in its query protocol"
                 ))
         }
-        if let reserved { return .failure(.notImplemented(reserved.what)) }
         if methods.isEmpty, path.starts(with: "/v1/tokens".utf8) {
             return .failure(.notFound("this node has no tokens: see --admin-token-file"))
         }

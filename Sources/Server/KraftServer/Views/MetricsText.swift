@@ -1,4 +1,3 @@
-import KraftLoop
 import KraftMultiRaft
 
 /// The node's counters in the Prometheus text format, version 0.0.4.
@@ -12,19 +11,11 @@ struct MetricsText {
 
     private(set) var text = ""
 
-    /// - `incomplete`: how many groups that it leads have too few replicas; nil if that isn't known.
-    init(
-        _ status: NodeStatus, groups metrics: [GroupName: GroupMetrics], incomplete: Int? = nil
-    ) {
+    /// - `metrics`: nil leaves out all series of single groups.
+    init(_ status: NodeStatus, groups metrics: [GroupName: GroupMetrics]?) {
+        for family in status.series { write(family) }
+        guard let metrics else { return }
         let listed = Array(status.groups.prefix(MetricsText.groupLimit))
-        writeNode(status)
-        if let incomplete {
-            gauge(
-                "kraft_groups_incomplete",
-                "Groups that this node leads and that have fewer living replicas than they should.",
-                incomplete)
-        }
-        writePeers(status.peers.filter { !$0.hasLeft })
         writeGroups(listed)
         writeCounters(listed, metrics)
     }
@@ -32,107 +23,20 @@ struct MetricsText {
     // MARK: Parts
 
     mutating func write(_ metric: ServiceMetric) {
-        begin(metric.name, metric.name.hasSuffix("_total") ? "counter" : "gauge", metric.help)
-        for (key, value) in metric.values {
-            let escaped = key.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"").replacing(
-                "\n", with: "\\n")
-            let number = Int64(exactly: value).map { "\($0)" } ?? "\(value)"
-            let label = metric.label.isEmpty ? "" : "{\(metric.label)=\"\(escaped)\"}"
-            text += "\(metric.name)\(label) \(number)\n"
-        }
+        write(MetricFamily(metric.name, metric.help, by: metric.label, metric.values))
     }
 
-    mutating func writeSecurity(_ configuration: KraftConfiguration) {
-        if let source = configuration.tls?.source, let term = source.term {
-            gauge(
-                "kraft_certificate_expiry_timestamp_seconds",
-                "When the node's TLS certificate or one of its issuers expires, in Unix time.",
-                term.end)
-            counter(
-                "kraft_tls_handshake_failures_total", "TLS handshakes that failed.",
-                source.failedHandshakeCount)
-        }
-        guard let gate = configuration.gate else { return }
-        counter(
-            "kraft_unauthenticated_requests_total", "Requests that passed without a token.",
-            gate.anonymousCount)
-        counter("kraft_auth_failures_total", "Tokens that were refused.", gate.failureCount)
-    }
-
-    private mutating func writeNode(_ status: NodeStatus) {
-        gauge("kraft_groups", "Groups on this node.", status.groups.count)
-        gauge("kraft_groups_led", "Groups that this node leads.", status.groupsLed)
-        gauge(
-            "kraft_fenced", "1 when the disk failed and the node stopped.", status.isFenced ? 1 : 0)
-        gauge(
-            "kraft_founding_conflict", "1 when another node was founded differently.",
-            status.foundingConflict == nil ? 0 : 1)
-        for (name, condition) in [
-            ("full", DiskCondition.full), ("slow", .slow), ("stalled", .stalled),
-        ] {
-            gauge(
-                "kraft_disk_\(name)", "1 when the disk is \(name), and others should lead.",
-                status.disk == condition ? 1 : 0)
-        }
-        if let memory = status.memory {
-            gauge("kraft_memory_limit_bytes", "The node's memory limit.", memory.limitBytes)
-            gauge("kraft_memory_resident_bytes", "What the process has.", memory.residentBytes)
-            gauge("kraft_memory_data_bytes", "What the state machines take.", memory.dataBytes)
-            gauge(
-                "kraft_memory_data_limit_bytes", "What the state machines may take.",
-                memory.dataLimitBytes)
-            gauge(
-                "kraft_memory_full", "1 while writes that add data are refused.",
-                memory.isFull ? 1 : 0)
-        }
-        let node = status.metrics
-        counter("kraft_frames_sent_total", "Frames sent to peers.", node.framesSent)
-        counter("kraft_frames_received_total", "Frames received from peers.", node.framesReceived)
-        counter("kraft_sent_bytes_total", "Bytes sent to peers.", node.bytesSent)
-        counter("kraft_received_bytes_total", "Bytes received from peers.", node.bytesReceived)
-        counter(
-            "kraft_bad_frames_total", "Connections closed because of invalid data.", node.badFrames)
-        counter(
-            "kraft_handshakes_refused_total", "Connections refused at the handshake.",
-            node.handshakesRefused)
-        counter("kraft_log_writes_total", "Synced writes of the shared log.", node.logWrites)
-        counter("kraft_log_written_bytes_total", "Bytes written to the log.", node.logBytesWritten)
-        counter(
-            "kraft_entries_appended_total", "Entries appended to the log.", node.entriesAppended)
-        counter("kraft_proposals_refused_total", "Proposals refused.", node.proposalsRefused)
-        gauge("kraft_log_segments", "Segments of the log in use.", status.log.segmentCount)
-        gauge(
-            "kraft_log_size_bytes", "Size of the log's files, including prepared ones.",
-            status.log.sizeBytes)
-        let held = status.groups.compactMap(\.snapshot)
-        gauge("kraft_snapshots", "Groups with a snapshot on this node.", held.count)
-        gauge(
-            "kraft_snapshot_bytes", "Size of the groups' newest snapshots on this node.",
-            held.reduce(0) { $0 + Int($1.byteCount) })
-        counter("kraft_snapshots_total", "Snapshots taken.", node.snapshotsTaken)
-        counter(
-            "kraft_snapshots_installed_total", "Snapshots installed from other nodes.",
-            node.snapshotsInstalled)
-        counter(
-            "kraft_snapshot_sent_bytes_total", "Bytes of snapshots sent to peers.",
-            node.snapshotBytesSent)
-        counter(
-            "kraft_snapshot_received_bytes_total", "Bytes of snapshots received from peers.",
-            node.snapshotBytesReceived)
-    }
-
-    private mutating func writePeers(_ peers: [PeerStatus]) {
-        begin("kraft_peer_alive", "gauge", "1 while the peer is alive.")
-        for peer in peers {
-            sample("kraft_peer_alive", "peer=\"\(peer.node)\"", peer.isAlive ? 1 : 0)
-        }
-        begin("kraft_peer_connected", "gauge", "1 while the peer is connected.")
-        for peer in peers {
-            sample("kraft_peer_connected", "peer=\"\(peer.node)\"", peer.isConnected ? 1 : 0)
-        }
-        begin("kraft_peer_queued_bytes", "gauge", "Bytes waiting to be sent to the peer.")
-        for peer in peers {
-            sample("kraft_peer_queued_bytes", "peer=\"\(peer.node)\"", peer.queuedBytes)
+    mutating func write(_ family: MetricFamily) {
+        begin(family.name, family.kind, family.help)
+        for sample in family.samples {
+            let labels = sample.labels.map { name, value in
+                let escaped = value.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"")
+                    .replacing("\n", with: "\\n")
+                return "\(name)=\"\(escaped)\""
+            }
+            let number = Int64(exactly: sample.value).map { "\($0)" } ?? "\(sample.value)"
+            text +=
+                "\(family.name)\(sample.suffix)\(labels.isEmpty ? "" : "{\(labels.joined(separator: ","))}") \(number)\n"
         }
     }
 
@@ -236,16 +140,6 @@ struct MetricsText {
 
     private mutating func sample(_ name: String, _ labels: String, _ value: some BinaryInteger) {
         text += labels.isEmpty ? "\(name) \(value)\n" : "\(name){\(labels)} \(value)\n"
-    }
-
-    private mutating func gauge(_ name: String, _ help: String, _ value: Int) {
-        begin(name, "gauge", help)
-        sample(name, "", value)
-    }
-
-    private mutating func counter(_ name: String, _ help: String, _ value: UInt64) {
-        begin(name, "counter", help)
-        sample(name, "", value)
     }
 
     private mutating func indices(

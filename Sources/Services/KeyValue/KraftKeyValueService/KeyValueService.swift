@@ -121,6 +121,8 @@ public final class KeyValueService: KraftService {
     }
 
     /// Waits up to 1.5 seconds for transactions that are under way.
+    public var metricLabel: String { "kv" }
+
     public func drain() async {
         await store.current?.drainTransactions(patience: .milliseconds(1_500))
     }

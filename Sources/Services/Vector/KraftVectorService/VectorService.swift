@@ -54,7 +54,7 @@ public final class VectorService: KraftService {
         _ = started.storeIfNil(try await Collections(server.kraft))
         let version = HTTPRoute("GET", "/", needs: .nothing) { request in
             guard request.header("accept")?.contains("text/html") != true else {
-                throw HTTPFault(.notImplemented, "the admin page isn't built yet")
+                return .adminPage
             }
             return .json(["title": "kraft", "version": .string(VectorService.qdrantVersion)])
         }

@@ -39,6 +39,8 @@ final class RedisConnection: PortClient {
     /// When the current run began, and the version of the routing then.
     private var runStart: UInt64 = 0
     private var routing: Epoch?
+    /// For metrics: how the run has failed, and whether it has asked any group.
+    private var outcome = (ending: RequestEnding.ok, isTimed: false)
     /// The client's share of the port's memory.
     private var reservedBytes = 0
     /// How much has arrived of a long command that isn't complete.
@@ -224,6 +226,12 @@ final class RedisConnection: PortClient {
     private func mayGoOn() -> Bool {
         let counts = stream.takeCounts()
         port.traffic.commands += counts.commands
+        if counts.commands > 0 {
+            port.loop.count(
+                outcome.ending, since: outcome.isTimed ? runStart : port.loop.now,
+                times: counts.commands)
+            outcome = (.ok, false)
+        }
         port.store.counts.note(hits: counts.hits, misses: counts.misses)
         if stream.isComputing, !takeTurn() { return false }
         // One that has its turn must not keep others waiting for its client.
@@ -318,7 +326,7 @@ final class RedisConnection: PortClient {
     private func carryOut() {
         if stream.isComputing, let computation = stream.computation { return run(computation) }
         guard let kind = stream.kind else { return }
-        (routing, runStart) = (port.routing, port.loop.now)
+        (routing, runStart, outcome.isTimed) = (port.routing, port.loop.now, true)
         for call in stream.calls.indices { start(call, kind, in: stream.calls[call].group) }
     }
 
@@ -396,6 +404,8 @@ final class RedisConnection: PortClient {
         } else if error.isOfLock {
             skipLocked(call)
         } else {
+            outcome.ending = RequestEnding(
+                stream.mayChangeKeys || error.code != .outcomeUnknown ? error.code : .unavailable)
             stream.fail(call: call, RedisPort.text(error, isWrite: stream.mayChangeKeys))
         }
         callEnded()

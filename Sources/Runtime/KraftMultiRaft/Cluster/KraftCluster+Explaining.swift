@@ -1,0 +1,175 @@
+import KraftDirectory
+import KraftLoop
+
+/// What a node answers when it is asked how it is.
+package struct NodeBulletin: Codable, Sendable {
+    /// Which groups it is to describe.
+    package enum Scope: Codable, Sendable, Equatable {
+        /// None, but its history.
+        case node
+        /// Those that it leads, and those in trouble.
+        case notable
+        case all
+        case group(String)
+    }
+
+    package var condition: NodeCondition
+    package var disk: String
+    package var memoryBytes: Int?
+    package var memoryLimitBytes: Int?
+    package var diskFreeBytes: Int?
+    package var diskSizeBytes: Int?
+    package var certificateEndUnixSeconds: Int?
+    package var history: [History.Sample] = []
+}
+
+/// These ask all living nodes, and need no quorum. Nodes that don't answer within a second are left out.
+extension KraftCluster {
+    private static let bulletinTimeout = Duration.milliseconds(800)
+
+    /// Whether the whole cluster is healthy, and if not, why.
+    public func explain() async throws(KraftError) -> Explanation {
+        try await diagnosis(of: .notable).ofCluster
+    }
+
+    /// Throws `notFound` if there is no such member.
+    public func explain(node: NodeID) async throws(KraftError) -> Explanation {
+        guard let explanation = try await diagnosis(of: .notable).of(node: node) else {
+            throw KraftError(.notFound, "node \(node) is not a member")
+        }
+        return explanation
+    }
+
+    /// Throws `notFound` if no node that answers has the group.
+    public func explain(group: String) async throws(KraftError) -> Explanation {
+        let name = try GroupName(checking: group)
+        guard let explanation = try await diagnosis(of: .group(group)).of(group: group) else {
+            throw KraftError(.notFound, "no node that answers has this group", group: name)
+        }
+        return explanation
+    }
+
+    /// Explains the group that owns a key. Throws `notFound` if the keyspace isn't open on this node.
+    public func explain(key: String, in keyspace: String) async throws(KraftError) -> Explanation {
+        try await explain(key: Array(key.utf8), in: keyspace)
+    }
+
+    /// The same for a key that isn't text.
+    public func explain(key: [UInt8], in keyspace: String) async throws(KraftError) -> Explanation {
+        await kraft.learnClaims()
+        guard let router = kraft.keyspaces.table(named: keyspace)?.router,
+            let place = key.withUnsafeBytes({ router.ownerIndex($0) })
+        else {
+            throw KraftError(
+                .notFound, "keyspace: there is no '\(keyspace.prefix(128))' with this key")
+        }
+        return try await explain(group: router.owners[place].group.string)
+    }
+
+    package func diagnosis(of scope: NodeBulletin.Scope) async throws(KraftError) -> Diagnosis {
+        let conditions = try await bulletins(scope).map(\.condition)
+        let listed = kraft.agent.table.groups.filter {
+            scope == .notable || scope == .group($0.name.string)
+        }
+        return Diagnosis(
+            conditions, listed: listed.map { ($0.name, $0.copies) },
+            unixMilliseconds: EventLoop.wallClockMilliseconds)
+    }
+
+    /// This node's comes first. It has all its groups, in case their leaders don't answer.
+    package func bulletins(_ scope: NodeBulletin.Scope) async throws(KraftError) -> [NodeBulletin] {
+        _ = try await kraft.started()
+        let deadline = ContinuousClock.now + KraftCluster.bulletinTimeout
+        let others = await currentNodes().mapAtOnce { node in
+            try? await attempt(.bulletin(scope), .node(node), deadline) as NodeBulletin
+        }
+        return [try await bulletin(scope == .notable ? .all : scope)] + others.compactMap { $0 }
+    }
+
+    func bulletin(_ scope: NodeBulletin.Scope) async throws(KraftError) -> NodeBulletin {
+        let (configuration, folder) = (
+            kraft.configuration, Folder(kraft.configuration.dataDirectory)
+        )
+        guard
+            let parts = await kraft.running?.all({
+                $0.bulletin(scope, joins: !configuration.join.isEmpty)
+            }), var whole = parts.first
+        else { throw .notRunning() }
+        for part in parts.dropFirst() {
+            whole.condition.groups += part.condition.groups
+            whole.condition.troubles += part.condition.troubles.filter { new in
+                !whole.condition.troubles.contains { $0.code == new.code }
+            }
+        }
+        let certificate = configuration.tls?.source.term
+        (whole.memoryBytes, whole.certificateEndUnixSeconds) = (
+            ProcessMemory.residentBytes, certificate?.end
+        )
+        (whole.diskFreeBytes, whole.diskSizeBytes) = (
+            folder.freeSizeBytes, folder.fileSystemSizeBytes
+        )
+        if let warning = certificate?.warning(
+            atUnixSeconds: Int(EventLoop.wallClockMilliseconds / 1_000)), warning.isUrgent
+        {
+            whole.condition.troubles.append(
+                .init(.certificate, "needs another certificate: \(warning.text)"))
+        }
+        if await kraft.awaitsInitialization {
+            whole.condition.troubles.append(
+                .init(.notFounded, "waits for its cluster to be founded"))
+        }
+        return whole
+    }
+}
+
+extension NodeDriver {
+    fileprivate func bulletin(_ scope: NodeBulletin.Scope, joins: Bool) -> NodeBulletin {
+        watch()
+        let slots = slots(in: scope)
+        var condition = watching.troubles.condition(of: meter.node, engine, slots: slots, now: now)
+        for (place, slot) in slots.enumerated() where condition.groups[place].leader == meter.node {
+            let size = readyBox(of: slot)?.size
+            (condition.groups[place].keyCount, condition.groups[place].byteCount) = (
+                size?.keyCount ?? 0, size?.byteCount ?? 0
+            )
+            condition.groups[place].commandCount = engine.metrics(of: slot).commandsApplied
+        }
+        let failures = dials.failures(at: now)
+        for (place, peer) in peers.enumerated() {
+            condition.peers[place].failure = failures.first { $0.address == peer.address }.map {
+                "\($0.address): \($0.reason)"
+            }
+        }
+        if joins, condition.peers.isEmpty {
+            let why = failures.first.map { " (\($0))" } ?? ""
+            condition.troubles.append(.init(.notJoined, "hasn't been let into a cluster\(why)"))
+        }
+        let memory = memoryStatus
+        if let level = memory?.level,
+            level.isFull || level.percent >= MemoryLevel.tightPercent && !level.evicts
+        {
+            let text =
+                level.isFull
+                ? "has no memory left, and refuses more data"
+                : "has used \(level.percent) % of its memory for data"
+            condition.troubles.append(.init(.memoryFull, text))
+        }
+        return NodeBulletin(
+            condition: condition, disk: engine.diskCondition.rawValue,
+            memoryLimitBytes: memory?.limitBytes,
+            history: scope == .node ? watching.history.samples : [])
+    }
+
+    private func slots(in scope: NodeBulletin.Scope) -> [GroupSlot] {
+        switch scope {
+        case .node: []
+        case .all: engine.slots
+        case .group(let name): GroupName(name).flatMap { engine.slot(of: $0) }.map { [$0] } ?? []
+        case .notable:
+            engine.slots.filter { slot in
+                let group = engine.glance(at: slot)
+                return group.role == .leader || group.state != .running || !isAlive(group.leader)
+            }
+        }
+    }
+}

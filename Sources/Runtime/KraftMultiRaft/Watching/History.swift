@@ -1,0 +1,49 @@
+/// What a node has done in the last minutes, for plots.
+package struct History: Sendable {
+    package static let stepMilliseconds: UInt64 = 5_000
+    package static let sampleLimit = 120
+
+    package struct Sample: Codable, Sendable {
+        /// When its step began.
+        package var unixMilliseconds: UInt64
+        package var requests: UInt64
+        package var errors: UInt64
+        package var elections: UInt64
+        package var p50: Double?
+        package var p99: Double?
+        package var sync: Double?
+    }
+
+    /// Since the node started.
+    struct Totals {
+        var requests: UInt64 = 0
+        var errors: UInt64 = 0
+        var elections: UInt64 = 0
+        var durations = Durations()
+        var syncs = Durations()
+    }
+
+    /// Steps in which the node did nothing may be missing.
+    private(set) var samples: [Sample] = []
+    private var last = Totals()
+    private var step: UInt64?
+
+    mutating func look(unixMilliseconds: UInt64, _ totals: () -> Totals) {
+        let current = unixMilliseconds / History.stepMilliseconds * History.stepMilliseconds
+        defer { step = current }
+        guard let step, step != current else { return }
+        let now = totals()
+        let durations = now.durations.combined(with: last.durations, &-)
+        samples =
+            samples.suffix(History.sampleLimit - 1) + [
+                Sample(
+                    unixMilliseconds: step, requests: now.requests &- last.requests,
+                    errors: now.errors &- last.errors,
+                    elections: now.elections &- last.elections,
+                    p50: durations.milliseconds(quantile: 0.5),
+                    p99: durations.milliseconds(quantile: 0.99),
+                    sync: now.syncs.combined(with: last.syncs, &-).milliseconds(quantile: 0.99))
+            ]
+        last = now
+    }
+}

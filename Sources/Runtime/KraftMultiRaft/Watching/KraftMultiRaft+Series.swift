@@ -1,0 +1,206 @@
+import KraftDirectory
+import KraftLoop
+import Metrics
+
+/// The summary of a node's metrics, for its server and for swift-metrics.
+extension KraftMultiRaft {
+    private static let publishingPause = Duration.seconds(10)
+
+    /// All but those of `NodeStatus.series`.
+    package func series(beside status: NodeStatus) async -> [MetricFamily] {
+        let folder = Folder(configuration.dataDirectory)
+        let source = configuration.tls?.source
+        let version = status.info.part("version") ?? "unknown"
+        let all: [MetricFamily] = [
+            .init(
+                "kraft_groups_incomplete",
+                "Groups that this node leads and that have fewer living replicas than they should.",
+                agent.shortages.count),
+            .init(
+                "kraft_disk_free_bytes", "Space left on the data folder's disk.",
+                folder.freeSizeBytes),
+            .init(
+                "kraft_disk_size_bytes", "Size of the data folder's disk.",
+                folder.fileSystemSizeBytes),
+            .init(
+                "kraft_certificate_expiry_timestamp_seconds",
+                "When the node's TLS certificate or one of its issuers expires, in Unix time.",
+                source?.term?.end),
+            .init(
+                "kraft_tls_handshake_failures_total", "TLS handshakes that failed.",
+                source?.failedHandshakeCount),
+            .init(
+                "kraft_unauthenticated_requests_total", "Requests that passed without a token.",
+                configuration.gate?.anonymousCount),
+            .init(
+                "kraft_auth_failures_total", "Tokens that were refused.",
+                configuration.gate?.failureCount),
+            .init(
+                "kraft_build_info", "1, with the program's version.", by: "version", [(version, 1)]),
+            .init(
+                "kraft_process_cpu_seconds_total", "Processor time of the process.",
+                real: processSeconds),
+            .init(
+                "kraft_process_resident_memory_bytes", "Memory that the process has.",
+                ProcessMemory.residentBytes),
+            .init("kraft_process_open_files", "Open file descriptors.", OpenFiles.count),
+            .init("kraft_process_max_files", "The limit of file descriptors.", OpenFiles.limit),
+            .init(
+                "kraft_process_start_time_seconds", "When the node started, in Unix time.",
+                ownPlans.firstNumber / 1_000),
+        ]
+        return await all.filter { !$0.samples.isEmpty } + workSeries(status) + dataSeries(status)
+    }
+
+    private func workSeries(_ status: NodeStatus) async -> [MetricFamily] {
+        let peers = status.peers.filter { !$0.hasLeft }.map(\.node)
+        typealias Part = (
+            requests: [(service: String, counts: RequestCounts)], syncs: Durations,
+            elections: UInt64, lags: [Nanoseconds]
+        )
+        let parts: [Part] =
+            await running?.all { driver -> Part in
+                driver.watch()
+                return (
+                    requests: driver.watching.meters.map {
+                        (service: $0.service, counts: $0.counts)
+                    },
+                    syncs: driver.watching.syncs, elections: driver.watching.elections,
+                    lags: peers.map { driver.watching.troubles.lag(of: $0, now: driver.now) }
+                )
+            } ?? []
+        let services = parts.first?.requests ?? []
+        var requests = MetricFamily("kraft_requests_total", "Requests of clients.", real: nil)
+        for (service, counts) in services {
+            requests.samples += RequestEnding.names.enumerated().map {
+                .init(
+                    labels: [("service", service), ("outcome", $1)],
+                    value: Double(counts.endings[$0]))
+            }
+        }
+        let lags = peers.indices.map { place in
+            ("\(peers[place])", Double(parts.map { $0.lags[place].rawValue }.max() ?? 0) / 1e9)
+        }
+        return [
+            requests,
+            .init(
+                "kraft_request_duration_seconds", "From a request's arrival to its answer.",
+                histograms: services.map { ([("service", $0.service)], $0.counts.durations) }),
+            .init(
+                "kraft_log_sync_duration_seconds",
+                "How long a write of the log takes to be durable.",
+                histograms: [([], parts.reduce(Durations()) { $0.combined(with: $1.syncs, &+) })]),
+            .init(
+                "kraft_replication_lag_seconds",
+                "For how long the peer has lacked entries of groups that this node leads.",
+                by: "peer", lags),
+            .init(
+                "kraft_leader_changes_total", "How often this node has begun to lead a group.",
+                parts.reduce(0) { $0 + $1.elections }),
+        ]
+    }
+
+    private func dataSeries(_ status: NodeStatus) async -> [MetricFamily] {
+        let groups = status.groups.filter { !$0.name.isInternal }
+        let sizes = await stateSizes(of: groups.map(\.name))
+        let led = groups.filter { $0.role == .leader }.compactMap { sizes[$0.name] }
+        let table = agent.table
+        // Nodes that are to be emptied have no share.
+        let loads =
+            (status.peers.filter { $0.isAlive && !$0.hasLeft }.map {
+                ($0.node, $0.groupsLed, $0.groups)
+            }
+            + [(status.node, status.groupsLed, status.groups.count)])
+            .filter { table.node($0.0)?.mode ?? .active == .active }
+        let own = status.groups.filter(\.name.isInternal)
+        let leaders = loads.map { load in load.1 - own.count { $0.leader == load.0 } }
+        let replicas = loads.map { load in load.2 - own.count { $0.voters.contains(load.0) } }
+        let data = keyspaces.tables.map {
+            KraftMultiRaft.imbalance($0.router.owners.compactMap { sizes[$0.group]?.byteCount })
+        }
+        return [
+            .init(
+                "kraft_keys", "Keys in this node's replicas.",
+                sizes.values.reduce(0) { $0 + $1.keyCount }),
+            .init(
+                "kraft_state_bytes", "Size of this node's replicas.",
+                sizes.values.reduce(0) { $0 + $1.byteCount }),
+            .init(
+                "kraft_led_keys", "Keys in the groups that this node leads.",
+                led.reduce(0) { $0 + $1.keyCount }),
+            .init(
+                "kraft_led_bytes", "Size of the groups that this node leads.",
+                led.reduce(0) { $0 + $1.byteCount }),
+            .init(
+                "kraft_imbalance_ratio",
+                "By how much the fullest node, or the largest group, exceeds its share.",
+                by: "kind",
+                [
+                    ("leaders", KraftMultiRaft.imbalance(leaders)),
+                    ("replicas", KraftMultiRaft.imbalance(replicas)), ("data", data.max() ?? 0),
+                ]),
+        ]
+    }
+
+    /// 0 if the amounts are as even as whole numbers can be.
+    static func imbalance(_ amounts: [Int]) -> Double {
+        guard let most = amounts.max(), most > 0 else { return 0 }
+        let share = max(1, (amounts.reduce(0, +) + amounts.count - 1) / amounts.count)
+        return Double(most - share) / Double(share)
+    }
+
+    // MARK: swift-metrics
+
+    /// Runs until the node ends. Costs nothing if the program has no backend.
+    func publishSeries() {
+        guard !(MetricsSystem.factory is NOOPMetricsHandler) else { return }
+        Task { [weak self] in
+            var publisher = SeriesPublisher(MetricsSystem.factory)
+            while let kraft = self, kraft.running != nil {
+                let status = await kraft.status()
+                publisher.publish(
+                    status.series + (await kraft.series(beside: status)), of: status.node)
+                try? await Task.sleep(for: KraftMultiRaft.publishingPause)
+            }
+        }
+    }
+}
+
+/// Gives series to swift-metrics, which has no histograms with buckets: their parts become counters.
+struct SeriesPublisher {
+    private let factory: any MetricsFactory
+    private var counters: [String: (counter: FloatingPointCounter, value: Double)] = [:]
+    private var gauges: [String: Gauge] = [:]
+
+    init(_ factory: any MetricsFactory) { self.factory = factory }
+
+    mutating func publish(_ families: [MetricFamily], of node: NodeID) {
+        var stale = gauges
+        for family in families where !NodeMeter.names.contains(family.name) {
+            for sample in family.samples {
+                let (name, labels) = (
+                    family.name + sample.suffix,
+                    [("node", "\(node)")] + sample.labels.map { ($0, $1) }
+                )
+                let key = "\(name)\(labels)"
+                if family.kind == "gauge" {
+                    let gauge =
+                        stale.removeValue(forKey: key)
+                        ?? Gauge(label: name, dimensions: labels, factory: factory)
+                    gauge.record(sample.value)
+                    gauges[key] = gauge
+                } else {
+                    let (counter, last) =
+                        counters[key] ?? (
+                            FloatingPointCounter(label: name, dimensions: labels, factory: factory),
+                            0
+                        )
+                    if sample.value > last { counter.increment(by: sample.value - last) }
+                    counters[key] = (counter, sample.value)
+                }
+            }
+        }
+        // A peer that has left must not seem dead for ever.
+        for key in stale.keys { gauges.removeValue(forKey: key)?.destroy() }
+    }
+}

@@ -1,0 +1,47 @@
+import Logging
+
+/// Collects changes of leader, so that many at once become a few lines of the log.
+struct LeaderStory {
+    struct Line: Equatable {
+        var message: String
+        var metadata: Logger.Metadata
+    }
+
+    /// Up to this many changes get a line each.
+    private static let singleLimit = 8
+
+    private struct Kind: Hashable {
+        var leader: NodeID
+        var cause: String
+    }
+
+    private var singles: [Line] = []
+    private var kinds: [Kind: (count: Int, example: GroupName)] = [:]
+
+    mutating func add(_ group: GroupName, term: Term, leader: NodeID, former: NodeID, cause: String)
+    {
+        kinds[Kind(leader: leader, cause: cause), default: (0, group)].count += 1
+        guard singles.count <= LeaderStory.singleLimit else { return }
+        var metadata: Logger.Metadata = [
+            "group": "\(group)", "term": "\(term)", "leader": "\(leader)", "cause": "\(cause)",
+        ]
+        if !former.isNone { metadata["former"] = "\(former)" }
+        singles.append(Line(message: "leader changed", metadata: metadata))
+    }
+
+    mutating func take() -> [Line] {
+        defer { self = LeaderStory() }
+        guard singles.count > LeaderStory.singleLimit else { return singles }
+        return kinds.sorted {
+            ($1.value.count, $0.value.example) < ($0.value.count, $1.value.example)
+        }.map { kind, seen in
+            Line(
+                message: "leaders changed",
+                metadata: [
+                    "count": "\(seen.count)", "example": "\(seen.example)",
+                    "leader": "\(kind.leader)",
+                    "cause": "\(kind.cause)",
+                ])
+        }
+    }
+}

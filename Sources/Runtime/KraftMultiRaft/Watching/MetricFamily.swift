@@ -1,0 +1,64 @@
+/// The series of one metric.
+package struct MetricFamily: Sendable {
+    package typealias Labels = [(name: String, value: String)]
+
+    package struct Sample: Sendable {
+        /// `_bucket`, `_sum` or `_count` for the parts of a histogram.
+        package var suffix = ""
+        package var labels: Labels = []
+        package var value: Double
+    }
+
+    /// A counter's ends in `_total`.
+    package var name: String
+    package var help: String
+    package var samples: [Sample]
+    private var isHistogram = false
+
+    package var kind: String {
+        isHistogram ? "histogram" : name.hasSuffix("_total") ? "counter" : "gauge"
+    }
+
+    /// Without a value it has no series.
+    init(_ name: String, _ help: String, _ value: (some BinaryInteger)?) {
+        self.init(name, help, real: value.map { Double($0) })
+    }
+
+    init(_ name: String, _ help: String, real value: Double?) {
+        (self.name, self.help, samples) = (name, help, value.map { [Sample(value: $0)] } ?? [])
+    }
+
+    init(_ name: String, _ help: String, flag: Bool?) {
+        self.init(name, help, flag.map { $0 ? 1 : 0 })
+    }
+
+    package init(
+        _ name: String, _ help: String, by label: String, _ values: [(key: String, value: Double)]
+    ) {
+        (self.name, self.help) = (name, help)
+        samples = values.map {
+            Sample(labels: label.isEmpty ? [] : [(label, $0.key)], value: $0.value)
+        }
+    }
+
+    /// With buckets from 64 µs to 16 s.
+    init(_ name: String, _ help: String, histograms: [(labels: Labels, durations: Durations)]) {
+        (self.name, self.help, samples, isHistogram) = (name, help, [], true)
+        for (labels, durations) in histograms {
+            var below: UInt64 = 0
+            for bucket in 0..<Durations.bucketCount {
+                below += durations.buckets[bucket]
+                let bound =
+                    bucket == Durations.bucketCount - 1 ? "+Inf" : "\(Double(1 << bucket) / 1e6)"
+                guard bucket >= 6 else { continue }
+                samples.append(
+                    Sample(
+                        suffix: "_bucket", labels: labels + [("le", bound)], value: Double(below)))
+            }
+            samples.append(
+                Sample(
+                    suffix: "_sum", labels: labels, value: Double(durations.sumNanoseconds) / 1e9))
+            samples.append(Sample(suffix: "_count", labels: labels, value: Double(below)))
+        }
+    }
+}

@@ -1,0 +1,109 @@
+import KraftDirectory
+import KraftLoop
+import Logging
+
+/// What a driver keeps for logs, metrics and explanations.
+struct Watching {
+    var troubles = TroubleWatch()
+    var story = LeaderStory()
+    var history = History()
+    var syncs = Durations()
+    var meters: [RequestMeter] = []
+    /// How often this node has become a leader.
+    var elections: UInt64 = 0
+    /// Requests that were forwarded by others than the engine.
+    var forwarded: (count: UInt64, errors: UInt64) = (0, 0)
+    /// The groups without a quorum, as last logged; and whether that may have changed.
+    var quorum = (lostCount: 0, isStale: false)
+}
+
+extension NodeDriver {
+    /// The one meter with this name.
+    package func requestMeter(_ service: String) -> RequestMeter {
+        if let known = watching.meters.first(where: { $0.service == service }) { return known }
+        let meter = RequestMeter(service)
+        watching.meters.append(meter)
+        return meter
+    }
+
+    package func countForward(hasFailed: Bool) {
+        watching.forwarded.count += 1
+        if hasFailed { watching.forwarded.errors += 1 }
+    }
+
+    package var nodeMetrics: NodeMetrics {
+        var metrics = engine.nodeMetrics
+        metrics.requestsForwarded += watching.forwarded.count
+        metrics.forwardErrors += watching.forwarded.errors
+        return metrics
+    }
+
+    /// Call this about once a second, and before what it keeps is read.
+    func watch() {
+        watching.troubles.look(at: engine, now: now)
+        let (meters, syncs, elections) = (watching.meters, watching.syncs, watching.elections)
+        watching.history.look(unixMilliseconds: EventLoop.wallClockMilliseconds) {
+            var totals = History.Totals(elections: elections, syncs: syncs)
+            for meter in meters where meter.service != RequestMeter.ownService {
+                totals.requests &+= meter.counts.total
+                totals.errors &+= meter.counts.failures
+                totals.durations = totals.durations.combined(with: meter.counts.durations, &+)
+            }
+            return totals
+        }
+    }
+
+    // MARK: The log
+
+    func tellStory() {
+        for line in watching.story.take() {
+            logger.info("\(line.message)", metadata: line.metadata)
+        }
+        guard watching.quorum.isStale, shutdown == .none else { return }
+        let lost = engine.slots.filter {
+            engine.leader(of: $0).node.isNone && engine.wantOfVoters(in: $0) != nil
+        }
+        // Leaders may be given up later than their nodes, and members may change.
+        defer { watching.quorum = (lost.count, !lost.isEmpty) }
+        guard lost.count != watching.quorum.lostCount else { return }
+        guard let example = lost.first else {
+            return logger.notice("all groups have a quorum again")
+        }
+        logger.error(
+            "groups have lost their quorum",
+            metadata: [
+                "count": "\(lost.count)", "example": "\(engine.name(of: example))",
+                "cause": "\(engine.wantOfVoters(in: example) ?? "")",
+            ])
+    }
+
+    /// Call this before the group's leader is updated.
+    func noteLeader(_ leader: NodeID, _ term: Term, of slot: GroupSlot) {
+        guard let group = groups[slot.rawValue], leader != group.leader else { return }
+        var lost = group.lostLeader
+        if !group.leader.isNone { lost = (group.leader, causeOfLoss(of: group.leader, in: slot)) }
+        groups[slot.rawValue]?.lostLeader = leader.isNone ? lost : (.none, .start)
+        guard !leader.isNone else {
+            watching.quorum.isStale = true
+            return
+        }
+        if leader == meter.node { watching.elections += 1 }
+        let cause =
+            switch lost.cause {
+            case .start: "the group has started here"
+            case .node: "node \(lost.node) was lost"
+            case .quorum: "node \(lost.node) had lost its majority"
+            case .disk: "the disk of node \(lost.node) wasn't sound"
+            case .choice: "node \(lost.node) gave it up"
+            }
+        watching.story.add(group.name, term: term, leader: leader, former: lost.node, cause: cause)
+    }
+
+    private func causeOfLoss(of leader: NodeID, in slot: GroupSlot) -> DrivenGroup.Loss {
+        guard leader == meter.node else {
+            return peersSeen[leader].map { $0.isAlive && $0.isConnected } == true ? .choice : .node
+        }
+        if engine.diskCondition != .sound { return .disk }
+        return engine.wantOfVoters(in: slot) == nil ? .choice : .quorum
+    }
+}

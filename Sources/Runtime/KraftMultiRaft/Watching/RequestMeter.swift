@@ -1,0 +1,110 @@
+/// How a client's request has ended, for metrics.
+public struct RequestEnding: Hashable, Sendable {
+    let place: Int
+
+    public static let ok = RequestEnding(place: 0)
+    /// The request was wrong or not allowed, or what it names isn't there or is in its way.
+    public static let clientError = RequestEnding(place: 1)
+    /// The cluster couldn't serve it, and it had no effect.
+    public static let refused = RequestEnding(place: 2)
+    /// It may or may not have taken effect.
+    public static let unknown = RequestEnding(place: 3)
+    /// Any other failure.
+    public static let error = RequestEnding(place: 4)
+
+    static let names = ["ok", "client_error", "refused", "unknown", "error"]
+
+    private init(place: Int) { self.place = place }
+
+    package init(status: Int) {
+        self =
+            switch status {
+            case ..<400: .ok
+            case 429, 503, 507: .refused
+            case 504: .unknown
+            case 400..<500, 501: .clientError
+            default: .error
+            }
+    }
+
+    public init(_ code: KraftError.Code) {
+        self =
+            switch code {
+            case .outcomeUnknown: .unknown
+            case .unavailable, .overloaded, .full, .storage: .refused
+            default: .clientError
+            }
+    }
+}
+
+/// Counts durations in buckets that double in size: bucket i counts those below 2^i µs.
+package struct Durations: Sendable {
+    static let bucketCount = 26
+
+    private(set) var buckets: InlineArray<26, UInt64> = .init(repeating: 0)
+    private(set) var sumNanoseconds: UInt64 = 0
+
+    var count: UInt64 { buckets.indices.reduce(0) { $0 + buckets[$1] } }
+
+    @inline(__always)
+    mutating func record(_ nanoseconds: UInt64, times: UInt64 = 1) {
+        buckets[min(64 - (nanoseconds / 1_000).leadingZeroBitCount, Durations.bucketCount - 1)] &+=
+            times
+        sumNanoseconds &+= nanoseconds &* times
+    }
+
+    func combined(with other: Durations, _ combine: (UInt64, UInt64) -> UInt64) -> Durations {
+        var result = self
+        for place in buckets.indices {
+            result.buckets[place] = combine(buckets[place], other.buckets[place])
+        }
+        result.sumNanoseconds = combine(sumNanoseconds, other.sumNanoseconds)
+        return result
+    }
+
+    /// Interpolated within a bucket. Nil if nothing was counted.
+    func milliseconds(quantile: Double) -> Double? {
+        var rest = quantile * Double(count)
+        for place in buckets.indices where buckets[place] > 0 {
+            let here = Double(buckets[place])
+            if rest <= here { return Double(1 << place) * (1 + rest / here) / 2_000 }
+            rest -= here
+        }
+        return nil
+    }
+}
+
+/// The requests of one service.
+package struct RequestCounts: Sendable {
+    private(set) var endings: InlineArray<5, UInt64> = .init(repeating: 0)
+    private(set) var durations = Durations()
+
+    var total: UInt64 { endings.indices.reduce(0) { $0 + endings[$1] } }
+    var failures: UInt64 {
+        total - endings[RequestEnding.ok.place] - endings[RequestEnding.clientError.place]
+    }
+
+    fileprivate mutating func count(
+        _ ending: RequestEnding, _ nanoseconds: UInt64?, _ times: UInt64
+    ) {
+        endings[ending.place] &+= times
+        if let nanoseconds { durations.record(nanoseconds, times: times) }
+    }
+}
+
+/// Counts the requests of one service. Loop-confined.
+package final class RequestMeter {
+    /// Of the server's own routes. These aren't the work of clients.
+    package static let ownService = "cluster"
+
+    let service: String
+    /// Unchecked, because accesses can't overlap.
+    @exclusivity(unchecked) private(set) var counts = RequestCounts()
+
+    init(_ service: String) { self.service = service }
+
+    /// - `nanoseconds`: nil for requests that wait on purpose.
+    package func count(_ ending: RequestEnding, nanoseconds: UInt64?, times: Int = 1) {
+        counts.count(ending, nanoseconds, UInt64(truncatingIfNeeded: times))
+    }
+}

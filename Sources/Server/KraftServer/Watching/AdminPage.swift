@@ -1,0 +1,35 @@
+import CKraftPage
+
+extension HTTPAnswer {
+    /// The admin page, for a service that takes the path `/` and leaves browsers to it.
+    ///
+    /// Style and script are inside it, because nothing but `/` can be read without a token. Only they have the nonce, so
+    /// nothing else can run.
+    public static var adminPage: HTTPAnswer {
+        let nonce = (0..<2).map { _ in GroupView.hex(.random(in: .min ... .max)) }.joined()
+        let page = String(cString: kraft_page_html())
+            .replacing(
+                "<!--script-->",
+                with:
+                    "<script nonce=\"\(nonce)\">\"use strict\";\n\(String(cString: kraft_page_script()))</script>",
+                maxReplacements: 1
+            )
+            .replacing(
+                "<!--style-->",
+                with: "<style nonce=\"\(nonce)\">\(String(cString: kraft_page_style()))</style>",
+                maxReplacements: 1)
+        let policy = [
+            "default-src 'none'", "script-src 'nonce-\(nonce)'", "style-src 'nonce-\(nonce)'",
+            "connect-src 'self'",
+            "img-src data:", "base-uri 'none'", "form-action 'none'", "frame-ancestors 'none'",
+            "require-trusted-types-for 'script'",
+        ]
+        var answer = HTTPAnswer.text(page, contentType: "text/html; charset=utf-8")
+        answer.headers += [
+            .init(name: "Content-Security-Policy", value: policy.joined(separator: "; ")),
+            .init(name: "Cache-Control", value: "no-store"),
+            .init(name: "Referrer-Policy", value: "no-referrer"),
+        ]
+        return answer
+    }
+}

@@ -1,0 +1,200 @@
+import KraftBodies
+import KraftDirectory
+import KraftLoop
+import KraftMultiRaft
+
+/// What the admin page shows of the whole cluster. All open pages share it, so they cost as much as one.
+///
+/// Nodes are asked about themselves each time. Groups cost more, so they are looked at as rarely as there are many,
+/// and at once when something changes about the nodes.
+actor Overview {
+    private struct Look {
+        var diagnosis: Diagnosis
+        var verdict: Explanation
+        var nodeStatuses: [NodeID: Explanation.Status]
+        var rates: [String: Double]
+        var unixMilliseconds: UInt64
+        /// What was true of the nodes then.
+        var signature: [String]
+
+        /// How long it is good enough.
+        var lifeMilliseconds: Int {
+            min(max(diagnosis.groups.count * (verdict.status == .healthy ? 3 : 1), 900), 30_000)
+        }
+    }
+
+    private let kraft: KraftMultiRaft
+    private let book: AddressBook
+    private var look: (value: Look, at: ContinuousClock.Instant)?
+    private var document: (json: JSON, at: ContinuousClock.Instant)?
+    private var groupsDocument: JSON?
+    private var refresh: Task<JSON, any Error>?
+
+    init(_ server: KraftServer) { (kraft, book) = (server.kraft, server.book) }
+
+    func cluster() async throws -> JSON {
+        if let document, document.at + .milliseconds(900) > .now { return document.json }
+        if let refresh { return try await refresh.value }
+        let task = Task { try await gather() }
+        refresh = task
+        defer { refresh = nil }
+        let json = JSON.raw(try await task.value.text)
+        document = (json, .now)
+        return json
+    }
+
+    func groups() async throws -> JSON {
+        _ = try await cluster()
+        if let groupsDocument { return groupsDocument }
+        guard let look = look?.value else { return .null }
+        let table = kraft.agent.table
+        var owners: [String: String] = [:]
+        for group in table.groups { owners[group.name.string] = group.keyspace?.string }
+        for table in kraft.keyspaces.tables {
+            for owner in table.router.owners { owners[owner.group.string] = table.name }
+        }
+        let keyspaces = Dictionary(grouping: look.diagnosis.groups) { owners[$0.name] }
+            .sorted { ($0.key ?? "~") < ($1.key ?? "~") }
+            .map { name, groups -> JSON in
+                [
+                    "name": .text(name),
+                    "groups": .array(groups.map { row($0, look.rates[$0.name]) }),
+                ]
+            }
+        let json: JSON = [
+            "unix_ms": .unsigned(look.unixMilliseconds),
+            "refresh_ms": .whole(max(2_000, look.lifeMilliseconds)),
+            "keyspaces": .array(keyspaces),
+        ]
+        groupsDocument = .raw(json.text)
+        return groupsDocument ?? json
+    }
+
+    private func row(_ group: GroupDiagnosis, _ rate: Double?) -> JSON {
+        [
+            "name": .string(group.name), "status": .string(group.status.rawValue),
+            "leader": .node(group.leader),
+            "replicas": .array(group.nodes.map(JSON.node)), "keys": .whole(group.best?.keyCount),
+            "bytes": .whole(group.best?.byteCount), "writes_per_s": .real(rate ?? 0),
+        ]
+    }
+
+    private func gather() async throws -> JSON {
+        let bulletins = try await kraft.cluster.bulletins(.node)
+        let signature = bulletins.map(\.condition).map { node in
+            "\(node.node) \(node.peers.filter { $0.isAlive && !$0.hasLeft }.map(\.node)) \(node.troubles.map(\.code))"
+        }
+        let look = try await currentLook(signature)
+        let groups = look.diagnosis.groups.map(\.status)
+        let counts = [Explanation.Status.healthy, .degraded, .critical].map { status in
+            JSON.Member(name: status.rawValue, value: .whole(groups.count { $0 == status }))
+        }
+        let now = EventLoop.wallClockMilliseconds
+        return [
+            "cluster_id": .string(kraft.configuration.clusterID), "local_id": .node(kraft.node),
+            "now_unix_ms": .unsigned(now),
+            "has_directory": .bool(await kraft.cluster.hasDirectory()),
+            "verdict": look.verdict.json,
+            "groups": .object([.init(name: "total", value: .whole(groups.count))] + counts),
+            "groups_unix_ms": .unsigned(look.unixMilliseconds),
+            "nodes": .array(await nodes(bulletins, look, now)),
+            "history": .array(Overview.merged(bulletins.map(\.history), now: now)),
+        ]
+    }
+
+    private func currentLook(_ signature: [String]) async throws -> Look {
+        if let (last, at) = look, last.signature == signature,
+            at + .milliseconds(last.lifeMilliseconds) > .now
+        {
+            return last
+        }
+        let diagnosis = try await kraft.cluster.diagnosis(of: .notable)
+        var rates: [String: Double] = [:]
+        if let (last, at) = look {
+            let earlier = Dictionary(last.diagnosis.groups.map { ($0.name, $0) }) { first, _ in
+                first
+            }
+            for group in diagnosis.groups {
+                // Each node counts from its own start.
+                guard let old = earlier[group.name], old.leader == group.leader,
+                    let (from, to) = old.best.flatMap({ old in
+                        group.best.map { (old.commandCount, $0.commandCount) }
+                    }), to > from
+                else { continue }
+                rates[group.name] = Double(to - from) / ((.now - at) / .seconds(1))
+            }
+        }
+        let nodes = await kraft.peers().map(\.node) + [kraft.node]
+        let new = Look(
+            diagnosis: diagnosis, verdict: diagnosis.ofCluster,
+            nodeStatuses: nodes.reduce(into: [:]) { $0[$1] = diagnosis.of(node: $1)?.status },
+            rates: rates,
+            unixMilliseconds: EventLoop.wallClockMilliseconds, signature: signature)
+        (look, groupsDocument) = ((new, .now), nil)
+        return new
+    }
+
+    private func nodes(_ bulletins: [NodeBulletin], _ look: Look, _ now: UInt64) async -> [JSON] {
+        let (peers, table) = (await kraft.peers(), kraft.agent.table)
+        let ownInfo = await kraft.onDriver { $0.info } ?? ""
+        var loads: [NodeID: (leads: Int, replicas: Int)] = [:]
+        for group in look.diagnosis.groups {
+            loads[group.leader, default: (0, 0)].leads += 1
+            for node in group.nodes { loads[node, default: (0, 0)].replicas += 1 }
+        }
+        return (peers.map(\.node) + [kraft.node]).sorted().map { node in
+            let (peer, own) = (
+                peers.first { $0.node == node }, bulletins.first { $0.condition.node == node }
+            )
+            let (info, record) = (NodeInfo(peer?.info ?? ownInfo), table.node(node))
+            let hasLeft =
+                peer?.hasLeft ?? own?.condition.troubles.contains {
+                    $0.code == Explanation.Code.hasLeft.rawValue
+                } ?? false
+            let seen =
+                peer.map { $0.sinceHeard.map { now - min(now, $0.rawValue / 1_000_000) } } ?? now
+            return [
+                "id": .node(node), "addr": .text(peer?.address ?? kraft.address),
+                "http": .text(peer == nil ? book.own : info.http),
+                "state": .string(hasLeft ? "left" : peer.map(ClusterView.word) ?? "alive"),
+                "mode": .string(hasLeft ? "left" : "\(record?.mode ?? .active)"),
+                "status": .text(look.nodeStatuses[node]?.rawValue),
+                "datacenter": .text(
+                    info.datacenter
+                        ?? record.flatMap { $0.datacenter.isEmpty ? nil : $0.datacenter }),
+                "version": .text(info.version), "leads": .whole(loads[node]?.leads ?? 0),
+                "replicas": .whole(loads[node]?.replicas ?? 0), "last_seen_unix_ms": .whole(seen),
+                "memory_bytes": .whole(own?.memoryBytes),
+                "memory_limit_bytes": .whole(own?.memoryLimitBytes),
+                "disk": .text(own?.disk), "disk_free_bytes": .whole(own?.diskFreeBytes),
+                "disk_size_bytes": .whole(own?.diskSizeBytes),
+                "certificate_expiry_unix_ms": .whole(
+                    own?.certificateEndUnixSeconds.map { $0 * 1_000 }),
+            ]
+        }
+    }
+
+    /// Sums of the counts, and the times of the slowest node.
+    static func merged(_ histories: [[History.Sample]], now: UInt64) -> [JSON] {
+        let (step, steps) = (
+            History.stepMilliseconds,
+            Dictionary(grouping: histories.joined(), by: \.unixMilliseconds)
+        )
+        let end = now / step * step
+        let start = max(steps.keys.min() ?? end, end - min(end, UInt64(History.sampleLimit) * step))
+        return stride(from: start, to: end, by: Int(step)).map { time in
+            let samples = steps[time] ?? []
+            func rate(_ count: (History.Sample) -> UInt64) -> JSON {
+                .real(samples.reduce(0) { $0 + Double(count($1)) } * 1_000 / Double(step))
+            }
+            return [
+                "unix_ms": .unsigned(time), "requests_per_s": rate(\.requests),
+                "errors_per_s": rate(\.errors),
+                "p50_ms": .real(samples.compactMap(\.p50).max()),
+                "p99_ms": .real(samples.compactMap(\.p99).max()),
+                "sync_ms": .real(samples.compactMap(\.sync).max()),
+                "elections": .unsigned(samples.reduce(0) { $0 &+ $1.elections }),
+            ]
+        }
+    }
+}

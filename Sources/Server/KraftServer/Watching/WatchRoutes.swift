@@ -1,0 +1,53 @@
+import KraftBodies
+import KraftMultiRaft
+
+/// The admin page, what it reads, and explanations.
+struct WatchRoutes: Sendable {
+    private let kraft: KraftMultiRaft
+    private let overview: Overview
+
+    init(_ server: KraftServer) { (kraft, overview) = (server.kraft, Overview(server)) }
+
+    var routes: [HTTPRoute] {
+        [
+            HTTPRoute("GET", "/", needs: .nothing) { _ in .adminPage },
+            HTTPRoute("GET", "/v1/overview", needs: .read) { _ in
+                .json(try await overview.cluster())
+            },
+            HTTPRoute("GET", "/v1/overview/groups", needs: .read) { _ in
+                .json(try await overview.groups())
+            },
+            HTTPRoute("GET", "/v1/groups/{group}/explain", needs: .read) {
+                .json(try await kraft.cluster.explain(group: $0.group().string).json)
+            },
+            HTTPRoute(
+                "GET", "/v1/cluster/explain", needs: .read, parameters: ["node", "key", "keyspace"]
+            ) {
+                .json(try await explain($0.parameters).json)
+            },
+        ]
+    }
+
+    private func explain(_ parameters: QueryParameters) async throws -> Explanation {
+        switch (parameters["node"], parameters["key"], parameters["keyspace"]) {
+        case (nil, nil, nil): return try await kraft.cluster.explain()
+        case (let text?, nil, nil):
+            guard let node = UInt32(text), node > 0 else {
+                throw HTTPFault.badRequest("node: must be a number from 1")
+            }
+            return try await kraft.cluster.explain(node: NodeID(node))
+        case (nil, let key?, let keyspace):
+            return try await kraft.cluster.explain(
+                key: key, in: keyspace ?? kraft.mainTable?.name ?? "kv")
+        case (nil, nil, _): throw HTTPFault.badRequest("key: missing")
+        default: throw HTTPFault.badRequest("node: excludes key and keyspace")
+        }
+    }
+}
+
+extension KraftMultiRaft {
+    /// The keyspace that is meant if a request names none.
+    var mainTable: KeyspaceTable? {
+        keyspaces.table(named: "kv") ?? keyspaces.tables.min { $0.name < $1.name }
+    }
+}
