@@ -61,14 +61,14 @@ setup-guard: setup
 	@scripts/setup valgrind
 
 setup-tests: setup-guard
-	@scripts/setup jq python3-h11 python3-yaml curl openssl iproute2
+	@scripts/setup jq python3-h11 python3-yaml curl openssl iproute2 prometheus chromium
 	@scripts/setup-peers redis-server
 	@scripts/setup-python Tests/Clients/requirements.txt .build/clients
 
 build: setup ## builds everything, tests and benchmarks too
 	swift build $(CONFIG) --build-tests
 
-demo: demo-build ## kills a leader, grows, splits, shrinks; 0 writes lost; DEMO_ARGS="--nodes 5"
+demo: demo-build ## kills a leader, grows, splits, shrinks; 0 lost; DEMO_ARGS="--keep-running"
 	@$(DEMO_BIN)/kraft-node demo $(DEMO_ARGS)
 
 demo-build: setup

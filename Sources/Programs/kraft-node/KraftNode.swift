@@ -16,6 +16,7 @@ struct KraftNode: AsyncParsableCommand {
         version: "kraft-node \(number) (\(commit))",
         subcommands: [
             RunCommand.self, InitCommand.self, DemoCommand.self, StatusCommand.self,
+            ExplainCommand.self,
             GroupCommand.self,
             KeyCommand.self, MemberCommand.self, PlanCommand.self, TokenCommand.self,
             CertCommand.self, BackupCommand.self,

@@ -151,7 +151,10 @@ extension ProcessTests {
             #expect(process.output.contains("without a leader: "))
             #expect(process.output.contains("caught up in"))
             // The second act.
-            for words in ["node 4 joined", "was split in two", "gave its replicas away"] {
+            for words in [
+                "node 4 joined", "was split in two", "gave its replicas away",
+                "the admin page: http://", "200 jobs", "found the nearest",
+            ] {
                 #expect(process.output.contains(words), "\(process.output.suffix(2_000))")
             }
             #expect(process.output.contains("9 of 9 groups: digests equal on all 3 nodes"))

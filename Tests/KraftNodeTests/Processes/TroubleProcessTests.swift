@@ -81,7 +81,7 @@ extension ProcessTests {
                     (.post, "/v1/groups/kv-0/transfer", Array("{".utf8), 400),
                     (.post, "/v1/groups/kv-0/transfer", Array(#"{"too":1}"#.utf8), 400),
                     (.get, "/nothing/here", nil, 404),
-                    (.get, "/v1/groups/kv-0/explain", nil, 501),
+                    (.get, "/v1/groups/none/explain", nil, 404),
                     (.post, "/v1/txn", Array("{}".utf8), 400), (.get, "/v1/kv?limit=0", nil, 400),
                     (.get, "/v1/kv?limit=10001", nil, 400), (.get, "/v1/kv?from=a", nil, 400),
                     (.get, "/v1/kv?encoding=base64&start=a", nil, 400),

@@ -45,6 +45,12 @@ struct ClientOptions: ParsableArguments {
         }
     }
 
+    /// Ends the command if it is to tell by its exit code that something isn't healthy.
+    func exit(for status: String) throws {
+        guard hasDetailedExits, status != "healthy" else { return }
+        throw status == "critical" ? NodeExit.critical : NodeExit.degraded
+    }
+
     /// Prints an answer as it is with `--json`, and otherwise these lines.
     func show(_ answer: NodeClient.Answer, _ lines: String...) { show(answer, lines: lines) }
 

@@ -14,8 +14,7 @@ struct StatusCommand: AsyncParsableCommand {
         options.show(
             ["status": .string(health.status), "cluster": info.json, "health": health.json],
             lines: StatusCommand.lines(info, health))
-        guard options.hasDetailedExits, health.status != "healthy" else { return }
-        throw health.status == "critical" ? NodeExit.critical : NodeExit.degraded
+        try options.exit(for: health.status)
     }
 
     static func lines(_ info: ClusterInfo, _ health: HealthInfo) -> [String] {

@@ -39,6 +39,7 @@ final class Demo: Sendable {
         try await cluster.start(cluster.founders)
         try await waitUntilReady(cluster)
         screen.say("all nodes are up, every group has a leader", .good)
+        sayPage(cluster)
 
         let workload = cluster.load(.init(batch: 256))
         let meter = try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -57,7 +58,9 @@ final class Demo: Sendable {
                 throw error
             }
         }
-        return await verify(cluster, workload, meter)
+        let isClean = try await verify(cluster, workload, meter)
+        if isClean, options.keepsRunning { await keepRunning(cluster) }
+        return isClean
     }
 
     private func waitUntilReady(_ cluster: DemoCluster) async throws {
@@ -229,13 +232,15 @@ final class Demo: Sendable {
 
     private func verify(
         _ cluster: DemoCluster, _ workload: WriteLoad, _ meter: OutageMeter
-    ) async -> Bool {
+    ) async throws -> Bool {
         setPhase("reading back every acknowledged write")
         let readback = await cluster.readBack(workload) { done, all in
             self.setPhase("reading back: \(Words.count(done)) of \(Words.count(all)) keys")
         }
         setPhase("comparing the replicas")
         let digests = await compareDigests(cluster)
+        // These make groups of their own, so they come after the comparison.
+        if digests.isSettled, options.groups <= 64 { try await useServices(cluster) }
         screen.clear()
         return DemoSummary(
             written: workload.tally.counts, readback: readback, digests: digests, meter: meter,

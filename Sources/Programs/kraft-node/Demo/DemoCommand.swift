@@ -8,6 +8,7 @@ struct DemoOptions: Sendable {
     var groups: Int
     var dataDirectory: String?
     var seconds: Int
+    var keepsRunning = false
 
     /// Larger clusters would need minutes to move their replicas. And whoever keeps the data may start the
     /// same nodes on it again, so none of them may leave.
@@ -24,7 +25,8 @@ struct DemoCommand: AsyncParsableCommand {
             arranges itself: another node joins and gets its share, the largest group is split, and \
             the node that was killed gives its replicas away and leaves. Half of the writes add one \
             to a counter, so each answer shows whether all earlier ones were kept. At the end all \
-            keys are read back, and the digests of all replicas are compared. Ends with 0, or says \
+            keys are read back, and the digests of all replicas are compared. Up to 64 groups, a queue and a \
+            vector search are tried too. Ends with 0, or says \
             what was lost, leaves the nodes' data and ends with 70. Ctrl-C ends it and all its processes.
 
             With --data-dir, more than 5 nodes or more than 64 groups, no node joins or leaves.
@@ -47,6 +49,8 @@ struct DemoCommand: AsyncParsableCommand {
     var seconds = 10
     @Flag(help: "Double the cluster and halve it again, and print what that costs.")
     var resize = false
+    @Flag(help: "Leave the cluster running at the end, for a look at its admin page.")
+    var keepRunning = false
 
     func validate() throws {
         guard (3...15).contains(nodes) else { throw ValidationError("nodes: must be 3 to 15") }
@@ -64,7 +68,7 @@ struct DemoCommand: AsyncParsableCommand {
     func run() async throws {
         let options = DemoOptions(
             nodes: nodes, groups: groups ?? (resize ? 200 : 8), dataDirectory: dataDir,
-            seconds: seconds)
+            seconds: seconds, keepsRunning: keepRunning)
         let screen = DemoScreen(terminal: .ofStandardOutput)
         var isClean = false
         var remains: Remains?
