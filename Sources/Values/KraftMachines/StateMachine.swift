@@ -3,7 +3,7 @@ import RaftCore
 /// The state that a group replicates. Only committed commands change it.
 ///
 /// Your implementation must keep these promises: `apply` is deterministic (no clock but the
-/// group's, no random numbers, no unordered iteration), never blocks, and gives the same replies on
+/// group's, no random numbers, no unordered iteration), never blocks unless it `appliesOffLoop`, and gives the same replies on
 /// every replica. In return, only one thread at a time uses a group's machine. Commands arrive in
 /// log order, each exactly once in the life of the machine. After a restart the machine is rebuilt
 /// from the log.
@@ -38,6 +38,12 @@ public protocol StateMachine: RequestTypes {
     /// Carries out one committed command and returns the reply for the proposer. Declare `context`
     /// as an `ApplyContext`.
     mutating func apply(_ command: Command, at context: ApplyArgument) -> Reply
+
+    /// Whether commands may take longer than a fraction of a millisecond, or block. False by default.
+    ///
+    /// Then all methods but the static ones run on a worker, one at a time, and other groups go on meanwhile. Queries wait
+    /// behind the commands before them. While 4,096 entries wait to be applied, further commands are `overloaded`.
+    static var appliesOffLoop: Bool { get }
 
     /// Whether `apply` can decode a command. The leader asks before a command goes into the log,
     /// and refuses it otherwise. The default tries it.
@@ -119,6 +125,7 @@ public protocol StateMachine: RequestTypes {
 extension StateMachine {
     public static var typeName: String { "\(Self.self)" }
     public static var isDigestCheap: Bool { false }
+    @inlinable public static var appliesOffLoop: Bool { false }
 
     // Called for every proposal, so it has to be specialized where `Command` is known.
     @inlinable

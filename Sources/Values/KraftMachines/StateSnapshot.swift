@@ -4,6 +4,13 @@ public protocol StateSnapshot: Sendable {
     /// nothing and returns false. `StateMachine.restore` gets the same pieces one by one. Each may
     /// have up to 1 MiB; about 64 KiB is a good size.
     mutating func writePiece(into writer: inout ByteWriter) -> Bool
+
+    /// Set it if a piece can't be read, and return false. The snapshot is then thrown away. Nil by default.
+    var failure: (any Error)? { get }
+}
+
+extension StateSnapshot {
+    public var failure: (any Error)? { nil }
 }
 
 /// The pieces of a snapshot in order, with checksums already verified.
