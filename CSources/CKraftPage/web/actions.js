@@ -130,6 +130,7 @@ function groupActions({ group, leader, replicas }) {
   const targets = (replicas ?? []).filter(({ node, kind }) => kind === "voter" && node !== leader)
     .sort((a, b) => (a.lag_entries ?? Infinity) - (b.lag_entries ?? Infinity) || 0);
   const known = allGroups.data?.groups.find(({ name }) => name === group);
+  if (leader == null) return null;
   return [
     targets.length > 0 && transferButton(group, targets),
     known?.keyspace !== NO_KEYSPACE && splitButton(group),

@@ -124,7 +124,7 @@ class Feed {
     return h("p.problem", { key: "problem" }, icon("degraded"), h("span", null,
       `${subject} can't be read${needsQuorum ? " without a leader and a quorum" : ""}. `,
       this.data && `This is from ${duration(this.ageMs)} ago. `,
-      muted(`(${this.error.message})`)));
+      muted(sentence(this.error.message))));
   }
 }
 

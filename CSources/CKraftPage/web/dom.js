@@ -80,6 +80,7 @@ const rate = (value) => (value == null || value >= 100 ? count(value) : String(+
 const plural = (value, noun) => `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
 const words = (name) => name.replaceAll("_", " ");
 const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+const sentence = (text) => capitalized(text) + (text.endsWith(".") ? "" : ".");
 const clock = (unixMs) => new Date(unixMs).toLocaleTimeString("en-GB");
 const sum = (items, value) => items.reduce((total, item) => total + (value(item) ?? 0), 0);
 
@@ -192,7 +193,7 @@ function findingList(findings, { linksGroups }) {
   return h("ul.findings", null, findings.map((finding) => h("li", null,
     h("span", { role: "img", "aria-label": finding.status }, icon(finding.status)),
     h("div", null,
-      h("p", null, finding.text, " ",
+      h("p", null, sentence(finding.text), " ",
         finding.since_unix_ms != null && h("span.since", { title: clock(finding.since_unix_ms) },
           `Began ${duration(nodeNow() - finding.since_unix_ms)} ago.`), " ",
         linksGroups && finding.group != null && groupLink(finding.group, `Show ${finding.group}`)),

@@ -115,7 +115,7 @@ function groupSummary() {
   const { total, degraded, critical } = overview.data.groups;
   const ageMs = allGroups.data ? nodeNow() - allGroups.data.unixMs : 0;
   return [
-    count(total), critical > 0 && `${count(critical)} critical`,
+    `${count(total)} in all`, critical > 0 && `${count(critical)} critical`,
     degraded > 0 && `${count(degraded)} degraded`,
     ageMs > 10000 && `map from ${duration(ageMs)} ago`,
   ].filter(Boolean).join(" · ");
@@ -321,7 +321,7 @@ function groupPanel() {
       button("Close", () => explain(null), { key: "close" }))),
   subject.key != null && group?.group != null
     && h("p", { key: "key" }, "This group owns the key ", h("code", null, subject.key), "."),
-  isMissing ? empty(capitalized(explanation.error.message)) : explanation.problem("The group"),
+  isMissing ? empty(sentence(explanation.error.message)) : explanation.problem("The group"),
   group && [
     h("p", { key: "summary" }, group.summary),
     findingList(group.findings, { linksGroups: false }),

@@ -9,7 +9,10 @@ const PLOTS = [
     title: "Requests per second", format: rate, floor: 10,
     lines: [["requests_per_s", "all"], ["errors_per_s", "errors"]],
   },
-  { title: "Latency", format: latency, floor: 1, lines: [["p99_ms", "p99"], ["p50_ms", "p50"]] },
+  {
+    title: "Latency", format: latency, floor: 1, isLogarithmic: true,
+    lines: [["p99_ms", "p99"], ["p50_ms", "p50"]],
+  },
   { title: "Sync time", format: latency, floor: 1, lines: [["sync_ms", "p99"]] },
   { title: "Elections", format: count, floor: 4, lines: [["elections"]], isCount: true },
 ];
@@ -32,7 +35,8 @@ function drawPlots() {
 function plotCard(plot, axis) {
   const values = plot.lines.flatMap(([field]) => axis.samples.map((sample) => sample[field] ?? 0));
   const top = roundUp(Math.max(plot.floor, ...values));
-  const y = (value) => (100 - (value / top) * 100).toFixed(1);
+  const height = plot.isLogarithmic ? logarithmicScale(values, top) : (value) => value / top;
+  const y = (value) => (100 - height(value) * 100).toFixed(1);
   return h("figure.card.plot", null,
     h("figcaption", null, h("h2", null, plot.title),
       axis.chosen && muted(clock(axis.chosen.unix_ms))),
@@ -46,7 +50,7 @@ function plotCard(plot, axis) {
       onpointerleave: () => chooseSample(null),
       onblur: () => chooseSample(null),
     },
-    h("span.top", null, plot.format(top)),
+    h("span.top", null, plot.format(top), plot.isLogarithmic && ", log scale"),
     h("svg", { viewBox: "0 0 100 100", preserveAspectRatio: "none" },
       h("path.grid", { d: "M0 0H100M0 50H100M0 100H100" }),
       plot.lines.map(([field], index) => (plot.isCount
@@ -67,6 +71,13 @@ function readings(plot, { samples, chosen, spanMs }) {
     return h("span", null, h("b", null, plot.format((chosen ?? samples.at(-1))?.[field])),
       h("i.stroke", { class: index > 0 && "second" }), muted(label));
   });
+}
+
+/** Maps values to 0…1 so that one timeout doesn't flatten all other samples. */
+function logarithmicScale(values, top) {
+  const least = Math.min(top / 10, ...values.filter((value) => value > 0));
+  const bottom = 10 ** Math.floor(Math.log10(least));
+  return (value) => Math.log(Math.max(value, bottom) / bottom) / Math.log(top / bottom);
 }
 
 /** The next of 1, 2, 5, 10, 20 and so on. */

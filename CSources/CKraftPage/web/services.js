@@ -29,9 +29,10 @@ function drawPlans() {
   const running = list.filter((plan) => plan.state === "running").length;
   const summary = [running > 0 && `${count(running)} running`,
     moves.length > 0 && plural(moves.length, "migration")].filter(Boolean).join(" · ");
+  const problem = plans.problem("Plans") ?? (migrations.error && migrations.problem("Migrations"));
   render(byId("plans"),
     heading("Plans and migrations", summary),
-    plans.problem("Plans") ?? (migrations.error && migrations.problem("Migrations")),
+    problem,
     moves.length > 0 && h("div", { key: "migrations" },
       table("Migrations", ["Migration", "Nodes", "Phase", "Progress", numberColumn("Rate"),
         actionsColumn()], migrationPager.slice(moves).map(migrationRow)),
@@ -40,7 +41,7 @@ function drawPlans() {
       table("Plans", ["Plan", "State", "Phase", "Progress", "Time", actionsColumn()],
         planPager.slice(list).map(planRow)),
       planPager.controls(list.length)),
-    plans.data && list.length + moves.length === 0 && empty("Nothing is under way."));
+    !problem && list.length + moves.length === 0 && empty("Nothing is under way."));
 }
 
 function planRow(plan) {
