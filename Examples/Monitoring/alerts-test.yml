@@ -205,9 +205,11 @@ tests:
         exp_samples:
           - {labels: '{alertname="KraftRequestsFailing",cluster="a"}', value: 1}
 
-  - name: clients' errors and idle services are quiet
+  - name: clients' errors, probes and idle services are quiet
     interval: 1m
     input_series:
+      - series: 'kraft_requests_total{cluster="a",service="cluster",outcome="refused"}'
+        values: 0+6x20
       - series: 'kraft_requests_total{cluster="a",service="kv",outcome="client_error"}'
         values: 0+90x20
       - {series: 'kraft_requests_total{cluster="a",service="kv",outcome="error"}', values: 0x20}

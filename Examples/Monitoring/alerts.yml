@@ -55,10 +55,12 @@ groups:
           summary: "{{ $labels.cluster }}: Prometheus misses {{ $value }} of the living nodes."
           runbook_url: docs/guides/monitoring.md#kraftnodenotscraped
 
+      # The service `cluster` has the probes, which fail for ever on a node that has left.
       - alert: KraftRequestsFailing
         expr: |
-          sum by (cluster, service) (rate(kraft_requests_total{outcome=~"refused|unknown|error"}[2m]))
-            / sum by (cluster, service) (rate(kraft_requests_total[2m])) > 0.05
+          sum by (cluster, service) (
+            rate(kraft_requests_total{service!="cluster", outcome=~"refused|unknown|error"}[2m])
+          ) / sum by (cluster, service) (rate(kraft_requests_total[2m])) > 0.05
         for: 5m
         labels: {severity: critical}
         annotations:
