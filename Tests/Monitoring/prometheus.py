@@ -1,0 +1,367 @@
+#!/usr/bin/python3 -B
+"""Checks Examples/Monitoring with a real Prometheus and three real nodes, all on loopback.
+
+    Tests/Monitoring/prometheus.py BIN_FOLDER
+
+The nodes use TLS and tokens. Prometheus gets the shipped configuration and rules, with other ports
+and shorter times. No alert may even be pending on the healthy cluster, the dashboard's queries
+must have data, and a killed node and a lost quorum must fire their alerts.
+"""
+
+import http.client
+import json
+import os
+import re
+import shutil
+import signal
+import socket
+import ssl
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.parse
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+EXAMPLE = ROOT / "Examples/Monitoring"
+sys.path.insert(0, str(ROOT / "Tests/Deployment"))
+
+from isolation import Failure, expect, run, skip, wait_until
+
+try:
+    import yaml
+except ImportError:
+    skip("prometheus", "python3-yaml is missing")
+
+LIMIT_SECONDS = 150
+INTERVAL = "500ms"
+LONGEST_FOR = "1s"
+VARIABLES = {"$cluster": "example", "$instance": ".+", "$__rate_interval": "1m"}
+
+
+def free_ports(count):
+    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
+    ports = [each.getsockname()[1] for each in sockets]
+    for each in sockets:
+        each.close()
+    return ports
+
+
+def exchange(connection, method, path, body=None, headers=None):
+    """Returns status and body. The status is 0 if there is no answer."""
+    try:
+        connection.request(method, path, body, headers or {})
+        response = connection.getresponse()
+        return response.status, response.read().decode()
+    except (OSError, http.client.HTTPException) as error:
+        return 0, str(error)
+    finally:
+        connection.close()
+
+
+def shipped_rules():
+    return yaml.safe_load((EXAMPLE / "alerts.yml").read_text())
+
+
+def alerts_in(rules):
+    return [rule for group in rules["groups"] for rule in group["rules"]]
+
+
+def dashboard():
+    """Returns the dashboard with values in place of Grafana's variables."""
+    text = (EXAMPLE / "dashboard.json").read_text()
+    for name, value in VARIABLES.items():
+        text = text.replace(name, value)
+    return json.loads(text)
+
+
+def panel_queries():
+    panels = dashboard()["panels"]
+    return [target["expr"] for panel in panels for target in panel.get("targets", [])]
+
+
+class Processes:
+    """Starts programs with a log each, and ends them all."""
+
+    def __init__(self):
+        self.started = {}
+
+    def start(self, name, *command):
+        with open(f"{name}.log", "w") as log:
+            self.started[name] = subprocess.Popen(
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
+
+    def kill(self, *names):
+        for name in names:
+            self.started[name].kill()
+            self.started[name].wait()
+
+    def print_logs(self):
+        for name in self.started:
+            print(f"── {name}", *Path(f"{name}.log").read_text().splitlines()[-12:], sep="\n")
+
+
+class Cluster:
+    """Three nodes with TLS and tokens. Their certificates are in the folder `certs`."""
+
+    def __init__(self, processes, executable, groups):
+        self.processes, self.executable = processes, executable
+        self.names = {node: f"node-{node}-of-{groups}-groups" for node in [1, 2, 3]}
+        ports = free_ports(6)
+        self.ports = dict(zip(self.names, ports))
+        addresses = {node: f"127.0.0.1:{port}" for node, port in zip(self.names, ports[3:])}
+        self.token = Path("certs/admin-token").read_text().strip()
+        self.tls = ssl.create_default_context(cafile="certs/ca.pem")
+        for node, name in self.names.items():
+            processes.start(
+                name, executable, "run", "--id", str(node), "--data-dir", name,
+                "--listen", addresses[node], "--http", f"127.0.0.1:{self.ports[node]}",
+                "--peers", ",".join(f"{peer}={address}" for peer, address in addresses.items()),
+                "--groups", str(groups), "--log-segment-bytes", "8MiB",
+                "--tls-cert", f"certs/node-{node}.pem", "--tls-key", f"certs/node-{node}-key.pem",
+                "--tls-ca", "certs/ca.pem", "--admin-token-file", "certs/admin-token",
+            )
+        wait_until(
+            lambda: all(self.request(node, "GET", "/readyz")[0] == 200 for node in self.names),
+            f"three nodes with {groups} groups are ready", 40,
+        )
+
+    def request(self, node, method, path, body=None):
+        connection = http.client.HTTPSConnection(
+            "127.0.0.1", self.ports[node], timeout=10, context=self.tls
+        )
+        return exchange(connection, method, path, body, {"Authorization": f"Bearer {self.token}"})
+
+    def command(self, *arguments):
+        return run(
+            self.executable, *arguments, "--url", f"https://127.0.0.1:{self.ports[1]}",
+            "--tls-ca", "certs/ca.pem", "--token", self.token,
+        )
+
+    def work(self):
+        for node in self.names:
+            for method, body in [("PUT", "value"), ("GET", None)]:
+                answer = self.request(node, method, f"/v1/kv/key-{node}", body)
+                expect(answer[0] == 200, f"node {node} serves a {method}, not {answer}")
+
+    def metrics(self, path):
+        status, text = self.request(1, "GET", path)
+        expect(status == 200, f"{path} answers 200, not {status}")
+        return text
+
+    def summary_series(self):
+        self.work()
+        # The first scrape may itself be the first request of its service.
+        self.metrics("/metrics/summary")
+        lines = self.metrics("/metrics/summary").splitlines()
+        return {line.rsplit(" ", 1)[0] for line in lines if not line.startswith("#")}
+
+    def kill(self, *nodes):
+        self.processes.kill(*(self.names[node] for node in nodes))
+
+
+class Prometheus:
+    """Runs with the shipped files, as their comments say for a secured cluster."""
+
+    def __init__(self, processes, cluster):
+        shutil.copy("certs/ca.pem", "ca.pem")
+        token = cluster.command("token", "create", "prometheus", "--role", "read")
+        Path("prometheus.token").write_text(token)
+        text = (EXAMPLE / "prometheus.yml").read_text()
+        settings = yaml.safe_load(re.sub(r"(?m)^( +)#(?! \S)", r"\1", text))
+        settings["global"].update(scrape_interval=INTERVAL, evaluation_interval=INTERVAL)
+        settings["scrape_configs"][0]["static_configs"][0]["targets"] = [
+            f"127.0.0.1:{port}" for port in cluster.ports.values()
+        ]
+        Path("prometheus.yml").write_text(yaml.safe_dump(settings))
+        rules = shipped_rules()
+        for rule in alerts_in(rules):
+            if "for" in rule:
+                rule["for"] = LONGEST_FOR
+        Path("alerts.yml").write_text(yaml.safe_dump(rules))
+        [self.port] = free_ports(1)
+        processes.start(
+            "prometheus", "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=tsdb",
+            f"--web.listen-address=127.0.0.1:{self.port}",
+        )
+
+    def get(self, path):
+        return exchange(http.client.HTTPConnection("127.0.0.1", self.port, timeout=10), "GET", path)
+
+    def api(self, path, parameters=None):
+        status, body = self.get(f"/api/v1/{path}?{urllib.parse.urlencode(parameters or {})}")
+        expect(status == 200, f"Prometheus answers {path} {parameters}, not {status}: {body}")
+        return json.loads(body)["data"]
+
+    def values(self, query):
+        series = self.api("query", {"query": query})["result"]
+        return [float(each["value"][1]) for each in series if each["value"][1] != "NaN"]
+
+    def alerts(self, *states):
+        """Returns their names, with the peer if they have one."""
+        alerts = self.api("alerts")["alerts"]
+        for alert in alerts:
+            summary = alert["annotations"]["summary"]
+            expect("error expanding" not in summary, f"a summary is text, not {summary}")
+        return {
+            f"{alert['labels']['alertname']} {alert['labels'].get('peer', '')}".strip()
+            for alert in alerts if alert["state"] in states
+        }
+
+    def wait_for_alerts(self, states, wanted, allowed=frozenset()):
+        try:
+            wait_until(
+                lambda: self.alerts(*states) - allowed == wanted, f"the alerts are {sorted(wanted)}"
+            )
+        except Failure as failure:
+            raise Failure(f"{failure}, not {sorted(self.alerts(*states))}") from None
+
+
+class Scenario:
+    def __init__(self, processes, executable):
+        self.processes, self.executable = processes, executable
+
+    def the_rules_pass_their_tests(self):
+        run("promtool", "check", "config", "prometheus.yml", cwd=EXAMPLE)
+        run("promtool", "test", "rules", "alerts-test.yml", cwd=EXAMPLE)
+        tests = (EXAMPLE / "alerts-test.yml").read_text()
+        for rule in alerts_in(shipped_rules()):
+            expect(f'alertname="{rule["alert"]}"' in tests, f"a test fires {rule['alert']}")
+
+    def each_alert_links_to_its_own_section(self):
+        for rule in alerts_in(shipped_rules()):
+            link = rule["annotations"]["runbook_url"]
+            page, anchor = link.split("#")
+            headings = re.findall(r"(?m)^#+ (\w+)$", (ROOT / page).read_text())
+            expect(anchor == rule["alert"].lower(), f"{link} is about {rule['alert']}")
+            expect(rule["alert"] in headings, f"{link} leads to a heading")
+
+    def prometheus_scrapes_three_nodes(self):
+        run(self.executable, "cert", "create", "--to", "certs", "--nodes", "1,2,3",
+            "--hosts", "127.0.0.1")
+        self.cluster = Cluster(self.processes, self.executable, groups=8)
+        self.prometheus = Prometheus(self.processes, self.cluster)
+        wait_until(lambda: self.prometheus.get("/-/ready")[0] == 200, "Prometheus is ready")
+        wait_until(lambda: self.prometheus.values("up") == [1, 1, 1], "all nodes are scraped", 30)
+
+    def promtool_accepts_both_views(self):
+        self.series = self.cluster.summary_series()
+        for path in ["/metrics", "/metrics/summary"]:
+            checked = subprocess.run(
+                ["promtool", "check", "metrics"], input=self.cluster.metrics(path),
+                capture_output=True, text=True, timeout=20, check=False,
+            )
+            expect(checked.returncode == 0, f"{path} passes, not: {checked.stderr.strip()}")
+
+    def a_healthy_cluster_is_quiet(self):
+        # Placement may still be spreading the first leaders.
+        self.prometheus.wait_for_alerts(["pending", "firing"], set())
+        deadline = time.monotonic() + 3
+        while time.monotonic() < deadline:
+            self.cluster.work()
+            alerts = self.prometheus.alerts("pending", "firing")
+            expect(not alerts, f"there is no alert, not {sorted(alerts)}")
+            time.sleep(0.2)
+        for rule in alerts_in(self.prometheus.api("rules")):
+            expect(rule["health"] == "ok", f"{rule['name']} runs, not: {rule.get('lastError')}")
+
+    def all_metrics_exist(self):
+        known = set(self.prometheus.api("label/__name__/values"))
+        queries = panel_queries() + [rule["expr"] for rule in alerts_in(shipped_rules())]
+        missing = set(re.findall(r"\bkraft_\w+", " ".join(queries))) - known
+        expect(not missing, f"the summary has {sorted(missing)}")
+        # A misspelt label would silence a rule just as well.
+        for selector in set(re.findall(r"\bkraft_\w+\{[^}]*\}", " ".join(queries))):
+            expect(self.prometheus.values(selector), f"{selector} has a series")
+
+    def the_dashboard_has_data(self):
+        for query in panel_queries():
+            expect(self.prometheus.values(query), f"{query} has data")
+        for variable in dashboard()["templating"]["list"]:
+            if variable["type"] == "query":
+                series, label = re.fullmatch(
+                    r"label_values\((.*), (\w+)\)", variable["query"]
+                ).groups()
+                values = self.prometheus.api(f"label/{label}/values", {"match[]": series})
+                expect(values, f"the variable {variable['name']} has values")
+
+    def a_killed_node_fires(self):
+        self.cluster.kill(3)
+        # Whoever wins an election takes the dead node's group, so leaders needn't be even.
+        self.prometheus.wait_for_alerts(
+            ["firing"], {"KraftNodeUnreachable 3", "KraftTooFewCopies"}, allowed={"KraftImbalance"}
+        )
+
+    def a_lost_quorum_fires(self):
+        self.cluster.kill(2)
+        self.prometheus.wait_for_alerts(
+            ["firing"], {"KraftNoLeader", "KraftNodeUnreachable 2", "KraftNodeUnreachable 3"}
+        )
+
+    def a_dead_cluster_fires(self):
+        self.cluster.kill(1)
+        self.prometheus.wait_for_alerts(["firing"], {"KraftClusterDown"})
+        self.processes.kill("prometheus")
+
+    def the_summary_does_not_grow_with_groups(self):
+        large = Cluster(self.processes, self.executable, groups=500)
+        try:
+            wait_until(lambda: large.summary_series() == self.series, "it has the same series")
+        except Failure as failure:
+            raise Failure(f"{failure}: {sorted(large.summary_series() ^ self.series)}") from None
+
+    def run(self):
+        for step in [
+            self.the_rules_pass_their_tests, self.each_alert_links_to_its_own_section,
+            self.prometheus_scrapes_three_nodes, self.promtool_accepts_both_views,
+            self.a_healthy_cluster_is_quiet, self.all_metrics_exist, self.the_dashboard_has_data,
+            self.a_killed_node_fires, self.a_lost_quorum_fires, self.a_dead_cluster_fires,
+            self.the_summary_does_not_grow_with_groups,
+        ]:
+            name, started = step.__name__.replace("_", " "), time.monotonic()
+            try:
+                step()
+            except Failure as failure:
+                self.processes.print_logs()
+                print(f"summary: prometheus: FAILED at '{name}': {failure}")
+                sys.exit(1)
+            print(f"prometheus: {name}: {time.monotonic() - started:.1f} s", flush=True)
+        print(
+            f"summary: prometheus: {len(alerts_in(shipped_rules()))} alerts and "
+            f"{len(panel_queries())} queries on three nodes; a killed node and a lost quorum fire; "
+            f"{len(self.series)} series with 8 and with 500 groups"
+        )
+
+
+def stop(number, _frame):
+    reason = f"not done after {LIMIT_SECONDS} s" if number == signal.SIGALRM else "stopped"
+    print(f"summary: prometheus: FAILED, {reason}")
+    sys.exit(1)
+
+
+def main():
+    if len(sys.argv) != 2:
+        sys.exit("usage: Tests/Monitoring/prometheus.py BIN_FOLDER")
+    executable = os.path.abspath(os.path.join(sys.argv[1], "kraft-node"))
+    if not os.access(executable, os.X_OK):
+        sys.exit(f"prometheus: {executable} is not an executable")
+    for tool in ["prometheus", "promtool"]:
+        if not shutil.which(tool):
+            skip("prometheus", f"{tool} is missing")
+    for name in [name for name in os.environ if name.startswith("KRAFT_")]:
+        del os.environ[name]
+    for number in [signal.SIGALRM, signal.SIGINT, signal.SIGTERM]:
+        signal.signal(number, stop)
+    signal.alarm(LIMIT_SECONDS)
+    processes = Processes()
+    with tempfile.TemporaryDirectory(prefix="kraft-prometheus-") as folder:
+        os.chdir(folder)
+        try:
+            Scenario(processes, executable).run()
+        finally:
+            processes.kill(*processes.started)
+
+
+main()
