@@ -27,6 +27,7 @@ public struct Effects {
     /// Remove these files if they exist, including unfinished ones. Nothing waits for this.
     public var snapshotRemovals: [SnapshotName] = []
     public var snapshotRestores: [SnapshotRestore] = []
+    package var machineJobs: [MachineJob] = []
     /// The outcomes of requests. Each token is completed exactly once.
     public var completions: [Completion] = []
     /// The bytes of the replies in `completions`.
@@ -53,6 +54,7 @@ public struct Effects {
         if !snapshotWrites.isEmpty { snapshotWrites.removeAll() }
         if !snapshotRemovals.isEmpty { snapshotRemovals.removeAll() }
         if !snapshotRestores.isEmpty { snapshotRestores.removeAll() }
+        if !machineJobs.isEmpty { machineJobs.removeAll(keepingCapacity: true) }
         completions.removeAll(keepingCapacity: true)
         replyBytes.removeAll()
         readsReady.removeAll(keepingCapacity: true)

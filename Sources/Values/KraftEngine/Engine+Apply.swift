@@ -7,27 +7,37 @@ extension Engine {
     static let applyLimit = 4_096
 
     mutating func queueApply(_ slot: Int) {
-        if groups[slot].appliedIndex < groups[slot].raft.commitIndex { schedule.queueApply(slot) }
+        guard groups[slot].appliedIndex < groups[slot].raft.commitIndex else { return }
+        guard groups[slot].machine == .onLoop else { return schedule.queueForWorker(slot) }
+        schedule.queueApply(slot)
     }
 
     /// Returns the next committed commands for a state machine to apply; nil when there are none
     /// left. Call `applied` for them before calling this again.
     mutating func nextApply() -> ApplyWork? {
         while let slot = schedule.nextToApply() {
-            guard groups.isLive(slot), groups[slot].isRunning, !groups[slot].isApplying,
-                !groups[slot].isWitness, !groups[slot].isRestoring, !isFenced,
-                !groups[slot].isDamaged
-            else { continue }
-            if memory.isCrowded, waitsForCapture(slot) { continue }
+            // It may have been queued before it was opened.
+            guard mayApply(slot), groups[slot].machine == .onLoop else { continue }
             if let work = prepareApply(slot) { return work }
         }
         return nil
     }
 
+    @inline(__always)
+    func mayApply(_ slot: Int) -> Bool {
+        guard groups.isLive(slot), groups[slot].isRunning, !groups[slot].isApplying,
+            !groups[slot].isWitness, !groups[slot].isRestoring, !isFenced, !groups[slot].isDamaged
+        else { return false }
+        return !memory.isCrowded || !waitsForCapture(slot)
+    }
+
     /// Collects the commands of one run. Entries that concern only the engine are handled here.
-    private mutating func prepareApply(_ slot: Int) -> ApplyWork? {
+    mutating func prepareApply(_ slot: Int) -> ApplyWork? {
         let first = groups[slot].appliedIndex.next
-        let commit = groups[slot].raft.commitIndex
+        var commit = groups[slot].raft.commitIndex
+        if groups[slot].machine != .onLoop {
+            commit = min(commit, lastForWorker(slot, from: first))
+        }
         guard first <= commit, let place = groups[slot].index.place(of: first) else { return nil }
         let run = groups[slot].index.run(at: place)
         guard let payload = log.payload(at: run.position, count: Int(run.payloadCount)) else {
@@ -78,7 +88,7 @@ extension Engine {
         groups[slot].applyBegins()
         let versionBase = hasShape ? groups[slot].versionBase : 0
         if versionBase > 0 {
-            applyScratch.raise(by: versionBase)
+            CommittedBatch(applyScratch.entries).raise(by: versionBase)
             advance = advance.map {
                 ApplyContext(index: LogIndex($0.index.rawValue + versionBase), time: $0.time)
             }
@@ -202,7 +212,7 @@ extension Engine {
         let slot = work.slot.rawValue
         guard groups.isLive(slot), groups[slot].isApplying else { return }
         // From here on the entries have the indexes of the log again.
-        if work.versionBase > 0 { applyScratch.raise(by: 0 &- work.versionBase) }
+        if work.versionBase > 0 { work.batch.raise(by: 0 &- work.versionBase) }
         groups[slot].applyEnded(
             commandCount: replies.count, byteCount: work.batch.byteCount(upTo: replies.count))
         var last = work.lastIndex
@@ -327,16 +337,18 @@ final class ApplyScratch {
         count += 1
     }
 
-    /// Adds to the indexes that the state machine sees.
-    func raise(by distance: UInt64) {
-        for place in 0..<count {
-            let index = (base + place).pointee.context.index
-            (base + place).pointee.context.index = LogIndex(index.rawValue &+ distance)
-        }
-    }
-
     var entries: UnsafeBufferPointer<CommittedBatch.Entry> {
         UnsafeBufferPointer(start: base, count: count)
+    }
+}
+
+extension CommittedBatch {
+    /// Adds to the indexes that the state machine sees. Only for batches in the engine's own memory.
+    fileprivate func raise(by distance: UInt64) {
+        let own = UnsafeMutableBufferPointer(mutating: entries)
+        for place in own.indices {
+            own[place].context.index = LogIndex(own[place].context.index.rawValue &+ distance)
+        }
     }
 }
 
@@ -397,9 +409,11 @@ public struct ApplyWork {
     }
 
     /// The same work, limited to this many commands.
-    package func upTo(_ end: Int) -> ApplyWork {
+    package func upTo(_ end: Int) -> ApplyWork { with(batch.upTo(end)) }
+
+    func with(_ batch: CommittedBatch) -> ApplyWork {
         var work = self
-        work.batch = batch.upTo(end)
+        work.batch = batch
         return work
     }
 }

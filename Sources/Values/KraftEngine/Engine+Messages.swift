@@ -264,6 +264,12 @@ extension Engine {
         if case .snapshot(let offer) = message {
             // The first snapshot isn't durable yet. The core will make another offer.
             guard let reference = groups[slot].snapshot else { return }
+            let membership = groups[slot].raft.membership
+            if reference.name.isStub,
+                membership.position(of: replica).map(membership.witnesses.contains) != true
+            {
+                return copyState(of: slot, for: replica.node)
+            }
             precondition(
                 reference.name.position == offer.position,
                 "offers a snapshot that this node doesn't have")

@@ -52,6 +52,7 @@ public struct Engine: ~Copyable {
     public let isForgetful: Bool
     /// The same, also because the node had another data folder before.
     var mayHaveForgotten: Bool { isForgetful || roster.isSuccessor }
+    var lastRemovalBatch: UInt64 = 0
     /// Where this life's first batch goes.
     package let lifeStart: LogMark
 
@@ -254,6 +255,7 @@ public struct Engine: ~Copyable {
     mutating func flush() {
         guard !isFenced else { return }
         startCaptures()
+        if schedule.hasWorkForWorkers { startWorkers() }
         finishSends()
         groups.turnEnds()
     }

@@ -33,6 +33,22 @@ extension DiskStateMachine {
     public static var appliesOffLoop: Bool { true }
 }
 
+extension StateMachine {
+    package static var isOnDisk: Bool { self is any DiskStateMachine.Type }
+
+    /// Nil for machines in memory.
+    package var diskFailure: (any Error)? { (self as? any DiskStateMachine)?.failure }
+
+    /// Does nothing for machines in memory.
+    package mutating func onDisk<Result>(
+        _ body: (inout any DiskStateMachine) throws -> Result
+    ) rethrows -> Result? {
+        guard var machine = self as? any DiskStateMachine else { return nil }
+        defer { if let changed = machine as? Self { self = changed } }
+        return try body(&machine)
+    }
+}
+
 /// What a machine on disk stores with its state.
 public struct DiskCheckpoint: Hashable, Sendable {
     /// The last entry that the state reflects.

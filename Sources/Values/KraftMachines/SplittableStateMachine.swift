@@ -7,14 +7,14 @@ import KraftRouting
 public protocol SplittableStateMachine: StateMachine {
     /// Takes the records of these keys out of the state and returns them as a state of its own.
     ///
-    /// Like `apply`, it must give the same two states on every replica. Runs on the event loop. The
-    /// part may be empty.
+    /// Like `apply`, it must give the same two states on every replica, and runs where that does.
+    /// The part may be empty.
     mutating func split(off part: KeyPart) -> Self
 
     /// Adds the records of a state that was split off from this machine or from another group's. The two
     /// have no key in common.
     ///
-    /// Like `apply`, it must give the same state on every replica. Runs on the event loop.
+    /// Like `apply`, it must give the same state on every replica, and runs where that does.
     mutating func absorb(_ part: Self)
 
     /// A position that divides the part's data about evenly, for splits that name no key. Nil, the
@@ -27,7 +27,7 @@ public protocol SplittableStateMachine: StateMachine {
     func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]]
 
     /// How much the state holds, so that groups can be split and merged by their size. Nil, the
-    /// default, if the state machine can't tell. Must be cheap: it is called on the event loop.
+    /// default, if the state machine can't tell. Must be cheap: it is called often, where `apply` is.
     var stateSize: StateSize? { get }
 }
 
@@ -117,21 +117,34 @@ extension StateMachine {
 
     /// Gives a part of the state away, or takes one in. Stops if the part can't be read because a newer
     /// version of the program has packed it, or if only such a version can postpone it.
-    package mutating func exchange(_ exchange: PartExchange, replies: inout ReplyBuffer) {
+    ///
+    /// Returns the failure of the part's disk. Then the machine must not be used any more.
+    @discardableResult
+    package mutating func exchange(
+        _ exchange: PartExchange, replies: inout ReplyBuffer
+    ) -> (any Error)? {
         switch exchange {
-        case .pack(let part): replies.append(raw: cut(off: part).packed())
+        case .pack(let keys):
+            let part = cut(off: keys)
+            let (bytes, failure) = part.packedOrFailed()
+            replies.append(raw: bytes)
+            return failure ?? part.diskFailure
         case .unpack(let bytes, let ownLag, let partLag):
             var part = cut(off: KeyPart(noneOf: .key))
-            guard part.unpack(bytes), part.catchUp(by: partLag), catchUp(by: ownLag) else {
-                return replies.stop()
+            if part.unpack(bytes), part.catchUp(by: partLag), catchUp(by: ownLag) {
+                join(part)
+            } else {
+                replies.stop()
             }
-            join(part)
-        case .clear: _ = cut(off: KeyPart(allOf: .key))
+            return part.diskFailure
+        case .clear: return cut(off: KeyPart(allOf: .key)).diskFailure
         }
     }
 
     /// The whole state's snapshot.
-    package func packed() -> [UInt8] {
+    package func packed() -> [UInt8] { packedOrFailed().bytes }
+
+    private func packedOrFailed() -> (bytes: [UInt8], failure: (any Error)?) {
         var snapshot = snapshot()
         var packed = ByteWriter()
         var piece = ByteWriter()
@@ -139,7 +152,7 @@ extension StateMachine {
             packed.writeBlob(piece.bytes)
             piece.removeAll()
         }
-        return packed.bytes
+        return (packed.bytes, snapshot.failure)
     }
 
     /// Replaces the state with one that `packed` has returned. False if it can't be read.

@@ -43,6 +43,7 @@ public protocol StateMachine: RequestTypes {
     ///
     /// Then all methods but the static ones run on a worker, one at a time, and other groups go on meanwhile. Queries wait
     /// behind the commands before them. While 4,096 entries wait to be applied, further commands are `overloaded`.
+    /// It gets no cache: see `CachingStateMachine`.
     static var appliesOffLoop: Bool { get }
 
     /// Whether `apply` can decode a command. The leader asks before a command goes into the log,

@@ -81,6 +81,11 @@ package enum TransactionCommand: Hashable, Sendable {
         }
     }
 
+    /// Whether it changes or locks keys, or begins an attempt that will.
+    package var touchesKeys: Bool {
+        if case .enlist = self { true } else { share != nil }
+    }
+
     /// Whether one of its steps may make the state larger. What is prepared must be able to end.
     package func addsData(_ isAdding: (UnsafeRawBufferPointer) -> Bool) -> Bool {
         share?.steps.contains { $0.command.withUnsafeBytes(isAdding) } ?? false

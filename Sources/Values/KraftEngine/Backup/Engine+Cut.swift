@@ -64,17 +64,14 @@ extension Engine {
         _ slot: GroupSlot, since mark: BackupMark, cut: UInt64, snapshot: () -> any StateSnapshot
     ) -> FrozenGroup? {
         guard let now = backupMark(of: slot, firstPart: mark.owned), now.isUnchanged(since: mark),
-            !now.isClosed, let term = groups[slot.rawValue].raft.log.term(at: now.appliedIndex)
+            !now.isClosed, mayPersist(slot.rawValue),
+            let term = groups[slot.rawValue].raft.log.term(at: now.appliedIndex)
         else { return nil }
         let slot = slot.rawValue
         // Each file says which keys it has, so a reader can tell whether one is missing.
-        var shape = groups[slot].shape ?? Shape(descriptor: now.descriptor)
-        shape.restoration = nil
-        let state = EngineState(
-            name: now.name, incarnation: groups[slot].incarnation, epoch: now.epoch,
-            time: groups[slot].time,
-            configuration: groups[slot].raft.configuration(at: now.appliedIndex),
-            sessions: groups[slot].sessions?.table, shape: shape)
+        var state = appliedState(of: slot)
+        state.shape = state.shape ?? Shape(descriptor: now.descriptor)
+        state.shape?.restoration = nil
         let position = EntryPosition(index: now.appliedIndex, term: term)
         return FrozenGroup(
             SnapshotName(group: now.id, position: position, nonce: cut), state, snapshot())

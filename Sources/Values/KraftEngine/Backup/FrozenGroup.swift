@@ -28,6 +28,9 @@ package struct FrozenGroup: Sendable {
         while snapshot != nil, unread.count + frames.count < FrozenGroup.chunkSizeBytes {
             piece.removeAll()
             guard snapshot?.writePiece(into: &piece) == true else {
+                if let failure = snapshot?.failure {
+                    throw KraftError(.storage, "the state can't be read: \(failure)")
+                }
                 encoder.end(into: &frames)
                 snapshot = nil
                 break

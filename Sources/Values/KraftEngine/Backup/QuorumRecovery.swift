@@ -154,7 +154,8 @@ public struct QuorumRecovery {
         let configuration = Raft.Configuration(index: base.index, membership: alone)
         var snapshot: SnapshotReference?
         if let source = old.snapshot?.name {
-            let target = SnapshotName(group: id, position: base, nonce: dice.next())
+            let nonce = source.isStub ? SnapshotName.stubNonce(dice.next()) : dice.next()
+            let target = SnapshotName(group: id, position: base, nonce: nonce)
             let owner = SnapshotOwner(
                 name: name, incarnation: record.incarnation, epoch: nil,
                 configuration: configuration)

@@ -18,6 +18,14 @@ extension Engine {
         _ name: GroupName, voters: [NodeID], deadline: GroupTime? = nil, token: RequestToken,
         now: Instant
     ) throws(KraftError) -> GroupSlot {
+        try openGroup(
+            name, voters: voters, machine: .onLoop, deadline: deadline, token: token, now: now)
+    }
+
+    package mutating func openGroup(
+        _ name: GroupName, voters: [NodeID], machine: MachineKind, deadline: GroupTime?,
+        token: RequestToken, now: Instant
+    ) throws(KraftError) -> GroupSlot {
         guard !isFenced else { throw KraftError(.unavailable, "the node is fenced") }
         if let slot = groups.slot(named: name) {
             guard !groups[slot].isOpened else {
@@ -27,6 +35,7 @@ extension Engine {
                 throw KraftError(.conflict, "this node was removed from the group", group: name)
             }
             groups[slot].isOpened = true
+            groups[slot].machine = machine
             groups[slot].deadline = deadline ?? .never
             complete(.local(token), .done(index: .zero, replyStart: 0, replyCount: 0))
             restore(slot)
@@ -55,7 +64,9 @@ extension Engine {
         }
         let slot = create(id, record, now: now)
         groups[slot].isOpened = true
+        groups[slot].machine = machine
         groups[slot].deadline = deadline ?? .never
+        restore(slot)
         durability.wait(token, for: groups[slot].hardStateBatch)
         touch(slot)
         return GroupSlot(rawValue: slot)
@@ -229,6 +240,7 @@ extension Engine {
         record.isFormerMember = isFormerMember
         if isFormerMember { groups.noteFormer(groups[slot].endedChanges, of: record.name) }
         let batch = writeGroup(.groupRemoved, record, groups[slot].id).batch
+        lastRemovalBatch = batch
         dropSnapshots(of: slot, after: batch, now: now)
         groups.remove(slot)
         schedule.remove(slot)

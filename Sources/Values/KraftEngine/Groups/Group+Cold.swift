@@ -33,6 +33,7 @@ struct ColdState {
     var division: String?
     var divergence: Divergence?
     var shape: Shape?
+    var worker = WorkerState()
 }
 
 /// Allocates memory for a group's rarely used state only when there is something to store.

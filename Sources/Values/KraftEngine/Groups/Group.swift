@@ -22,6 +22,7 @@ struct Group: ~Copyable {
 
     /// The state machine is available, so the replica may lead and apply.
     var isOpened = false
+    var machine = MachineKind.onLoop
     var isStopped = false
     var isCountedAsLeader = false
     /// The state machine has commands that it hasn't replied to yet.

@@ -7,6 +7,8 @@ struct Schedule: ~Copyable {
     private var touched = GroupQueue()
     /// Groups with committed entries that aren't applied yet.
     private var toApply = GroupQueue()
+    /// Those of them whose machines are off the loop.
+    private var forWorkers = GroupQueue()
     /// Groups whose replica on this node must be removed.
     private var leaving: [Int] = []
 
@@ -34,6 +36,7 @@ struct Schedule: ~Copyable {
     mutating func remove(_ slot: Int) {
         touched.remove(slot)
         toApply.remove(slot)
+        forWorkers.remove(slot)
         leaving.removeAll { $0 == slot }
         awake.removeAll { $0 == slot }
         isAwake[slot] = false
@@ -51,6 +54,14 @@ struct Schedule: ~Copyable {
 
     /// The changes that the group's own turn has just made need no further look.
     mutating func turnEnded(_ slot: Int) { touched.takeBack(slot) }
+
+    // MARK: Workers
+
+    var hasWorkForWorkers: Bool { !forWorkers.isEmpty }
+
+    mutating func queueForWorker(_ slot: Int) { forWorkers.add(slot) }
+
+    mutating func nextForWorker() -> Int? { forWorkers.next() }
 
     // MARK: Deadlines
 

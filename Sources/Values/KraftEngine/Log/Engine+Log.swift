@@ -151,6 +151,7 @@ extension Engine {
             groups[mark.slot].raft.persisted(
                 upTo: mark.last, now: now, effects: &raftEffects)
             absorb(mark.slot, now: now)
+            if groups[mark.slot].machine == .onDisk { queueApply(mark.slot) }
         }
         while let token = durability.nextToken(upTo: log.completed) {
             complete(.local(token), .done(index: .zero, replyStart: 0, replyCount: 0))

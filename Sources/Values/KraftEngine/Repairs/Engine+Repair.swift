@@ -55,6 +55,7 @@ extension Engine {
         let (position, batch) = writeGroup(
             .groupCreated, groups[slot].record, groups[slot].id)
         groups[slot].metadataRecorded(at: position, in: batch)
+        if groups[slot].isOpened { restore(slot) }
         startGroup(GroupSlot(rawValue: slot), now: now)
         touch(slot)
         for place in peers.indices where peers[place].isReady {
@@ -84,6 +85,7 @@ extension Engine {
     mutating func repairDue(_ slot: Int, now: Instant) {
         groups[slot].repairDeadline = .never
         if groups[slot].restoreFailure == .unreadable { return restore(slot) }
+        if groups[slot].restoreFailure == .damaged { return giveUpIfReplaceable(slot, now: now) }
         guard groups[slot].isDamaged else { return inquireIfUnborn(slot, now: now) }
         for place in peers.indices where peers[place].isReady { reportDamage(slot, to: place) }
     }

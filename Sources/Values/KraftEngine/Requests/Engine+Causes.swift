@@ -19,6 +19,9 @@ extension Engine {
         {
             return "the group's limit is \(limits.pendingBytesPerGroup) bytes of commands"
         }
+        if hasFullBacklog(place) {
+            return "the limit of \(Engine.backlogLimit) entries waits for the state machine"
+        }
         if log.waitingBytes >= limits.logQueueBytes {
             return "the limit of \(limits.logQueueBytes) bytes waits for the disk"
         }

@@ -47,6 +47,11 @@ extension Engine {
             guard !disk.isReadOnly, hasLogRoom else {
                 return refuse(origin, disk.isFull ? .diskFull : .overloaded)
             }
+            if groups[slot].machine != .onLoop, kind != .shape, kind != .session,
+                hasFullBacklog(slot)
+            {
+                return refuse(origin, .overloaded)
+            }
             guard canDecode(command, kind, slot) else {
                 let objection = kind == .shape ? objection(toOrder: command, slot) : nil
                 return refuse(origin, objection ?? .malformed)

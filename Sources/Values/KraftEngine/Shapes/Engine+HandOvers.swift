@@ -186,7 +186,7 @@ extension Engine {
                 continue
             }
             guard groups[slot].isRunning, groups[slot].raft.isLeader, !groups[slot].isRestoring,
-                !clock.isWaiting
+                !groups[slot].worker.isDividing, !clock.isWaiting
             else {
                 handOvers.postpone(giver, now: now)
                 continue

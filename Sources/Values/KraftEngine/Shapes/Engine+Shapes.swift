@@ -296,6 +296,7 @@ extension Engine {
         for child in births.children where !isUnsaved(child.id) {
             births.forget(child)
             guard let parent = groups.slot(of: child.parent) else { continue }
+            persistLater(parent)
             considerCapture(parent)
             touch(parent)
         }

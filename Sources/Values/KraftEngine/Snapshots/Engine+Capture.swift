@@ -107,7 +107,7 @@ extension Engine {
     mutating func startCaptures() {
         while let slot = snapshots.captures.next(limit: limits.captureLimit) {
             guard groups[slot].isRunning, !groups[slot].isRestoring, groups[slot].capture == nil,
-                !groups[slot].isApplying, !keepsForChild(slot),
+                !groups[slot].isApplying, !keepsForChild(slot), mayPersist(slot),
                 groups[slot].isCaptureDue(snapshotPolicy(of: slot), now: turnTime)
             else { continue }
             capture(slot)
@@ -116,7 +116,12 @@ extension Engine {
 
     private mutating func capture(_ slot: Int) {
         let index = groups[slot].appliedIndex
-        if index == groups[slot].raft.snapshot.index, !groups[slot].isSnapshotUnreadable {
+        let isStub =
+            groups[slot].machine == .onDisk && !groups[slot].hasSnapshotWaiters
+            && !groups[slot].worker.isCopyWanted
+        if index == groups[slot].raft.snapshot.index, !groups[slot].isSnapshotUnreadable,
+            groups[slot].snapshot?.name.isStub != true
+        {
             let waiters = groups[slot].snapshotWaiters
             groups[slot].snapshotWaiters = []
             for waiter in waiters { answer(waiter, groups[slot].snapshot) }
@@ -127,19 +132,26 @@ extension Engine {
         }
         let name = SnapshotName(
             group: groups[slot].id, position: EntryPosition(index: index, term: term),
-            nonce: dice.next())
-        let state = EngineState(
-            name: groups[slot].name, incarnation: groups[slot].incarnation,
-            epoch: groups[slot].epoch, time: groups[slot].time,
-            configuration: groups[slot].raft.configuration(at: index),
-            sessions: groups[slot].sessions?.table, shape: groups[slot].shape)
+            nonce: isStub ? SnapshotName.stubNonce(dice.next()) : dice.next())
+        var state = appliedState(of: slot)
+        if isStub { (state.sessions, state.shape) = (nil, nil) }
         var writer = ByteWriter()
         state.encode(into: &writer)
         groups[slot].captureBegan(name, now: turnTime)
         snapshots.captures.begun(name)
         effects.snapshotCaptures.append(
             SnapshotCapture(
-                slot: GroupSlot(rawValue: slot), name: name, engineState: writer.bytes))
+                slot: GroupSlot(rawValue: slot), name: name, engineState: writer.bytes,
+                checkpoint: diskCheckpoint(of: GroupSlot(rawValue: slot))))
+    }
+
+    /// Only while the machine has no work.
+    func appliedState(of slot: Int) -> EngineState {
+        EngineState(
+            name: groups[slot].name, incarnation: groups[slot].incarnation,
+            epoch: groups[slot].epoch, time: groups[slot].time,
+            configuration: groups[slot].raft.configuration(at: groups[slot].appliedIndex),
+            sessions: groups[slot].sessions?.table, shape: groups[slot].shape)
     }
 
     // MARK: Results
@@ -166,6 +178,7 @@ extension Engine {
             .snapshotTaken(
                 slot: GroupSlot(rawValue: slot), index: name.position.index, byteCount: byteCount))
         let batch = replaceLog(of: slot, by: reference, now: now)
+        if groups[slot].machine == .onDisk, !name.isStub { keepCopy(of: slot, now: now) }
         answerWaiters(of: slot, for: name, reference, batch: batch)
         considerCapture(slot)
         touch(slot)

@@ -20,7 +20,8 @@ extension Engine {
         // make another offer.
         if births.isUnderWay(groups[slot].id) || keepsForChild(slot) { return }
         // Fetching it again would give the same unusable snapshot.
-        guard let reference, reference.name != groups[slot].unusable else { return }
+        guard let reference, reference.name != groups[slot].unusable, !reference.name.isStub
+        else { return }
         groups[slot].offer = SnapshotOffer(reference: reference, source: node)
         guard let number = snapshots.fetches.number(of: slot, groups[slot].serial) else {
             snapshots.fetches.add(slot, isVoter: isVoter(in: slot))

@@ -18,7 +18,6 @@ extension Engine {
             release(reference.name)
             return
         }
-        precondition(!groups[slot].isApplying, "installs a snapshot while the machine is working")
         let result = groups[slot].raft.install(
             position, state.configuration, now: now, effects: &raftEffects)
         guard result == .reset else {
@@ -28,6 +27,7 @@ extension Engine {
             release(reference.name)
             return absorb(slot, now: now)
         }
+        forgetWork(of: slot)
         rare.snapshotsInstalled += 1
         counters.snapshotsInstalled += 1
         effects.notices.append(
@@ -70,7 +70,7 @@ extension Engine {
     /// The entries up to `last` won't be applied one by one here, so it isn't known whether a
     /// request's own entry was committed at its index. Later entries may still exist on other
     /// nodes.
-    private mutating func settleProposals(_ slot: Int, upTo last: LogIndex) {
+    mutating func settleProposals(_ slot: Int, upTo last: LogIndex) {
         orphanProposals(of: slot, from: LogIndex(1))
         guard groups[slot].hasOrphans else { return }
         for orphan in groups[slot].orphans.take(upTo: last) {
@@ -83,9 +83,15 @@ extension Engine {
 
     /// Restores the machine from the group's newest snapshot.
     mutating func restore(_ slot: Int) {
-        guard let snapshot = groups[slot].snapshot, groups[slot].restoring == nil,
-            !groups[slot].isDamaged
-        else { return }
+        guard groups[slot].restoring == nil, !groups[slot].isDamaged else { return }
+        if groups[slot].machine == .onDisk, !groups[slot].worker.hasFolder {
+            return openFolder(slot)
+        }
+        guard let snapshot = groups[slot].snapshot else { return }
+        guard !snapshot.name.isStub else {
+            let reason = "its state is in a folder, but its state machine is no DiskStateMachine"
+            return stateMissing(slot, .refused, reason: reason, now: turnTime)
+        }
         groups[slot].restoring = snapshot.name
         effects.snapshotRestores.append(
             SnapshotRestore(slot: GroupSlot(rawValue: slot), name: snapshot.name))
@@ -118,6 +124,8 @@ extension Engine {
             return stateMissing(slot, .refused, reason: error.description, now: now)
         }
         rare.snapshotsRestored += 1
+        // It persists at once, so that the file can go.
+        if groups[slot].machine == .onDisk { groups[slot].isSnapshotUnreadable = true }
         resume(slot, state, deadline: deadline, at: name.position.index, now: now)
     }
 
@@ -165,7 +173,7 @@ extension Engine {
     /// The state is on disk but can't be used now. The replica's log is complete, so it continues
     /// to vote and store entries. A replica that has the state leads. Retried soon, or after a
     /// restart.
-    private mutating func stateMissing(
+    mutating func stateMissing(
         _ slot: Int, _ failure: RestoreFailure, reason: String, now: Instant
     ) {
         if groups[slot].restoreFailure != failure {
@@ -205,6 +213,12 @@ extension Engine {
         dropFetches(of: slot, now: now)
         // The driver may have dropped the state machine already.
         effects.snapshotRestores.removeAll { $0.slot.rawValue == slot && !$0.isOfPart }
+        effects.machineJobs.removeAll {
+            switch $0 {
+            case .apply: false
+            case .begin(let other), .open(let other, _): other.rawValue == slot
+            }
+        }
         groups[slot].restoring = nil
         groups[slot].restoreFailure = nil
         groups[slot].halt = nil

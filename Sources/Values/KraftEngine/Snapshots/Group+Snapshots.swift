@@ -39,6 +39,7 @@ extension Group {
         bytesSinceCapture = 0
         lastCapture = now
         isSnapshotUnreadable = false
+        if machine == .onDisk { worker.isCopyWanted = false }
         for place in snapshotWaiters.indices { snapshotWaiters[place].name = name }
     }
 

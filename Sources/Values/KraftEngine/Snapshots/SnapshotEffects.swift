@@ -10,6 +10,8 @@ public struct SnapshotCapture: Sendable {
     /// The engine's own state of the group: sessions, epoch, members. Written to the file before
     /// the machine's pieces.
     public var engineState: [UInt8]
+    /// A machine on disk persists with this first. If the name `isStub`, the file gets no pieces.
+    package var checkpoint: DiskCheckpoint?
 }
 
 /// Read part of a snapshot file. Answered by `snapshotRead` or `snapshotReadFailed`.

@@ -133,6 +133,13 @@ struct SnapshotServes {
         return (running.last(where: isMeant) ?? completed.last(where: isMeant))?.progress
     }
 
+    /// Whether a node is fetching a snapshot of the group, or has only just done so.
+    func isServing(_ node: NodeID, in group: GroupID, now: Instant) -> Bool {
+        (running + completed).contains {
+            $0.node == node && $0.reference.name.group == group && now < $0.timeoutAt
+        }
+    }
+
     /// When the next part may be read for a transfer.
     func nextRead(for number: Int) -> Instant {
         running[number].isMigration ? max(nextRead, nextMigration) : nextRead

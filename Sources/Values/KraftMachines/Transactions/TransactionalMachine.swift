@@ -68,9 +68,11 @@ extension TransactionalMachine: SplittableStateMachine {
 
     package static var typeName: String { Machine.typeName }
 
+    package static var appliesOffLoop: Bool { Machine.appliesOffLoop }
+
     package static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool {
-        TransactionMark.begins(command)
-            ? transaction(command) != nil : Machine.canDecode(command)
+        guard TransactionMark.begins(command) else { return Machine.canDecode(command) }
+        return transaction(command).map { !Machine.isOnDisk || !$0.touchesKeys } ?? false
     }
 
     package static func addsData(encoded command: UnsafeRawBufferPointer) -> Bool {
@@ -195,6 +197,24 @@ extension TransactionalMachine: SplittableStateMachine {
             head = head.dropFirst(Snapshot.pieceSizeBytes)
             return true
         }
+
+        package var failure: (any Error)? { machine.failure }
+    }
+
+    private var ownState: [UInt8] {
+        var table = ByteWriter()
+        table.write(time.milliseconds)
+        transactions.encode(into: &table)
+        if isSealed { table.write(UInt8(1)) }
+        return table.bytes
+    }
+
+    private mutating func restoreOwnState(_ bytes: UnsafeRawBufferPointer) throws {
+        var reader = ByteReader(bytes)
+        time = GroupTime(milliseconds: try reader.read())
+        transactions = try TransactionTable(from: &reader)
+        isSealed = try reader.remaining > 0 && reader.readFlag()
+        guard reader.remaining == 0 else { throw ByteReader.Malformed() }
     }
 
     package func snapshot() -> Snapshot {
@@ -202,13 +222,9 @@ extension TransactionalMachine: SplittableStateMachine {
         guard time > .zero || !transactions.isEmpty || isSealed else {
             return Snapshot(head: [], machine: machine.snapshot())
         }
-        var table = ByteWriter()
-        table.write(time.milliseconds)
-        transactions.encode(into: &table)
-        if isSealed { table.write(UInt8(1)) }
         var head = ByteWriter()
         TransactionMark.write(to: &head)
-        head.writeBlob(table.bytes)
+        head.writeBlob(ownState)
         return Snapshot(head: head.bytes[...], machine: machine.snapshot())
     }
 
@@ -233,13 +249,7 @@ extension TransactionalMachine: SplittableStateMachine {
             head.append(contentsOf: piece)
         }
         try machine.restore(from: &pieces)
-        try head.withUnsafeBytes { bytes in
-            var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[start...]))
-            time = GroupTime(milliseconds: try reader.read())
-            transactions = try TransactionTable(from: &reader)
-            if reader.remaining > 0 { isSealed = try reader.readFlag() }
-            guard reader.remaining == 0 else { throw ByteReader.Malformed() }
-        }
+        try head[start...].withUnsafeBytes { try restoreOwnState($0) }
         guard hasLocks else { return }
         // It can read them all, one after the other.
         var records = machine.split(off: [])
@@ -264,6 +274,28 @@ extension TransactionalMachine: PostponableStateMachine where Machine: Postponab
             return .record(value: records.packed(), version: version, expiry: expiry)
         }
     }
+}
+
+/// Its own state goes into the machine's checkpoints, in front of the engine's.
+extension TransactionalMachine: DiskStateMachine where Machine: DiskStateMachine {
+    package mutating func open(in folder: String) throws -> DiskCheckpoint? {
+        guard let found = try machine.open(in: folder) else { return nil }
+        return try found.bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            try restoreOwnState(try reader.readBlob())
+            return DiskCheckpoint(index: found.index, bytes: Array(bytes.suffix(reader.remaining)))
+        }
+    }
+
+    package mutating func persist(_ checkpoint: DiskCheckpoint) throws {
+        var writer = ByteWriter()
+        writer.writeBlob(ownState)
+        writer.write(raw: checkpoint.bytes)
+        try machine.persist(DiskCheckpoint(index: checkpoint.index, bytes: writer.bytes))
+    }
+
+    package mutating func close() { machine.close() }
+    package var failure: (any Error)? { machine.failure }
 }
 
 // MARK: Transactions

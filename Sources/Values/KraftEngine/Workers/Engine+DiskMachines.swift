@@ -1,0 +1,168 @@
+import KraftRouting
+import RaftCore
+
+/// State machines that keep their state on disk. See docs/decisions/0051-machines-on-disk.md.
+///
+/// Such a machine persists where another would write a snapshot. The log then names a stub: a snapshot without
+/// pieces, which says that the machine's folder has at least this state. It never leaves the node.
+extension Engine {
+    // MARK: Opening
+
+    /// Without a snapshot the log has everything, and the folder may be that of an earlier group.
+    mutating func openFolder(_ slot: Int) {
+        groups[slot].worker.hasFolder = true
+        guard let name = groups[slot].snapshot?.name else {
+            return effects.machineJobs.append(.begin(GroupSlot(rawValue: slot)))
+        }
+        groups[slot].restoring = name
+        effects.machineJobs.append(.open(GroupSlot(rawValue: slot), name))
+    }
+
+    /// The machine has opened its folder. Returns whether it goes on with the state that it has found.
+    @discardableResult
+    package mutating func opened(
+        _ slot: GroupSlot, _ name: SnapshotName, _ found: DiskCheckpoint?, deadline: GroupTime?,
+        now: Instant
+    ) -> Bool {
+        let slot = slot.rawValue
+        guard !isFenced, groups.isLive(slot), groups[slot].restoring == name else { return false }
+        groups[slot].restoring = nil
+        guard let snapshot = groups[slot].snapshot?.name else { return false }
+        if let found, let state = state(in: found, of: slot, atLeast: snapshot) {
+            if groups[slot].raft.hadCommitted(found.index, effects: &raftEffects) {
+                absorb(slot, now: now)
+            }
+            resume(slot, state, deadline: deadline, at: found.index, now: now)
+            return true
+        }
+        guard snapshot.isStub else {
+            restore(slot)
+            return false
+        }
+        let what = found.map { "a state at entry \($0.index) that isn't this log's" } ?? "no state"
+        let reason = "its folder has \(what), but had the one at \(snapshot.position.index)"
+        machineFailed(GroupSlot(rawValue: slot), reason: reason, now: now)
+        return false
+    }
+
+    /// Nil unless the checkpoint was made at an entry of this group's log.
+    private func state(
+        in checkpoint: DiskCheckpoint, of slot: Int, atLeast snapshot: SnapshotName
+    ) -> EngineState? {
+        checkpoint.bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            guard let id = try? reader.read(UInt64.self), let position = try? reader.readPosition(),
+                position.index == checkpoint.index, position.index >= snapshot.position.index,
+                groups[slot].raft.log.term(at: position.index) == position.term,
+                // A stub vouches for the folder, even if the group has got another id in a recovery.
+                snapshot.isStub || id == groups[slot].id.rawValue,
+                let state = try? EngineState(from: &reader, at: position),
+                state.name == groups[slot].name
+            else { return nil }
+            return state
+        }
+    }
+
+    // MARK: Persisting
+
+    /// Whether a restart could go on from the machine's present state. True for machines in memory.
+    func mayPersist(_ slot: Int) -> Bool {
+        guard groups[slot].machine == .onDisk else { return true }
+        let id = groups[slot].id
+        return groups[slot].appliedIndex <= groups[slot].raft.durableIndex
+            && groups[slot].worker.persistsAfter <= log.completed && !groups[slot].hasUnsafeChild
+            && !births.children.contains { $0.parent == id }
+    }
+
+    /// A machine that has persisted never repeats its last split. So it waits until the log says for good that the
+    /// child doesn't need that.
+    mutating func persistLater(_ slot: Int) {
+        guard groups[slot].machine == .onDisk else { return }
+        let batch = writeCheckpoint(of: slot, isReset: false)
+        groups[slot].worker.persistsAfter = batch
+        durability.wait(.init(batch: batch, slot: slot, serial: groups[slot].serial, last: .zero))
+    }
+
+    /// What the machine must persist before a snapshot of it is taken now. Nil for machines in memory.
+    package func diskCheckpoint(of slot: GroupSlot) -> DiskCheckpoint? {
+        let (slot, index) = (slot.rawValue, groups[slot.rawValue].appliedIndex)
+        guard groups[slot].machine == .onDisk, let term = groups[slot].raft.log.term(at: index)
+        else { return nil }
+        var writer = ByteWriter()
+        writer.write(groups[slot].id.rawValue)
+        writer.write(position: EntryPosition(index: index, term: term))
+        appliedState(of: slot).encode(into: &writer)
+        return DiskCheckpoint(index: index, bytes: writer.bytes)
+    }
+
+    // MARK: Copies
+
+    /// A follower needs the state, but the newest snapshot is a stub. The core will make another offer.
+    mutating func copyState(of slot: Int, for node: NodeID) {
+        guard !snapshots.serves.isServing(node, in: groups[slot].id, now: turnTime) else { return }
+        groups[slot].raft.snapshotMoves(to: node, now: turnTime)
+        guard groups[slot].capture?.isStub != false, !groups[slot].worker.isCopyWanted else {
+            return
+        }
+        groups[slot].worker.isCopyWanted = true
+        groups[slot].isSnapshotUnreadable = true
+        considerCapture(slot)
+        touch(slot)
+    }
+
+    /// The next stub replaces a copy. Whoever has asked for that gets time to begin reading it.
+    mutating func keepCopy(of slot: Int, now: Instant) {
+        groups[slot].nextCapture = now + damageReportPause + damageReportPause
+        noteDeadline(groups[slot].nextCapture, slot)
+    }
+
+    // MARK: Failing
+
+    /// The machine's disk has failed. Its replica still votes and stores entries, until it is replaced or
+    /// its node restarts.
+    package mutating func machineFailed(_ slot: GroupSlot, reason: String, now: Instant) {
+        let place = slot.rawValue
+        guard !isFenced, groups.isLive(place), !groups[place].isDamaged else { return }
+        groups[place].restoring = nil
+        forgetWork(of: place)
+        guard groups[place].restoreFailure != .damaged else { return }
+        stateMissing(place, .damaged, reason: reason, now: now)
+        stepDown(slot, now: now)
+        settleProposals(place, upTo: groups[place].raft.commitIndex)
+        postponeReplacement(of: place, now: now)
+    }
+
+    /// A damaged replica no longer votes. So one gives up only if the others can replace it, which they can't if,
+    /// say, all disks are full.
+    mutating func giveUpIfReplaceable(_ slot: Int, now: Instant) {
+        var others = aliveMembers(of: slot)
+        let (membership, leader) = (groups[slot].raft.membership, groups[slot].raft.leader)
+        if let own = membership.position(of: configuration.node) { others.remove(own) }
+        guard leader != configuration.node, peers.isAlive(leader), membership.isQuorum(others)
+        else { return postponeReplacement(of: slot, now: now) }
+        stateLost(slot, reason: "its state machine's disk has failed", now: now)
+    }
+
+    /// Replicas that have failed together decide one after the other.
+    private mutating func postponeReplacement(of slot: Int, now: Instant) {
+        let position = groups[slot].raft.membership.position(of: configuration.node) ?? 0
+        groups[slot].repairDeadline = now + .seconds(2 * UInt64(1 + position))
+    }
+
+    // MARK: Removing
+
+    /// Whether the groups that were removed stay so after a crash. Their folders must be kept until then.
+    package var areRemovalsDurable: Bool { !isFenced && lastRemovalBatch <= log.completed }
+
+    /// Whether the log knows all groups whose states this node has.
+    package var knowsItsGroups: Bool { !mayHaveForgotten && !slots.isEmpty }
+}
+
+extension SnapshotName {
+    private static let stubMark: UInt64 = 0x5b_57ab_d15c
+
+    /// Whether the state is in the folder of a machine on disk instead.
+    package var isStub: Bool { nonce >> 24 == SnapshotName.stubMark }
+
+    static func stubNonce(_ random: UInt64) -> UInt64 { stubMark << 24 | random >> 40 }
+}

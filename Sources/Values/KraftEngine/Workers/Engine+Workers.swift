@@ -1,0 +1,100 @@
+import KraftRouting
+import RaftCore
+
+/// State machines that apply off the loop. Each has at most one piece of work under way.
+extension Engine {
+    /// While so many entries wait for the leader's machine, proposals are refused.
+    static let backlogLimit = 4_096
+
+    @inline(never)
+    func hasFullBacklog(_ slot: Int) -> Bool {
+        guard groups[slot].machine != .onLoop, groups[slot].raft.isLeader else { return false }
+        let logged = groups[slot].raft.log.lastIndex - groups[slot].appliedIndex
+        return max(logged, groups[slot].proposals.count) >= Engine.backlogLimit
+    }
+
+    /// The last entry that the next work may have.
+    @inline(never)
+    func lastForWorker(_ slot: Int, from first: LogIndex) -> LogIndex {
+        let last = first + (Int(groups[slot].worker.runLimit) - 1)
+        // What a machine has persisted must be in the log after a crash.
+        return groups[slot].machine == .onDisk ? min(last, groups[slot].raft.durableIndex) : last
+    }
+
+    /// Comes after the turn's captures, so that a machine that always has work gets its snapshots.
+    mutating func startWorkers() {
+        while let slot = schedule.nextForWorker() {
+            while mayApply(slot) {
+                let before = groups[slot].appliedIndex
+                if let work = prepareApply(slot) {
+                    detach(work)
+                } else if groups[slot].appliedIndex == before {
+                    break
+                } else if snapshots.captures.isWaiting(slot) {
+                    touch(slot)
+                }
+            }
+        }
+    }
+
+    private mutating func detach(_ work: ApplyWork) {
+        let slot = work.slot.rawValue
+        let detached = DetachedWork(work, serial: groups[slot].serial, begun: turnTime)
+        groups[slot].worker.lastIndex = work.lastIndex
+        groups[slot].worker.isDividing = work.division != nil
+        // The part doesn't exist yet.
+        if let birth = detached.birth { effects.snapshotRestores.removeAll { $0.name == birth } }
+        effects.machineJobs.append(.apply(detached))
+    }
+
+    /// A worker is done. Returns whether the part that it has split off must be kept for a restore.
+    @discardableResult
+    package mutating func applied(
+        _ detached: DetachedWork, replies: borrowing ReplyBuffer, deadline: GroupTime?, now: Instant
+    ) -> Bool {
+        guard !isFenced else { return false }
+        let (work, slot) = (detached.work, detached.work.slot.rawValue)
+        if isAwaited(detached) {
+            groups[slot].worker.isDividing = false
+            groups[slot].worker.ran(
+                work.lastIndex - groups[slot].appliedIndex, in: now - detached.begun)
+            applied(work, replies: replies, deadline: deadline, now: now)
+        }
+        guard let birth = detached.birth else { return false }
+        guard let child = groups.slot(of: birth.group) else {
+            _ = births.end(birth)
+            return false
+        }
+        effects.snapshotRestores.append(
+            SnapshotRestore(slot: GroupSlot(rawValue: child), name: birth, isOfPart: true))
+        return true
+    }
+
+    /// A worker couldn't do this, because its machine has failed or is gone.
+    package mutating func dropped(_ detached: DetachedWork) {
+        if isAwaited(detached) { forgetWork(of: detached.work.slot.rawValue) }
+        if let birth = detached.birth { _ = births.end(birth) }
+    }
+
+    private func isAwaited(_ detached: DetachedWork) -> Bool {
+        let slot = detached.work.slot.rawValue
+        return groups.holds(slot, detached.serial) && groups[slot].isApplying
+            && groups[slot].worker.lastIndex == detached.work.lastIndex
+    }
+
+    /// The group's own state is ahead of its applied index now, so it must be restored before it goes on.
+    mutating func forgetWork(of slot: Int) {
+        guard groups[slot].isApplying else { return }
+        precondition(groups[slot].machine != .onLoop, "the machine is working")
+        groups[slot].applyEnded(commandCount: 0, byteCount: 0)
+        groups[slot].worker.isDividing = false
+    }
+
+    /// The last entry that a query sees if it is given to the group's machine now.
+    package func queriedIndex(of slot: GroupSlot) -> LogIndex { groups[slot.rawValue].givenIndex }
+
+    /// Whether this node leads the group, and its worker has commands.
+    package func isLeadingAtWork(_ slot: GroupSlot) -> Bool {
+        groups[slot.rawValue].isApplying && groups[slot.rawValue].raft.isLeader
+    }
+}

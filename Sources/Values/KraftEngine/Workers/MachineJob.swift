@@ -1,0 +1,97 @@
+import KraftRouting
+import RaftCore
+
+/// Where a group's state machine works and keeps its state. See docs/decisions/0051-machines-on-disk.md.
+package enum MachineKind: UInt8, Sendable {
+    case onLoop
+    case offLoop
+    /// Also off the loop.
+    case onDisk
+
+    package init<Machine: StateMachine>(of _: Machine.Type) {
+        self = Machine.isOnDisk ? .onDisk : Machine.appliesOffLoop ? .offLoop : .onLoop
+    }
+}
+
+/// Something for the worker of a group. A worker does everything in the order of the turns, and within a
+/// turn: captures, these jobs, restores, queries.
+package enum MachineJob: Sendable {
+    /// Answered by `Engine.applied` or `Engine.dropped`, even if the replica is gone by then.
+    case apply(DetachedWork)
+    /// Open the machine in an empty folder, unless it has one. Only a failure is answered.
+    case begin(GroupSlot)
+    /// Open the machine in its folder as it is. Answered by `Engine.opened` or `Engine.machineFailed`.
+    case open(GroupSlot, SnapshotName)
+}
+
+/// An `ApplyWork` with its own copy of the commands, so that it outlives the turn.
+///
+/// `@unchecked Sendable`: it belongs to the worker until it is handed back.
+package final class DetachedWork: @unchecked Sendable {
+    package let work: ApplyWork
+    let serial: UInt64
+    let begun: Instant
+    /// The group that waits for the part that this work splits off.
+    let birth: SnapshotName?
+    private let entries: UnsafeMutableBufferPointer<CommittedBatch.Entry>
+    private let bytes: UnsafeMutableRawBufferPointer
+
+    init(_ work: ApplyWork, serial: UInt64, begun: Instant) {
+        let batch = work.batch
+        entries = .allocate(capacity: batch.count)
+        bytes = .allocate(byteCount: batch.byteCount(upTo: batch.count), alignment: 8)
+        var end = 0
+        for (place, entry) in batch.entries.enumerated() {
+            let copy = UnsafeMutableRawBufferPointer(rebasing: bytes[end..<end + entry.bytes.count])
+            copy.copyMemory(from: entry.bytes)
+            entries.initializeElement(
+                at: place, to: .init(context: entry.context, bytes: UnsafeRawBufferPointer(copy)))
+            end += copy.count
+        }
+        self.work = work.with(CommittedBatch(UnsafeBufferPointer(entries)))
+        (self.serial, self.begun) = (serial, begun)
+        if case .split(let parting) = work.division { birth = parting.name } else { birth = nil }
+    }
+
+    deinit {
+        entries.deallocate()
+        bytes.deallocate()
+    }
+}
+
+/// What the engine knows of a group's worker.
+struct WorkerState {
+    /// The end of the work under way.
+    var lastIndex = LogIndex.zero
+    /// The machine may persist once this batch of the log is durable.
+    var persistsAfter: UInt64 = 0
+    /// The most entries in the next work.
+    private(set) var runLimit: Int32 = 8
+    var isDividing = false
+    var hasFolder = false
+    /// Another replica needs a snapshot that has the machine's state.
+    var isCopyWanted = false
+
+    /// Replies and queries wait for a whole run, and each run costs two wake-ups. So it should take some
+    /// milliseconds.
+    mutating func ran(_ count: Int, in span: Nanoseconds) {
+        if span > .milliseconds(40) {
+            runLimit = max(1, min(runLimit, Int32(count)) / 2)
+        } else if span < .milliseconds(20), count >= runLimit {
+            runLimit = min(1_024, runLimit * 2)
+        }
+    }
+}
+
+extension Group {
+    /// Only for machines off the loop.
+    var worker: WorkerState {
+        get { cold.state?.pointee.worker ?? WorkerState() }
+        set { cold.made().pointee.worker = newValue }
+    }
+
+    /// The last entry that the state reflects when the machine has done what it was given.
+    var givenIndex: LogIndex {
+        isApplying && machine != .onLoop ? worker.lastIndex : appliedIndex
+    }
+}
