@@ -11,7 +11,7 @@ import CKraftUV
 /// A few numbers that record what a thread was doing when the process trapped. They are as cheap as
 /// ordinary memory: only after a trap, a signal handler writes them to a file.
 ///
-/// `@unchecked Sendable`: used on one loop only.
+/// `@unchecked Sendable`: used by one thread at a time.
 package final class TrapNote: @unchecked Sendable {
     private static let wordCount = 512
     /// How many numbers the owner can use. They are initially zero.
@@ -21,6 +21,8 @@ package final class TrapNote: @unchecked Sendable {
     private let words: UnsafeMutablePointer<UInt64>
     private let note: UnsafeMutablePointer<kraft_trap_note>
     private let file: Int32
+    /// Of the file, if that is another note.
+    private var owner: TrapNote?
     /// Whether the last process that used the file trapped in watched code. The numbers are then
     /// those at that moment.
     package let hasTrapped: Bool
@@ -40,8 +42,17 @@ package final class TrapNote: @unchecked Sendable {
         kraft_trap_install()
     }
 
+    /// A note for another thread. After a trap, its numbers replace the first ones of `other`.
+    package init(first count: Int, of other: TrapNote) {
+        (file, owner, hasTrapped) = (other.file, other, false)
+        words = .allocate(capacity: 1 + count)
+        words.initialize(repeating: 0, count: 1 + count)
+        note = .allocate(capacity: 1)
+        note.initialize(to: kraft_trap_note(words: words, count: 1 + count, file: file))
+    }
+
     deinit {
-        _ = close(file)
+        if owner == nil { _ = close(file) }
         note.deallocate()
         words.deallocate()
     }

@@ -38,9 +38,15 @@ extension KraftMultiRaft {
         of name: String
     ) async throws(KraftError) -> (digest: UInt64, appliedIndex: LogIndex) {
         let name = try GroupName(checking: name)
-        return try await running(name) { driver in
+        let (digest, index) = try await running(name) { driver in
             Result { () throws(KraftError) in try driver.digest(of: name) }
         }.get()
+        return (try await digest.value(), index)
+    }
+
+    /// Whether a group's state is on disk, so that its digest takes long.
+    package func isOnDisk(_ name: GroupName) async -> Bool {
+        (try? await runtime(of: name))?.registry.find(name)?.box.kind == .onDisk
     }
 
     /// Counters of every group since the node started.

@@ -1,4 +1,5 @@
-/// A group's state machine with its type erased. Belongs to the loop, except during a restore.
+/// A group's state machine with its type erased. Belongs to the loop, except during a restore, or to
+/// its worker if it has one.
 ///
 /// `@unchecked Sendable`: a caller creates it and hands it to the loop for good. During a restore
 /// it is used on the pool, and `readiness` keeps the loop from touching the machine.
@@ -14,6 +15,10 @@ class MachineBox: @unchecked Sendable {
     /// Loop-confined.
     @exclusivity(unchecked) final var readiness = Readiness.ready
 
+    /// Loop-confined. If it is set, the loop must leave the machine to it.
+    @exclusivity(unchecked) final var worker: MachineWorker?
+
+    var kind: MachineKind { preconditionFailure("abstract") }
     /// Returns the machine's next deadline.
     func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
         preconditionFailure("abstract")
@@ -31,7 +36,9 @@ class MachineBox: @unchecked Sendable {
     /// Takes a part of the state out. Traps unless `isSplittable`.
     func split(off part: KeyPart) -> MachineBox { preconditionFailure("abstract") }
     /// Gives a part of the state to another group, or takes one in. Traps unless `isSplittable`.
-    func exchange(_ exchange: PartExchange, _ replies: inout ReplyBuffer) {
+    /// Returns the failure of the part's disk.
+    @discardableResult
+    func exchange(_ exchange: PartExchange, _ replies: inout ReplyBuffer) -> (any Error)? {
         preconditionFailure("abstract")
     }
     /// A position that divides the part evenly; nil if there is none or the machine can't tell.
@@ -40,11 +47,19 @@ class MachineBox: @unchecked Sendable {
     func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
         preconditionFailure("abstract")
     }
-    var size: StateSize? { preconditionFailure("abstract") }
+    func measure() -> StateSize? { preconditionFailure("abstract") }
+    /// For the loop.
+    final var size: StateSize? { worker == nil ? measure() : worker?.size }
     /// A copy of the machine, if it has a cache.
     var caching: (any CachingStateMachine)? { preconditionFailure("abstract") }
     /// Takes another box's state over. False if it is of another type.
     func adopt(_ other: MachineBox) -> Bool { preconditionFailure("abstract") }
+
+    // See `DiskStateMachine`. These do nothing with other machines.
+    func open(in folder: String) throws -> DiskCheckpoint? { preconditionFailure("abstract") }
+    func persist(_ checkpoint: DiskCheckpoint) throws { preconditionFailure("abstract") }
+    func close() { preconditionFailure("abstract") }
+    var diskFailure: (any Error)? { preconditionFailure("abstract") }
 
     /// A box for a machine. If it has keys, transactions can change several of them.
     static func holding<S: StateMachine & Sendable>(_ machine: S) -> MachineBox {
@@ -107,7 +122,7 @@ final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @unchecked 
     override func split(off part: KeyPart) -> MachineBox {
         TypedMachineBox(machine.cut(off: part))
     }
-    override func exchange(_ exchange: PartExchange, _ replies: inout ReplyBuffer) {
+    override func exchange(_ exchange: PartExchange, _ replies: inout ReplyBuffer) -> (any Error)? {
         machine.exchange(exchange, replies: &replies)
     }
     override func middle(of part: KeyPart) -> [UInt8]? {
@@ -116,7 +131,16 @@ final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @unchecked 
     override func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
         machine.bordersInPart(part, every: byteCount)
     }
-    override var size: StateSize? { machine.sizeOfState }
+    override func measure() -> StateSize? { machine.sizeOfState }
+    override var kind: MachineKind { MachineKind(of: S.self) }
+    override func open(in folder: String) throws -> DiskCheckpoint? {
+        try machine.onDisk { try $0.open(in: folder) }.flatMap(\.self)
+    }
+    override func persist(_ checkpoint: DiskCheckpoint) throws {
+        _ = try machine.onDisk { try $0.persist(checkpoint) }
+    }
+    override func close() { _ = machine.onDisk { $0.close() } }
+    override var diskFailure: (any Error)? { machine.diskFailure }
     override var caching: (any CachingStateMachine)? {
         S.self is AnyObject.Type ? nil : machine as? any CachingStateMachine
     }

@@ -22,8 +22,13 @@ extension NodeDriver {
             digests.ready.append((group, index, box.digest()))
             return
         }
+        digest(by: digester, group, at: index)
+    }
+
+    func digest(by digester: @escaping @Sendable () -> UInt64, _ group: GroupID, at index: LogIndex)
+    {
         let begun = Instant(nanoseconds: EventLoop.clock)
-        guard !digests.isBusy, begun >= digests.next else { return }
+        guard isServing, !digests.isBusy, begun >= digests.next else { return }
         digests.isBusy = true
         loop.work(digester) { [self] digest in
             let now = Instant(nanoseconds: EventLoop.clock)

@@ -6,6 +6,7 @@ extension NodeDriver {
     func carryOutEffects() {
         swap(&engine.effects, &effects)
         carryOutLog()
+        if !effects.machineJobs.isEmpty { carryOutMachineJobs() }
         carryOutSnapshots()
         carryOutConnections()
         complete()
@@ -156,7 +157,7 @@ extension NodeDriver {
             return call.fail(obstacle)
         }
         call.answer(
-            from: box, at: engine.time(of: slot, now: now), index: engine.appliedIndex(of: slot))
+            from: box, at: engine.time(of: slot, now: now), index: engine.queriedIndex(of: slot))
     }
 }
 

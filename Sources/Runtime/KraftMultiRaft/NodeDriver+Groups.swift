@@ -25,7 +25,8 @@ extension NodeDriver {
             let slot: GroupSlot
             do throws(KraftError) {
                 slot = try engine.openGroup(
-                    name, voters: voters, deadline: box.nextDeadline, token: token, now: now)
+                    name, voters: voters, machine: box.kind, deadline: box.nextDeadline,
+                    token: token, now: now)
             } catch {
                 _ = calls.take(token)
                 throw error
@@ -39,7 +40,8 @@ extension NodeDriver {
             // Until its state is restored. A new group's may come from another group's log.
             if engine.isRestoring(slot) { box.readiness = .broken }
             checkCommands(of: slot, box)
-            if box.caching != nil { caches?.add(name) }
+            giveWorker(to: box, of: name, in: slot)
+            if box.worker == nil, box.caching != nil { caches?.add(name) }
             engine.setPriority(slot, options.priority)
             engine.setSnapshotPolicy(slot, options.snapshots)
             opener.entry = GroupRegistry.Entry(name: name, id: id, slot: slot, box: box)
@@ -76,7 +78,7 @@ extension NodeDriver {
         guard opening[entry.name] === opener else { return }
         opening[entry.name] = nil
         if let error {
-            groups[entry.slot.rawValue] = nil
+            dropMachine(of: entry.slot)
             releaseIfGone(entry.name)
             for call in opener.callers { call.fail(error) }
             return
@@ -99,7 +101,7 @@ extension NodeDriver {
                     group: name))
         }
         guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
-        if groups.indices.contains(slot.rawValue) { groups[slot.rawValue] = nil }
+        dropMachine(of: slot)
         traps.forget(engine.id(of: slot))
         registry.remove(name)
         noteNews()
@@ -147,12 +149,12 @@ extension NodeDriver {
     /// here or this node keeps none of its data.
     func digest(
         of name: GroupName
-    ) throws(KraftError) -> (digest: UInt64, appliedIndex: LogIndex) {
+    ) throws(KraftError) -> (digest: Later<UInt64>, appliedIndex: LogIndex) {
         guard let entry = registry.find(name), engine.holdsData(entry.slot) else {
             throw .noSuchGroup(name)
         }
         if let obstacle = entry.box.obstacle(group: name) { throw obstacle }
-        return (entry.box.digest(), engine.appliedIndex(of: entry.slot))
+        return (entry.box.laterDigest(), engine.queriedIndex(of: entry.slot))
     }
 }
 

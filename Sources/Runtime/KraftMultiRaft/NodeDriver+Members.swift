@@ -114,8 +114,9 @@ extension NodeDriver {
     /// A group was removed from this node.
     func forget(_ slot: GroupSlot, _ name: GroupName, _ id: GroupID) {
         releaseIfGone(name)
+        states.leftovers.append(name)
         if groups.indices.contains(slot.rawValue), groups[slot.rawValue]?.id == id {
-            groups[slot.rawValue] = nil
+            dropMachine(of: slot)
             stopOpening(name, in: slot)
         }
         if let entry = registry.find(name), entry.id == id, entry.slot == slot {

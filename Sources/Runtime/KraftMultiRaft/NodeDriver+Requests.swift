@@ -121,7 +121,8 @@ extension NodeDriver {
     package func answer<S: StateMachine & Sendable>(
         _ query: S.Query, of slot: GroupSlot, _ type: S.Type
     ) -> S.Answer? {
-        guard let box = groups[slot.rawValue]?.box as? TypedMachineBox<S>, box.readiness == .ready
+        guard let box = groups[slot.rawValue]?.box as? TypedMachineBox<S>, box.readiness == .ready,
+            box.worker == nil
         else { return nil }
         let time = engine.time(of: slot, now: now)
         return box.withMachine { $0.answer(query, at: time) }

@@ -60,6 +60,7 @@ extension NodeDriver {
         for call in calls.removeAll() { call.abandon() }
         for server in servers { server.abandoned() }
         registry.removeAll()
+        for case let group? in groups { group.box.worker?.end(group.box) }
         sink = nil
         logger.info("shut down")
         endServers { [self] in

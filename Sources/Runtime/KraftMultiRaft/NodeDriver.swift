@@ -16,6 +16,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     let transport: any Transport
     let files: LogFiles
     let snapshots: FileSnapshots
+    let states: StateFolders
     let traps: TrappedGroups
     @exclusivity(unchecked) var digests = Digests()
     let queue: SubmissionQueue
@@ -74,8 +75,8 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
 
     init(
         engine: consuming Engine, loop: EventLoop, transport: any Transport, files: LogFiles,
-        snapshots: FileSnapshots, traps: TrappedGroups, queue: SubmissionQueue, hub: EventHub,
-        adapter: String?,
+        snapshots: FileSnapshots, states: StateFolders, traps: TrappedGroups,
+        queue: SubmissionQueue, hub: EventHub, adapter: String?,
         place: (all: GroupPlaces, number: Int)?, logger: Logger, node: NodeID,
         machines: MachineProvider?,
         whenFenced: @escaping @Sendable () -> Void
@@ -86,6 +87,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         self.transport = transport
         self.files = files
         self.snapshots = snapshots
+        self.states = states
         self.traps = traps
         self.queue = queue
         self.hub = hub
@@ -156,6 +158,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         for server in servers { server.turnEnds() }
         if hasNews { loop.requestTurn() }
         files.wake(isAwaited: engine.isWaitingForSegment)
+        if !states.leftovers.isEmpty { removeLeftoverFolders() }
         advanceShutdown()
         publishMetrics()
         armTimer()

@@ -1,3 +1,4 @@
+import Dispatch
 import KraftLoop
 import Logging
 
@@ -16,6 +17,7 @@ final class NodeRuntime: Sendable {
     let caller: Caller
     let sweeper: TransactionSweeper
     private let lock: FolderLock
+    private let workerJobs: DispatchGroup
 
     private init(
         _ configuration: KraftConfiguration, _ driver: NodeDriver, boundAddress: String,
@@ -25,6 +27,7 @@ final class NodeRuntime: Sendable {
         (self.boundAddress, self.bootID, self.lock) = (boundAddress, bootID, lock)
         (adapter, loop) = (driver.adapter, driver.loop)
         (queue, registry) = (driver.queue, driver.registry)
+        workerJobs = driver.states.jobs
         executor = LoopExecutor(driver.loop)
         driver.caches = CacheKeeper(driver, dataDirectory: configuration.dataDirectory)
         let calls = NodeCalls(driver, configuration, keyspaces)
@@ -100,12 +103,15 @@ final class NodeRuntime: Sendable {
         let queue = SubmissionQueue(
             loop, requestLimit: configuration.submissionLimit,
             sizeLimitBytes: configuration.submissionSizeLimitBytes)
+        let states = StateFolders(dataFolder: folder)
+        if !engine.knowsItsGroups { states.leftovers = [] }
         let driver = NodeDriver(
             engine: engine, loop: loop, transport: transport, files: LogFiles(loop, directory),
             snapshots: FileSnapshots(
                 loop, directory.snapshots,
                 bytesPerSecond: configuration.snapshotWriteBytesPerSecond),
-            traps: traps, queue: queue, hub: hub, adapter: adapter, place: place, logger: logger,
+            states: states, traps: traps, queue: queue, hub: hub, adapter: adapter, place: place,
+            logger: logger,
             node: configuration.node, machines: configuration.machines, whenFenced: whenFenced)
         driver.memory = memory
         (transport as? TCPTransport)?.whenUnreached = driver.reportUnreached
@@ -144,7 +150,9 @@ final class NodeRuntime: Sendable {
     /// Waits for the end of the loop, and unlocks the folder for the next node.
     func join() {
         loop.join()
-        lock.release()
+        guard workerJobs.wait(timeout: .now() + 10) == .timedOut else { return lock.release() }
+        // A state machine hangs, and may still write to the folder.
+        workerJobs.notify(queue: .global()) { [lock] in lock.release() }
     }
 
     /// Runs `body` on the loop and returns its result; nil if the loop has ended.

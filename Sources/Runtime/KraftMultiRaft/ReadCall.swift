@@ -27,6 +27,17 @@ final class ReadCall<S: StateMachine & Sendable>: AwaitedCall, @unchecked Sendab
         }
         guard claim() else { return }
         if wantsIndex { self.index = index() }
+        if let worker = box.worker {
+            return worker.read(box) { [self] in
+                access.answer(box, query, now, isLocal)
+            } then: { [self] result in
+                switch result {
+                case .success(let answer): end(with: answer)
+                case .failure(let error):
+                    wake(with: KraftError(error.code, error.message, group: group))
+                }
+            }
+        }
         guard S.needsWorker(query) else {
             return end(with: access.answer(box, query, now, isLocal))
         }

@@ -79,6 +79,15 @@ final class TrappedGroups {
     func apply<Result>(
         _ work: ApplyWork, of group: GroupID, _ body: (ApplyWork) -> Result
     ) -> Result {
+        TrappedGroups.apply(work, of: group, note, body)
+    }
+
+    func noteForWorker() -> TrapNote { TrapNote(first: Place.index + 1, of: note) }
+
+    @inline(__always)
+    static func apply<Result>(
+        _ work: ApplyWork, of group: GroupID, _ note: TrapNote, _ body: (ApplyWork) -> Result
+    ) -> Result {
         note[Place.group] = group.rawValue
         let first = work.versionBase == 0 ? work.advance?.index : nil
         note[Place.index] = (first ?? work.lastIndex).rawValue

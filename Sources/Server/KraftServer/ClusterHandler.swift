@@ -189,8 +189,10 @@ final class ClusterHandler: Sendable {
     /// - `routed`: the group's keys according to the routing, for groups that don't track them.
     private func view(_ status: GroupStatus, routed: KeyPart?) async -> GroupView {
         let home = await manager.cluster.table().group(status.name)?.home
+        let isOnDisk = await manager.isOnDisk(status.name)
         return GroupView(
-            status: status, digest: try? await manager.digest(of: status.name.string),
+            status: status,
+            digest: isOnDisk ? nil : try? await manager.digest(of: status.name.string),
             owned: status.owned ?? routed, home: home == "" ? nil : home,
             keyspace: manager.keyspaces.table(of: status.name)?.name)
     }

@@ -87,7 +87,8 @@ package final class BackupService: Sendable {
             let box = driver.readyBox(of: slot)
         else { return nil }
         if withDigest {
-            mark.digest = box.digest()
+            guard let digest = box.knownDigest else { return nil }
+            mark.digest = digest
             mark.isEmpty = mark.digest == driver.machines?.make(name)?.digest()
         }
         return mark
@@ -96,6 +97,9 @@ package final class BackupService: Sendable {
     private func marks(
         _ node: RunningNode, withDigests: Bool
     ) async throws(KraftError) -> [BackupMark] {
+        if withDigests {
+            for runtime in node.runtimes { await runtime.learnDigests(of: contains) }
+        }
         let marks = await node.all { [self] driver in
             slots(driver).compactMap { mark($0, driver, withDigest: withDigests) }
         }
@@ -123,19 +127,27 @@ package final class BackupService: Sendable {
         _ keyspaces: Keyspaces, _ node: RunningNode
     ) async -> Set<TransactionID> {
         let found = await node.all { [self] driver in
-            var ids: [TransactionID] = []
+            var ids: [Later<[TransactionID]>] = []
             for slot in slots(driver) {
                 guard let box = driver.readyBox(of: slot),
                     let host = keyspaces.host(forGroup: driver.name(of: slot).string),
                     host.holds(box)
                 else { continue }
-                host.withTransactions(in: box) { state in
-                    ids += state.transactions.locks.filter(\.head.home.isQualified).map(\.head.id)
-                }
+                ids.append(
+                    box.later(isBounded: false) { box in
+                        var ids: [TransactionID] = []
+                        host.withTransactions(in: box) { state in
+                            ids = state.transactions.locks.filter(\.head.home.isQualified)
+                                .map(\.head.id)
+                        }
+                        return ids
+                    })
             }
             return ids
         }
-        return Set((found ?? []).joined())
+        var all: Set<TransactionID> = []
+        for ids in (found ?? []).joined() { all.formUnion((try? await ids.value()) ?? []) }
+        return all
     }
 
     private func pause(
@@ -158,7 +170,8 @@ package final class BackupService: Sendable {
     /// Groups that this node doesn't lead may keep proposals for long.
     private func isAtRest(_ driver: NodeDriver) -> Bool {
         slots(driver).allSatisfy {
-            driver.engine.isAtRest($0) || mark($0, driver, withDigest: false) == nil
+            !driver.engine.isLeadingAtWork($0)
+                && (driver.engine.isAtRest($0) || mark($0, driver, withDigest: false) == nil)
         }
     }
 
@@ -196,6 +209,7 @@ package final class BackupService: Sendable {
         withDigest: Bool = false, _ make: @escaping @Sendable (BackupMark) -> RestoreOrder?
     ) async throws(KraftError) {
         let name = try member(group)
+        if withDigest { try await node.runtime(of: name).learnDigests { $0 == name } }
         let end = Instant.after(deadline.timeLeft)
         try await node.runtime(of: name).result(of: RestoreCall(group: name)) {
             [self] driver, call in
@@ -219,8 +233,7 @@ package final class BackupService: Sendable {
         guard let (machine, content) = trial else { return }
         let isSound = await BackupQueue.run {
             var replies = ReplyBuffer()
-            machine.exchange(.unpack(content), &replies)
-            return !replies.isStopped
+            return machine.exchange(.unpack(content), &replies) == nil && !replies.isStopped
         }
         guard isSound else {
             throw KraftError(

@@ -17,9 +17,10 @@ extension KraftMultiRaft {
         _ = try await runtime.barrier(group, timeout: timeout)
         while true {
             _ = try await snapshot(of: name, timeout: max(.zero, deadline - .now))
-            let (reference, path) = try await runtime.onDriver(group) { driver throws(KraftError) in
+            let newest = try await runtime.onDriver(group) { driver throws(KraftError) in
                 try driver.newestSnapshot(of: group)
             }
+            guard let (reference, path) = newest else { continue }
             let opened = await BackupQueue.run { () -> Result<(File, Int), LoopError> in
                 do throws(LoopError) {
                     let file = try File(path, .read)
@@ -74,6 +75,7 @@ extension KraftMultiRaft {
         do throws(KraftError) {
             // A newly elected leader doesn't know yet what is committed.
             _ = try await runtime.barrier(group, timeout: timeout)
+            await runtime.learnDigests { $0 == group }
             let begun = try await receive(group, on: runtime, bytes, &restore)
             try await BackupQueue.run { begun.work.finish(trial: begun.trial) }.get()
             try await runtime.onDriver(group) { driver throws(KraftError) in
@@ -187,6 +189,19 @@ extension NodeRuntime {
         return try await result(of: BarrierCall(group: name)) { driver, call in
             driver.barrier(name, deadline: deadline, call: call)
         }
+    }
+
+    /// Makes the digests of machines off the loop known to it, until they change.
+    func learnDigests(of isMeant: @escaping @Sendable (GroupName) -> Bool) async {
+        let digests = await run { driver in
+            driver.groups.compactMap { group -> Later<UInt64>? in
+                guard let group, group.box.worker != nil, group.box.readiness == .ready,
+                    group.leader == self.configuration.node, isMeant(group.name)
+                else { return nil }
+                return group.box.laterDigest()
+            }
+        }
+        for digest in digests ?? [] { _ = try? await digest.value() }
     }
 
     func onDriver<Value: Sendable>(

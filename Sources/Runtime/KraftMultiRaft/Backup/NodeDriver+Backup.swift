@@ -18,16 +18,16 @@ extension NodeDriver {
             deadline: deadline, now: now)
     }
 
-    /// The newest snapshot of a group and the path of its file.
+    /// The newest snapshot of a group and the path of its file. Nil if that is a stub.
     func newestSnapshot(
         of name: GroupName
-    ) throws(KraftError) -> (reference: SnapshotReference, path: String) {
+    ) throws(KraftError) -> (reference: SnapshotReference, path: String)? {
         guard isServing else { throw .notRunning(name) }
         guard let slot = engine.slot(of: name) else { throw .noSuchGroup(name) }
         guard let reference = engine.status(of: slot).snapshot else {
             throw KraftError(.unavailable, "the group has no snapshot", group: name)
         }
-        return (reference, snapshots.folder.path(of: reference.name))
+        return reference.name.isStub ? nil : (reference, snapshots.folder.path(of: reference.name))
     }
 
     // MARK: Restoring
@@ -83,7 +83,7 @@ extension NodeDriver {
         guard let box = groups.indices.contains(slot.rawValue) ? groups[slot.rawValue]?.box : nil
         else { throw .noSuchGroup(name) }
         if let obstacle = box.obstacle(group: name) { throw obstacle }
-        guard box.digest() == empty.digest() else {
+        guard box.knownDigest == empty.digest() else {
             throw KraftError(
                 .conflict, "the group isn't empty: backups can be restored only into empty groups",
                 group: name)

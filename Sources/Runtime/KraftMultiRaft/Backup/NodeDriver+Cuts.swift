@@ -11,7 +11,9 @@ extension NodeDriver {
     /// Throws `unavailable` if the group has changed since its mark.
     func freeze(_ mark: BackupMark, cut: UInt64) throws(KraftError) -> FrozenGroup {
         guard isServing, let slot = engine.slot(of: mark.name), let box = readyBox(of: slot),
-            let frozen = engine.freeze(slot, since: mark, cut: cut, snapshot: { box.snapshot() })
+            let frozen = engine.freeze(
+                slot, since: mark, cut: cut,
+                snapshot: { box.laterSnapshot(after: engine.diskCheckpoint(of: slot)) })
         else {
             throw KraftError(
                 .unavailable, "\(mark.name) went on before all groups had paused", group: mark.name)

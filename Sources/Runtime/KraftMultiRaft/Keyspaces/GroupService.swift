@@ -75,6 +75,13 @@ final class GroupService: LoopServer, @unchecked Sendable {
         switch call.attempt.work {
         case .write: propose(call.attempt.payload, call, slot)
         case .transact:
+            if driver.working(slot)?.worker.isOnDisk == true,
+                ByteReader.value(TransactionCommand.self, of: call.attempt.payload, as: .command)?
+                    .touchesKeys == true
+            {
+                let reason = "transactions need a state machine in memory, and this one is on disk"
+                return call.refused(KraftError(.notImplemented, reason, group: group.name))
+            }
             let isMarked = host(of: group)?.isAdopted == false
             var mark = ByteWriter()
             if isMarked { TransactionMark.write(to: &mark) }
@@ -143,7 +150,11 @@ final class GroupService: LoopServer, @unchecked Sendable {
         else { return fail(call, .refused(.groupNotFound, leader: .none)) }
         if let obstacle = box.obstacle(group: group.name) { return call.refused(obstacle) }
         let answer = host.answer(call, from: box, at: driver.time(of: slot))
-        give(answer, to: call, group, at: driver.appliedIndex(of: slot), waitingUntil: end)
+        let index = driver.engine.queriedIndex(of: slot)
+        guard box.worker != nil, case .slow(let work) = answer else {
+            return give(answer, to: call, group, at: index, waitingUntil: end)
+        }
+        run(work, on: box, for: call, at: index, waitingUntil: end)
     }
 
     private func give(
@@ -181,6 +192,30 @@ final class GroupService: LoopServer, @unchecked Sendable {
             }
         }
         if !isTaken { take(token)?.refused(.tooManySlowQueries(call.group)) }
+    }
+
+    private func run(
+        _ work: @escaping @Sendable () -> @Sendable () -> EncodedAnswer, on box: MachineBox,
+        for call: GroupCall, at index: LogIndex, waitingUntil end: Instant?
+    ) {
+        let (token, deadline) = (token(for: call) & ~tokenStart, call.attempt.deadline)
+        box.worker?.read(box) { () -> @Sendable () -> EncodedAnswer in
+            guard Instant.loopClock >= deadline else { return work() }
+            let reason = "the query has waited too long for the state machine"
+            return { .failed(KraftError(.unavailable, reason)) }
+        } then: { [self] result in
+            driver.loop.execute { [self] in
+                guard let call = take(token), let group = call.attempt.contact else { return }
+                guard replica(of: group) != .absent else {
+                    return fail(call, .refused(.groupNotFound, leader: .none))
+                }
+                switch result {
+                case .success(let finish):
+                    give(finish(), to: call, group, at: index, waitingUntil: end)
+                case .failure(let error): call.refused(error)
+                }
+            }
+        }
     }
 
     // MARK: Queries that wait

@@ -104,23 +104,37 @@ final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: HostedKeyspace
         guard let own else { return .failed(KraftError(.badRequest, "the query can't be decoded")) }
         // A checked cast would look the type up by name.
         let box = unsafeDowncast(box, to: Box.self)
+        var query = Held.Query(own)
+        query.lastLock = call.attempt.lastLock
+        guard box.worker == nil else {
+            return .slow { [query, mayWait = call.attempt.mayWait] in
+                if mayWait, let span = box.withMachine({ $0.machine.patience(for: own) }) {
+                    return { .waiting(span) }
+                }
+                return Self.finishLater(box.withMachine { $0.answer(query, at: now) }, query, typed)
+            }
+        }
         if call.attempt.mayWait, let span = box.withMachine({ $0.machine.patience(for: own) }) {
             return .waiting(span)
         }
-        var query = Held.Query(own)
-        query.lastLock = call.attempt.lastLock
         guard Machine.needsWorker(own) else {
             return Self.finish(box.withMachine { $0.answer(query, at: now) }, to: query, typed)
         }
         return .slow { [machine = box.frozen, query] in
-            let answer = machine.answer(query, at: now)
-            guard let typed else {
-                let encoded = Self.finish(answer, to: query, nil)
-                return { encoded }
-            }
-            // Its task may read the call once it is cancelled.
-            return { typed.isAwaited ? Self.finish(answer, to: query, typed) : .bytes([]) }
+            Self.finishLater(machine.answer(query, at: now), query, typed)
         }
+    }
+
+    /// Returns what is left for the loop.
+    private static func finishLater(
+        _ answer: Held.Answer, _ query: Held.Query, _ typed: KeyspaceRead<Machine>?
+    ) -> @Sendable () -> EncodedAnswer {
+        guard let typed else {
+            let encoded = finish(answer, to: query, nil)
+            return { encoded }
+        }
+        // Its task may read the call once it is cancelled.
+        return { typed.isAwaited ? finish(answer, to: query, typed) : .bytes([]) }
     }
 
     private static func finish(
@@ -157,18 +171,29 @@ final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspace, @unch
         -> EncodedAnswer
     {
         let box = unsafeDowncast(box, to: Box.self)
-        if let direct = call as? MachineRead<Machine>, box.withMachine({ direct.read($0, at: now) })
+        if box.worker == nil, let direct = call as? MachineRead<Machine>,
+            box.withMachine({ direct.read($0, at: now) })
         {
             return .bytes([])
         }
         do throws(KraftError) {
-            return try call.encodedQuery().withUnsafeBytes { query in
-                box.withArrangeable {
-                    $0.answer(encoded: query, at: now, lastLock: call.attempt.lastLock)
-                }
+            let (query, lastLock) = (try call.encodedQuery(), call.attempt.lastLock)
+            guard box.worker != nil else { return Self.answer(query, box, now, lastLock) }
+            return .slow {
+                let answer = Self.answer(query, box, now, lastLock)
+                return { answer }
             }
         } catch {
             return .failed(error)
+        }
+    }
+
+    @inline(__always)
+    private static func answer(
+        _ query: [UInt8], _ box: Box, _ now: GroupTime, _ lastLock: LogIndex
+    ) -> EncodedAnswer {
+        query.withUnsafeBytes { query in
+            box.withArrangeable { $0.answer(encoded: query, at: now, lastLock: lastLock) }
         }
     }
 

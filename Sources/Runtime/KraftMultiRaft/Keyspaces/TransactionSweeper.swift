@@ -45,15 +45,34 @@ final class TransactionSweeper: @unchecked Sendable {
                     $0.holds(group.box) && ($0.isAdopted || $0.table.contains(group.name))
                 })
             else { continue }
-            var leftovers: [TransactionLeftover] = []
-            host.withTransactions(in: group.box) { state in
-                leftovers = state.leftovers(
-                    at: driver.time(of: GroupSlot(rawValue: slot)),
-                    olderThan: TransactionSweeper.age, from: .random(in: 0...Int.max),
-                    limit: TransactionSweeper.limit)
+            let (box, name) = (group.box, group.name)
+            let time = driver.time(of: GroupSlot(rawValue: slot))
+            guard let worker = box.worker else {
+                for one in Self.leftovers(in: box, host, at: time) { clean(one, name, host.table) }
+                continue
             }
-            for leftover in leftovers { clean(leftover, group.name, host.table) }
+            if worker.isOnDisk { continue }
+            worker.read(box) {
+                Self.leftovers(in: box, host, at: time)
+            } then: { [self] result in
+                guard let leftovers = try? result.get(), !leftovers.isEmpty else { return }
+                driver.loop.execute { [self] in
+                    guard driver.acceptsRequests else { return }
+                    for one in leftovers { clean(one, name, host.table) }
+                }
+            }
         }
+    }
+
+    private static func leftovers(
+        in box: MachineBox, _ host: HostedKeyspace, at time: GroupTime
+    ) -> [TransactionLeftover] {
+        var leftovers: [TransactionLeftover] = []
+        host.withTransactions(in: box) { state in
+            leftovers = state.leftovers(
+                at: time, olderThan: age, from: .random(in: 0...Int.max), limit: limit)
+        }
+        return leftovers
     }
 
     private func clean(_ leftover: TransactionLeftover, _ group: GroupName, _ table: KeyspaceTable)

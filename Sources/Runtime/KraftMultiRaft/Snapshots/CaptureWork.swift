@@ -33,7 +33,7 @@ final class CaptureWork: @unchecked Sendable {
     private var written = 0
     private var unsynced = 0
 
-    init(_ capture: SnapshotCapture, _ state: any StateSnapshot, folder: SnapshotFolder) {
+    init(_ capture: SnapshotCapture, _ state: (any StateSnapshot)?, folder: SnapshotFolder) {
         name = capture.name
         engineState = capture.engineState
         encoder = SnapshotEncoder(name: capture.name)
@@ -90,6 +90,7 @@ final class CaptureWork: @unchecked Sendable {
     private func encodePiece() throws -> Bool {
         piece.removeAll()
         guard state?.writePiece(into: &piece) == true else {
+            if let failure = state?.failure { throw failure }
             encoder.end(into: &writer)
             return false
         }

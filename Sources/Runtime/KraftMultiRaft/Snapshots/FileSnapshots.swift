@@ -53,8 +53,10 @@ final class FileSnapshots {
     // MARK: Captures
 
     /// Writes a state that was just captured. `then` gets the size of the file.
+    ///
+    /// - `state`: nil for a stub.
     func capture(
-        _ capture: SnapshotCapture, _ state: any StateSnapshot,
+        _ capture: SnapshotCapture, _ state: (any StateSnapshot)?,
         then: @escaping (Result<UInt64, Failure>) -> Void
     ) {
         let work = CaptureWork(capture, state, folder: folder)
@@ -214,11 +216,15 @@ final class FileSnapshots {
         _ name: SnapshotName, into box: MachineBox,
         then: @escaping (Result<[UInt8], Failure>) -> Void
     ) {
-        let path = folder.path(of: name)
-        restoreLane.run { [stop] in
+        restoreLane.run(restorer(name, into: box), then: then)
+    }
+
+    /// What `restore` does on another thread.
+    func restorer(
+        _ name: SnapshotName, into box: MachineBox
+    ) -> @Sendable () -> Result<[UInt8], Failure> {
+        { [stop, path = folder.path(of: name)] in
             SnapshotFileReader.restore(box, from: path, name: name, stop: stop)
-        } then: { result in
-            then(result)
         }
     }
 }

@@ -8,6 +8,10 @@ extension NodeDriver {
             guard let box = groups[capture.slot.rawValue]?.box else {
                 preconditionFailure("the engine captures only groups that were opened")
             }
+            if let worker = box.worker {
+                self.capture(capture, box, worker)
+                continue
+            }
             precondition(
                 engine.appliedIndex(of: capture.slot) == capture.name.position.index,
                 "the snapshot's index isn't the applied one")
@@ -66,22 +70,23 @@ extension NodeDriver {
             preconditionFailure("the engine restores only groups that were opened")
         }
         precondition(box.readiness != .restoring, "the machine is already being restored")
+        if let worker = box.worker { return self.restore(restore, box, worker) }
         box.readiness = .restoring
         snapshots.restore(restore.name, into: box) { [self] result in
-            ended(restore, box, result)
+            ended(restore, box, result, deadline: box.nextDeadline)
         }
     }
 
-    private func ended(
+    func ended(
         _ restore: SnapshotRestore, _ box: MachineBox,
-        _ result: Result<[UInt8], FileSnapshots.Failure>
+        _ result: Result<[UInt8], FileSnapshots.Failure>, deadline: @autoclosure () -> GroupTime?
     ) {
         // The replica was removed meanwhile. If another took its place, even in the same group and
         // from the same snapshot, that one has its own machine.
         guard groups[restore.slot.rawValue]?.box === box else { return }
         switch result {
         case .success(let engineState):
-            let deadline = box.nextDeadline
+            let deadline = deadline()
             engineState.withUnsafeBytes {
                 step(.restored(restore.slot, restore.name, $0, deadline: deadline))
             }

@@ -94,7 +94,7 @@ extension KraftMultiRaft {
             try SlicedMove.check(part, from: giver, to: receiver)
             let borders = try await runtime(of: from).onDriver(from) { driver throws(KraftError) in
                 try driver.borders(in: part, from)
-            }
+            }.value()
             slices = try SlicedMove(
                 part, from: giver, to: receiver, borders: borders, bytesPerSecond: bytesPerSecond,
                 until: end)

@@ -126,7 +126,7 @@ extension KraftMultiRaft {
         let name = try GroupName(checking: name)
         return try await runtime(of: name).onDriver(name) { driver throws(KraftError) in
             try driver.middle(of: part, name)
-        }
+        }.value()
     }
 
     /// What the groups on this node say about their keys, for `Router.learning`.

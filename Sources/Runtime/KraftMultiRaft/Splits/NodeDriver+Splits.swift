@@ -31,14 +31,20 @@ extension NodeDriver {
         }
         openChild(restore.slot, part)
         guard let box = box(of: restore.name.group, in: restore.slot),
-            box === part || box.adopt(part)
+            type(of: box) == type(of: part)
         else {
             let reason = "the group can't be opened here, or has a state machine of another type"
             return step(.restoreFailed(restore.slot, restore.name, .refused, reason: reason))
         }
+        if let worker = box.worker { return adopt(part, restore, box, worker) }
+        if box !== part { _ = box.adopt(part) }
+        partTaken(restore, box, deadline: box.nextDeadline)
+    }
+
+    func partTaken(_ restore: SnapshotRestore, _ box: MachineBox, deadline: GroupTime?) {
         box.readiness = .ready
         let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
-        step(.restored(restore.slot, restore.name, nothing, deadline: box.nextDeadline))
+        step(.restored(restore.slot, restore.name, nothing, deadline: deadline))
     }
 
     /// Opens the new group, with the part as its state machine, unless it is open already.
@@ -109,8 +115,8 @@ extension NodeDriver {
     }
 
     /// Where a part can be divided into slices that travel one by one.
-    func borders(in part: KeyPart, _ name: GroupName) throws(KraftError) -> [[UInt8]] {
-        try usableMachine(of: name).borders(in: part, every: SlicedMove.sliceSizeBytes)
+    func borders(in part: KeyPart, _ name: GroupName) throws(KraftError) -> Later<[[UInt8]]> {
+        try usableMachine(of: name).later { $0.borders(in: part, every: SlicedMove.sliceSizeBytes) }
     }
 
     private func order(
@@ -132,8 +138,8 @@ extension NodeDriver {
     }
 
     /// A position that divides a part of a group evenly, by this node's state.
-    func middle(of part: KeyPart, _ name: GroupName) throws(KraftError) -> [UInt8]? {
-        try usableMachine(of: name).middle(of: part)
+    func middle(of part: KeyPart, _ name: GroupName) throws(KraftError) -> Later<[UInt8]?> {
+        try usableMachine(of: name).later { $0.middle(of: part) }
     }
 
     private func usableMachine(of name: GroupName) throws(KraftError) -> MachineBox {

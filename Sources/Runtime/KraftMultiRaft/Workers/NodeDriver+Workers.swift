@@ -1,0 +1,191 @@
+import KraftLoop
+
+/// The driver's share of state machines off the loop. See `MachineJob`.
+extension NodeDriver {
+    func giveWorker(to box: MachineBox, of name: GroupName, in slot: GroupSlot) {
+        guard box.kind != .onLoop else { return }
+        box.worker = MachineWorker(
+            states.lane(of: name), isOnDisk: box.kind == .onDisk, traps: traps.noteForWorker()
+        ) { [self] worker, failure in
+            onLoop { [self] in
+                if groups[slot.rawValue]?.box.worker === worker { machineFailed(slot, failure) }
+            }
+        }
+    }
+
+    /// The group no longer has a state machine here.
+    func dropMachine(of slot: GroupSlot) {
+        guard groups.indices.contains(slot.rawValue), let box = groups[slot.rawValue].take()?.box
+        else { return }
+        box.worker?.end(box)
+    }
+
+    func removeLeftoverFolders() {
+        guard engine.areRemovalsDurable else { return }
+        for name in states.leftovers where engine.slot(of: name) == nil { states.remove(name) }
+        states.leftovers = []
+    }
+
+    func carryOutMachineJobs() {
+        for job in effects.machineJobs {
+            switch job {
+            case .apply(let work): apply(work)
+            case .begin(let slot):
+                guard let (box, worker) = working(slot) else { continue }
+                worker.change(box, { try worker.begin(box) }, then: { _ in })
+            case .open(let slot, let name): open(slot, name)
+            }
+        }
+    }
+
+    func working(_ slot: GroupSlot) -> (box: MachineBox, worker: MachineWorker)? {
+        guard let box = groups[slot.rawValue]?.box, let worker = box.worker else { return nil }
+        return (box, worker)
+    }
+
+    /// Hands a worker's result to the engine.
+    private func onLoop(_ body: @escaping @Sendable () -> Void) {
+        loop.execute { [self] in
+            guard shutdown != .done else { return }
+            noteNews()
+            body()
+        }
+    }
+
+    private func machineFailed(_ slot: GroupSlot, _ failure: KraftError) {
+        groups[slot.rawValue]?.box.readiness = .broken
+        engine.machineFailed(slot, reason: failure.message, now: now)
+    }
+
+    // MARK: Applying
+
+    private struct Applied: @unchecked Sendable {
+        var replies = ReplyBuffer()
+        var deadline: GroupTime?
+        var part: MachineBox?
+        var digester: (@Sendable () -> UInt64)?
+    }
+
+    private func apply(_ detached: DetachedWork) {
+        let slot = detached.work.slot
+        guard let (box, worker) = working(slot), let id = groups[slot.rawValue]?.id else {
+            return engine.dropped(detached)
+        }
+        worker.change(box) {
+            try NodeDriver.apply(detached.work, to: box, of: id, worker)
+        } then: { [self] result in
+            onLoop { [self] in
+                guard case .success(let done) = result else { return engine.dropped(detached) }
+                if engine.applied(
+                    detached, replies: done.replies, deadline: done.deadline, now: now),
+                    case .split(let parting) = detached.work.division, let name = parting.name
+                {
+                    parts[name] = done.part
+                }
+                if let digester = done.digester {
+                    digest(by: digester, id, at: detached.work.lastIndex)
+                }
+            }
+        }
+    }
+
+    private static func apply(
+        _ work: ApplyWork, to box: MachineBox, of id: GroupID, _ worker: MachineWorker
+    ) throws -> Applied {
+        var done = Applied()
+        let failure = TrappedGroups.apply(work, of: id, worker.traps) { work -> (any Error)? in
+            switch work.division {
+            case nil: _ = box.apply(work, &done.replies)
+            case .split(let parting): done.part = box.split(off: parting.part)
+            case .exchange(let exchange): return box.exchange(exchange, &done.replies)
+            }
+            return done.part?.diskFailure
+        }
+        if let failure { throw failure }
+        worker.isHalted = done.replies.isStopped
+        done.deadline = box.nextDeadline
+        // A digest of a state on disk would hold the group up for too long.
+        if work.isCompared, !worker.isHalted, !worker.isOnDisk {
+            done.digester = box.digester ?? { [digest = box.digest()] in digest }
+        }
+        return done
+    }
+
+    // MARK: Snapshots
+
+    func capture(_ capture: SnapshotCapture, _ box: MachineBox, _ worker: MachineWorker) {
+        worker.read(box, isBounded: false) { () -> (any StateSnapshot)? in
+            if let checkpoint = capture.checkpoint { try box.persist(checkpoint) }
+            return capture.name.isStub ? nil : box.snapshot()
+        } then: { [self] result in
+            onLoop { [self] in
+                switch result {
+                case .success(let state):
+                    snapshots.capture(capture, state) { [self] in captured(capture.name, $0) }
+                case .failure(let error):
+                    captured(capture.name, .failure(.init(description: error.message)))
+                }
+            }
+        }
+    }
+
+    private func open(_ slot: GroupSlot, _ name: SnapshotName) {
+        guard let (box, worker) = working(slot) else { return }
+        replaceState(of: slot, box, worker) {
+            try worker.open(box)
+        } then: { [self] found, deadline in
+            engine.opened(slot, name, found, deadline: deadline, now: now)
+            box.readiness = engine.isRestoring(slot) ? .broken : .ready
+        }
+    }
+
+    func restore(_ restore: SnapshotRestore, _ box: MachineBox, _ worker: MachineWorker) {
+        let read = snapshots.restorer(restore.name, into: box)
+        replaceState(of: restore.slot, box, worker, read) { [self] result, deadline in
+            ended(restore, box, result, deadline: deadline)
+        }
+    }
+
+    func adopt(
+        _ part: MachineBox, _ restore: SnapshotRestore, _ box: MachineBox, _ worker: MachineWorker
+    ) {
+        replaceState(of: restore.slot, box, worker) {
+            if box !== part {
+                worker.close(box)
+                _ = box.adopt(part)
+            }
+            try worker.begin(box)
+        } then: { [self] _, deadline in
+            partTaken(restore, box, deadline: deadline)
+        } otherwise: { [self] reason in
+            step(.restoreFailed(restore.slot, restore.name, .refused, reason: reason))
+        }
+    }
+
+    /// - `then`: gets the machine's next deadline, too.
+    /// - `otherwise`: if the machine has failed, or its replica is gone.
+    private func replaceState<Value: Sendable>(
+        of slot: GroupSlot, _ box: MachineBox, _ worker: MachineWorker,
+        _ body: @escaping @Sendable () throws -> Value,
+        then: @escaping @Sendable (Value, GroupTime?) -> Void,
+        otherwise: @escaping @Sendable (String) -> Void = { _ in }
+    ) {
+        box.readiness = .restoring
+        worker.change(box) {
+            worker.isHalted = false
+            return (try body(), box.nextDeadline)
+        } then: { [self] result in
+            onLoop { [self] in
+                guard groups[slot.rawValue]?.box === box else {
+                    return otherwise("the replica was removed")
+                }
+                switch result {
+                case .success(let (value, deadline)): then(value, deadline)
+                case .failure(let failure):
+                    machineFailed(slot, failure)
+                    otherwise(failure.message)
+                }
+            }
+        }
+    }
+}
