@@ -74,6 +74,8 @@ public final class Simulation<Machine: StateMachine> {
     var diskRandom: SeededRandom
     var turnRandom: SeededRandom
     var bootRandom: SeededRandom
+    var workerRandom: SeededRandom
+    package internal(set) var workerCounts = WorkerCounts()
     /// Of 1,000 starts, how many lose power again during recovery.
     public var bootCrashPermille = 0
     /// The only node whose disk was ever damaged.
@@ -109,6 +111,7 @@ public final class Simulation<Machine: StateMachine> {
         diskRandom = SeededRandom(seed: seed, stream: 2)
         turnRandom = SeededRandom(seed: seed, stream: 3)
         bootRandom = SeededRandom(seed: seed, stream: 4)
+        workerRandom = SeededRandom(seed: seed, stream: 5)
         links = Array(repeating: SimulatedLink(), count: count * count)
         oracles = Oracles(nodes: count)
         turnsUntilLogMatch = options.checks.turnsPerLogMatch

@@ -10,6 +10,7 @@ public struct SimulationOptions: Sendable {
     public var clock = Clock()
     public var turns = Turns()
     public var checks = Checks()
+    public var machines = Machines()
     /// Settings of every node's engine.
     public var timing = EngineConfiguration.Timing()
     public var log = EngineConfiguration.LogLimits()
@@ -85,6 +86,25 @@ public struct SimulationOptions: Sendable {
         public var sharePermille = 500
         /// How long such a turn stays open.
         public var span: ClosedRange<UInt64> = 1_000...200_000
+        public init() {}
+    }
+
+    public struct Machines: Sendable {
+        /// Any machine can be run as if it had asked for more. Set it before the simulation begins.
+        public var place = Place.declared
+        /// How long a worker takes for a run of commands.
+        public var delay: ClosedRange<UInt64> = 20_000...3_000_000
+        /// Of 1,000 runs, how many take 100 to 500 ms.
+        public var stallPermille = 0
+        /// Of 1,000,000 uses of a machine on disk, how many fail. See `Simulation.failMachine`.
+        public var failurePerMillion = 0
+
+        public enum Place: Sendable {
+            case declared, offLoop
+            /// After a crash the machine has the state that it persisted last. The simulator keeps that as a snapshot,
+            /// and calls neither `open` nor `persist`.
+            case onDisk
+        }
         public init() {}
     }
 

@@ -8,6 +8,7 @@ enum SeedKind: String {
     case plans = "--plans"
     case transactions = "--transactions"
     case queues = "--queues"
+    case machines = "--machines"
 
     /// After so many failures it stops.
     private static let failureLimit = 5
@@ -21,6 +22,7 @@ enum SeedKind: String {
         case .plans: PlanRun(seed: seed, log: log).run()
         case .transactions: .ofTransactions(seed: seed, log: log)
         case .queues: .ofQueues(seed: seed, log: log)
+        case .machines: .ofMachines(seed: seed, log: log)
         }
     }
 

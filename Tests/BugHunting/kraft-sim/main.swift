@@ -22,6 +22,8 @@ let usage = """
                                    the same for transactions over groups that are split and merged
       kraft-sim --queues FROM [COUNT]
                                    the same for task queues, beside a naive model
+      kraft-sim --machines FROM [COUNT]
+                                   the same for state machines on disk and off the loop
       kraft-sim --hash SEED        only the hash of all that happens
       kraft-sim check FILE.jsonl   is this history of clients linearizable?
       kraft-sim --keys-move check FILE.jsonl
@@ -61,7 +63,7 @@ case "--worker":
 case "--judge":
     guard let plan = Plan(text: text) else { fail() }
     Worker.judge(plan)
-case "--keyspace", "--plans", "--transactions", "--queues":
+case "--keyspace", "--plans", "--transactions", "--queues", "--machines":
     guard let first = numbers.first, let kind = SeedKind(rawValue: command ?? "") else { fail() }
     exit(numbers.count == 1 ? kind.show(first) : kind.run(from: first, count: numbers[1]))
 case "--hash":

@@ -17,7 +17,9 @@ extension FaultInjector {
                 }
             }
         }
-        guard random.chance(300), nodes.count > 2, nodes.contains(plan.decayingNode) else { return }
+        guard random.chance(300), nodes.count > 2, nodes.contains(plan.decayingNode),
+            plan.options.machines.failurePerMillion == 0
+        else { return }
         after(0...duration / 3) { injector in
             guard let copy = injector.simulation.copyFolder(of: injector.plan.decayingNode) else {
                 return

@@ -43,12 +43,16 @@ package final class FaultInjector<Machine: StateMachine> {
         simulation.options.network.refusePermille = 0
         simulation.options.disk.stallPermille = 0
         simulation.options.disk.failurePerMillion = 0
+        simulation.options.machines.stallPermille = 0
+        simulation.options.machines.failurePerMillion = 0
         simulation.heal()
         simulation.calmDisks()
         simulation.resumeAll()
         for node in nodes {
             // A node that has handed over its groups leads none until it is restarted.
-            if simulation.isHandingOver(node) { simulation.kill(node) }
+            if simulation.isHandingOver(node) || simulation.hasFailingMachine(node) {
+                simulation.kill(node)
+            }
             if simulation.refusesSnapshots(node) {
                 simulation.changeProgram(of: node, refusesSnapshots: false)
             }

@@ -15,6 +15,7 @@ package final class KeyspaceRun {
         /// How many groups the keyspace had in the end.
         public var groupCount: Int
         public var acknowledgedCount: Int
+        package var workers: WorkerCounts
     }
 
     private let plan: Plan
@@ -33,8 +34,8 @@ package final class KeyspaceRun {
     private static let clientCount = 6
     private static let nameCount = 24
 
-    public init(seed: UInt64, log: ((String) -> Void)? = nil) {
-        var plan = Plan.drawn(from: seed)
+    public init(seed: UInt64, hasWorkers: Bool = false, log: ((String) -> Void)? = nil) {
+        var plan = hasWorkers ? Plan.drawnWithWorkers(from: seed) : Plan.drawn(from: seed)
         plan.nodes = seed % 3 == 0 ? 5 : 3
         plan.groups = 1
         // Parts travel in many pieces.
@@ -72,7 +73,7 @@ package final class KeyspaceRun {
         let report = Report(
             violations: simulation.violations, coverage: simulation.coverage,
             traceHash: simulation.traceHash, groupCount: groups(on: 1).count,
-            acknowledgedCount: acknowledged.count)
+            acknowledgedCount: acknowledged.count, workers: simulation.workerCounts)
         simulation.close()
         return report
     }

@@ -113,6 +113,21 @@ extension Plan {
         return plan
     }
 
+    /// The plan for this seed, with machines on disk, or at least off the loop.
+    package static func drawnWithWorkers(from seed: UInt64) -> Plan {
+        var random = SeededRandom(seed: seed, stream: 21)
+        var plan = drawn(from: seed)
+        plan.options.machines.place = random.chance(800) ? .onDisk : .offLoop
+        plan.options.machines.delay = random.pick(
+            10_000...100_000, 20_000...3_000_000, 1_000_000...15_000_000)
+        plan.options.machines.stallPermille = random.pick(0, 0, 10)
+        // Together with a decayed disk, a majority could be lost.
+        if !plan.faults.contains(where: \.fault.isOfDecay) {
+            plan.options.machines.failurePerMillion = random.pick(0, 200, 2_000)
+        }
+        return plan
+    }
+
     /// Whether this seed's cluster has 5 nodes and 16 groups.
     public static func isStandardShape(_ seed: UInt64) -> Bool { seed % 4 != 0 }
 

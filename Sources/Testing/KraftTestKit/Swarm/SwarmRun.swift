@@ -17,6 +17,7 @@ public final class SwarmRun {
         public var injected: [UInt64]
         /// How often a node was started without a part of its folder, and on an older copy of it.
         public var partsEmptied = 0, foldersRolledBack = 0
+        package var workers = WorkerCounts()
 
         public var isClean: Bool { violations.isEmpty }
         /// The command that runs this again.
@@ -68,7 +69,7 @@ public final class SwarmRun {
             plan: plan, violations: simulation.violations, coverage: simulation.coverage,
             traceHash: simulation.traceHash, simulated: simulation.now,
             injected: injector.injected, partsEmptied: injector.partsEmptied,
-            foldersRolledBack: injector.foldersRolledBack)
+            foldersRolledBack: injector.foldersRolledBack, workers: simulation.workerCounts)
         simulation.close()
         return report
     }

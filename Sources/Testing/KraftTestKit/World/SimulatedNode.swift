@@ -34,6 +34,7 @@ enum NodeEvent {
     /// A group that was split off gets its first state.
     case partTaken(SnapshotRestore)
     case digested(GroupID, LogIndex, UInt64)
+    indirect case worker(WorkerReport)
     case endTurn
 }
 
@@ -50,6 +51,8 @@ final class Replica<Machine: StateMachine> {
     @exclusivity(unchecked) var isOpen = false
     @exclusivity(unchecked) var isStopped = false
     @exclusivity(unchecked) var isRemoved = false
+    /// The disk of its machine has failed, or will at its next use.
+    var isFailing = false
     /// The replica's state when the oracles last saw it in this life of the node.
     @exclusivity(unchecked) var lastLook: GroupLook?
     @exclusivity(unchecked) var lastMark: Engine.GroupMark?
@@ -115,6 +118,10 @@ final class SimulatedNode<Machine: StateMachine> {
     var snapshotWrites: [SnapshotWrite] = []
     /// What groups that were split have lost, until the new groups take it.
     var parts: [(name: SnapshotName, machine: Machine)] = []
+    /// Of machines on disk, by group. They outlive the process.
+    var folders: [Int: SimulatedFolder] = [:]
+    /// So it may have to give a replica up.
+    var hasLostMachine = false
     var spareEffects = Effects()
     /// Positions of requests that may not have ended.
     var openRequests: [Int] = []

@@ -41,7 +41,13 @@ extension Simulation {
         guard let (box, replica) = usable(nodes[position(of: node)], group: group) else {
             return nil
         }
-        return box.engine.freeze(replica.slot, since: mark, cut: cut) { replica.machine.snapshot() }
+        let checkpoint = { box.engine.diskCheckpoint(of: replica.slot) }
+        var isPersisted = true
+        let frozen = box.engine.freeze(replica.slot, since: mark, cut: cut) {
+            isPersisted = persist(checkpoint(), replica, nodes[position(of: node)])
+            return replica.machine.snapshot()
+        }
+        return isPersisted ? frozen : nil
     }
 
     /// Proposes a step of a restore. `sessionOutcome(of:)` says what becomes of it.

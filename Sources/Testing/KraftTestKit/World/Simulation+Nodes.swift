@@ -100,7 +100,7 @@ extension Simulation {
             let machine = makeMachine(groupNames[group])
             let slot = try box.engine.openGroup(
                 groupNames[group], voters: voters ?? wishes[group].voters,
-                deadline: machine.nextDeadline,
+                machine: machineKind, deadline: machine.nextDeadline,
                 token: token, now: instant(node))
             let track = oracles.track(of: box.engine.id(of: slot))
             if wishes[group].isReusable {
@@ -238,6 +238,7 @@ extension Simulation {
         case .snapshotCaptured, .snapshotCaptureFailed, .snapshotRead, .snapshotReadFailed,
             .snapshotWritten, .snapshotWriteFailed, .restored, .partTaken:
             handleSnapshot(event, node, box, now)
+        case .worker(let report): handle(report, node, box, now)
         case .logRead(let read):
             trace(node, 10, read.id)
             let bytes = node.disk.read(
@@ -265,6 +266,7 @@ extension Simulation {
         swap(&box.engine.effects, &node.spareEffects)
         perform(node.spareEffects, of: node)
         node.spareEffects.removeAll()
+        if let trap = node.trap { return endTrapped(node, trap) }
         node.closedInTurn.removeAll(keepingCapacity: true)
         guard node.box === box else { return }
         scheduleTick(node)
@@ -316,6 +318,8 @@ extension Simulation {
         for number in effects.segmentRemovals { node.disk.remove(number) }
         for read in effects.logReads { self.read(node, read) }
         performSnapshots(effects, of: node)
+        for job in effects.machineJobs where node.trap == nil { perform(job, of: node) }
+        guard node.trap == nil else { return }
         for ready in effects.readsReady { answer(node, token: ready.token, slot: ready.slot) }
         for completion in effects.completions {
             complete(node, completion, replies: effects.replyBytes.bytes)
@@ -374,7 +378,9 @@ extension Simulation {
             report((.durability, "node \(node.id) doubts its folder without a reason"))
         case .replicaDamaged(_, let reason):
             note("node \(node.id) lost a group's state: \(reason)")
-            if !node.disk.snapshots.contains(where: \.isRotten), rolledBack != node.position {
+            if !node.disk.snapshots.contains(where: \.isRotten), rolledBack != node.position,
+                !node.hasLostMachine
+            {
                 report((.durability, "node \(node.id) lost a group's state: \(reason)"))
             }
         case .peerAlive(let peer, let isAlive):

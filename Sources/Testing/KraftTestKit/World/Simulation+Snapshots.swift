@@ -78,10 +78,19 @@ extension Simulation {
             report((.interface, "node \(node.id) captures a group that it doesn't hold"))
             return
         }
-        guard box.engine.appliedIndex(of: capture.slot) == capture.name.position.index else {
+        // Off the loop, entries that aren't for the machine may follow in the same turn.
+        let (applied, index) = (
+            box.engine.appliedIndex(of: capture.slot), capture.name.position.index
+        )
+        guard applied == index || machineKind != .onLoop && replica.appliedIndex <= index else {
             report((.interface, "node \(node.id) captures another state than it says"))
             return
         }
+        guard persist(capture.checkpoint, replica, node) else {
+            let failure = NodeEvent.snapshotCaptureFailed(capture.name)
+            return schedule(.node(failure, node: node.position, life: node.life), after: 1_000)
+        }
+        if capture.checkpoint != nil, !capture.name.isStub { workerCounts.copies += 1 }
         node.captures.append((capture.name, SnapshotFile.bytes(of: replica.machine, capture)))
         schedule(
             .capture(capture.name), on: node,
@@ -207,6 +216,7 @@ extension Simulation {
     ) {
         trace(node, 81, restore.name.nonce)
         guard let replica = node.replica(at: restore.slot), replica === meant else { return }
+        guard !replica.isFailing else { return machineFailed(replica, node, box, now) }
         var engineState: [UInt8] = []
         do throws(RestoreFailure) {
             if isUnreadable { throw .unreadable }
@@ -219,7 +229,7 @@ extension Simulation {
                 now: now)
             return
         }
-        compare(replica, restore.name, node)
+        compare(replica, at: restore.name.position.index, node)
         engineState.withUnsafeBytes {
             box.engine.step(
                 .restored(
@@ -246,7 +256,8 @@ extension Simulation {
             return
         }
         replica.machine = part
-        compare(replica, restore.name, node)
+        node.folders[replica.group] = nil
+        compare(replica, at: restore.name.position.index, node)
         let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
         box.engine.step(
             .restored(
@@ -254,10 +265,8 @@ extension Simulation {
     }
 
     /// I5: the restored state equals the one that applying the commands gives.
-    private func compare(
-        _ replica: Replica<Machine>, _ name: SnapshotName, _ node: SimulatedNode<Machine>
-    ) {
-        let index = oracles.applies.lastCommand(replica.track, upTo: name.position.index)
+    func compare(_ replica: Replica<Machine>, at last: LogIndex, _ node: SimulatedNode<Machine>) {
+        let index = oracles.applies.lastCommand(replica.track, upTo: last)
         // As if the replica had applied all commands up to there.
         replica.appliedIndex = index
         let (wasCompared, finding) = oracles.applies.digest(
@@ -296,7 +305,7 @@ enum SnapshotFile {
         var writer = ByteWriter()
         encoder.begin(engineState: capture.engineState, into: &writer)
         var piece = ByteWriter()
-        while snapshot.writePiece(into: &piece) {
+        while !capture.name.isStub, snapshot.writePiece(into: &piece) {
             piece.bytes.withUnsafeBytes { encoder.piece($0, into: &writer) }
             piece.removeAll()
         }

@@ -1,0 +1,152 @@
+import KraftEngine
+import KraftRouting
+import RaftCore
+
+/// What a worker reports.
+enum WorkerReport {
+    case applied(DetachedWork, ReplyBuffer, deadline: GroupTime?)
+    case failed(DetachedWork?, replica: AnyObject)
+    case opened(SnapshotName, replica: AnyObject)
+}
+
+/// What a machine on disk has persisted.
+struct SimulatedFolder {
+    var checkpoint: DiskCheckpoint
+    var state: [UInt8]
+}
+
+/// How often machines off the loop have done what.
+package struct WorkerCounts: Sendable {
+    package var runs = 0, persists = 0, copies = 0, reopenings = 0, failures = 0
+}
+
+/// Machines off the loop and on disk.
+///
+/// A worker does its jobs in order, queries too. So a job takes effect here when it is given, and only its report
+/// comes late. A machine on disk works in memory, and a copy of it stands for its folder.
+extension Simulation {
+    var machineKind: MachineKind {
+        switch options.machines.place {
+        case .declared: MachineKind(of: Machine.self)
+        case .offLoop: Machine.isOnDisk ? .onDisk : .offLoop
+        case .onDisk: .onDisk
+        }
+    }
+
+    /// The disk of a group's state machine fails at its next use, and stays so until the node restarts or the
+    /// replica is replaced. Only for machines on disk.
+    public func failMachine(of group: String, on node: NodeID) {
+        guard machineKind == .onDisk else { return }
+        nodes[position(of: node)].replica(of: position(of: group))?.isFailing = true
+    }
+
+    func hasFailingMachine(_ node: NodeID) -> Bool {
+        nodes[position(of: node)].replicas.contains { $0.isFailing && !$0.isRemoved }
+    }
+
+    func perform(_ job: MachineJob, of node: SimulatedNode<Machine>) {
+        switch job {
+        case .apply(let detached):
+            guard let replica = node.replica(at: detached.work.slot), !fails(replica, node) else {
+                let replica: AnyObject = node.replica(at: detached.work.slot) ?? node
+                return later(.failed(detached, replica: replica), node)
+            }
+            workerCounts.runs += 1
+            var replies = ReplyBuffer()
+            let deadline = apply(detached.work, on: node, &replies)
+            later(.applied(detached, replies, deadline: deadline), node)
+        case .begin(let slot):
+            if let replica = node.replica(at: slot) { node.folders[replica.group] = nil }
+        case .open(let slot, let name):
+            if let replica = node.replica(at: slot) { later(.opened(name, replica: replica), node) }
+        }
+    }
+
+    private func later(_ report: WorkerReport, _ node: SimulatedNode<Machine>) {
+        var span = workerRandom.number(in: options.machines.delay)
+        if workerRandom.chance(options.machines.stallPermille) {
+            span += workerRandom.number(in: 100_000_000...500_000_000)
+        }
+        schedule(.node(.worker(report), node: node.position, life: node.life), after: span)
+    }
+
+    private func fails(_ replica: Replica<Machine>, _ node: SimulatedNode<Machine>) -> Bool {
+        let rate = options.machines.failurePerMillion
+        if machineKind == .onDisk, rate > 0, workerRandom.below(1_000_000) < rate {
+            replica.isFailing = true
+        }
+        return replica.isFailing
+    }
+
+    /// False if the machine has failed.
+    func persist(
+        _ checkpoint: DiskCheckpoint?, _ replica: Replica<Machine>, _ node: SimulatedNode<Machine>
+    ) -> Bool {
+        guard let checkpoint else { return true }
+        guard !fails(replica, node) else {
+            later(.failed(nil, replica: replica), node)
+            return false
+        }
+        workerCounts.persists += 1
+        node.folders[replica.group] = .init(checkpoint: checkpoint, state: replica.machine.packed())
+        return true
+    }
+
+    func handle(
+        _ report: WorkerReport, _ node: SimulatedNode<Machine>, _ box: EngineBox, _ now: Instant
+    ) {
+        switch report {
+        case .applied(let detached, let replies, let deadline):
+            trace(node, 90, detached.work.lastIndex.rawValue)
+            if !box.engine.applied(detached, replies: replies, deadline: deadline, now: now),
+                case .split(let parting) = detached.work.division
+            {
+                node.parts.removeAll { $0.name == parting.name }
+            }
+        case .failed(let detached, let meant):
+            trace(node, 91, 0)
+            if let replica = node.holds(meant) { machineFailed(replica, node, box, now) }
+            if let detached { box.engine.dropped(detached) }
+        case .opened(let name, let meant):
+            trace(node, 92, name.nonce)
+            if let replica = node.holds(meant) { open(replica, name, node, box, now) }
+        }
+    }
+
+    func machineFailed(
+        _ replica: Replica<Machine>, _ node: SimulatedNode<Machine>, _ box: EngineBox,
+        _ now: Instant
+    ) {
+        workerCounts.failures += 1
+        node.hasLostMachine = true
+        box.engine.machineFailed(replica.slot, reason: "simulated failure", now: now)
+    }
+
+    private func open(
+        _ replica: Replica<Machine>, _ name: SnapshotName, _ node: SimulatedNode<Machine>,
+        _ box: EngineBox, _ now: Instant
+    ) {
+        let folder = node.folders[replica.group]
+        if let folder, !replica.machine.unpack(folder.state) {
+            return report((.interface, "a state machine can't read its own snapshot"))
+        }
+        let isResumed = box.engine.opened(
+            replica.slot, name, folder?.checkpoint, deadline: replica.machine.nextDeadline, now: now
+        )
+        if isResumed, let folder {
+            workerCounts.reopenings += 1
+            compare(replica, at: folder.checkpoint.index, node)
+        } else if box.engine.status(of: replica.slot).state == .unrestored {
+            (replica.isFailing, node.hasLostMachine) = (true, true)
+            guard name.isStub, !node.disk.wasRolledBack, !node.disk.isDecayed else { return }
+            report((.durability, "node \(node.id) can't go on from what a machine has persisted"))
+        }
+    }
+}
+
+extension SimulatedNode {
+    /// Nil if the replica has been removed.
+    func holds(_ meant: AnyObject) -> Replica<Machine>? {
+        replicas.first { $0 === meant && !$0.isRemoved }
+    }
+}
