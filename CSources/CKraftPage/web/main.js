@@ -65,11 +65,12 @@ function staleBanner() {
   const cause = error ? `${capitalized(error.message)}. Trying again.` : "Refreshing.";
   const others = (data?.nodes ?? [])
     .filter((node) => node.id !== data.local_id && node.state === "alive" && node.http);
+  const links = others.slice(0, 4).map((node, index) => [index > 0 && ", ",
+    h("a", { href: `${location.protocol}//${node.http}/` }, `node ${node.id}`)]);
   return h("p", null, icon("degraded"), h("span", null,
     h("b", null, data ? `Stale: this is the cluster as of ${clock(overview.loadedAt)}. `
       : "The cluster can't be shown. "),
-    cause, error && others.length > 0 && [" Or look through", others.slice(0, 4).map((node) => [
-      " ", h("a", { href: `${location.protocol}//${node.http}/` }, `node ${node.id}`)])]));
+    cause, error && links.length > 0 && [" Or look through ", links, "."]));
 }
 
 /** Puts the status into the tab's title and icon. */
