@@ -68,7 +68,8 @@ function readings(plot, { samples, chosen, spanMs }) {
       return h("span", null, h("b", null, count(value)),
         muted(`in ${spanText(chosen ? SAMPLE_MS : spanMs)}`));
     }
-    return h("span", null, h("b", null, plot.format((chosen ?? samples.at(-1))?.[field])),
+    const value = (chosen ?? samples.at(-1))?.[field];
+    return h("span", null, h("b", null, value == null ? muted("none") : plot.format(value)),
       h("i.stroke", { class: index > 0 && "second" }), muted(label));
   });
 }
