@@ -138,6 +138,21 @@ tests:
       - {expr: *firing, eval_time: 90s, exp_samples: []}
       - {expr: *firing, eval_time: 4m, exp_samples: []}
 
+  - name: a node in maintenance may be away, but another one may not
+    interval: 1m
+    input_series:
+      - {series: 'kraft_groups{cluster="a",instance="1"}', values: 9x60}
+      - {series: 'kraft_peer_alive{cluster="a",instance="1",peer="2"}', values: 0x60}
+      - {series: 'kraft_peer_alive{cluster="a",instance="1",peer="3"}', values: 1x10 0x49}
+      - {series: 'kraft_peer_maintenance{cluster="a",instance="1",peer="2"}', values: 1x60}
+      - {series: 'kraft_peer_maintenance{cluster="a",instance="1",peer="3"}', values: 0x60}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - expr: count by (peer) (ALERTS{alertname="KraftNodeUnreachable",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{peer="3"}', value: 1}
+
   - name: a cluster of one is quiet
     interval: 1m
     input_series:

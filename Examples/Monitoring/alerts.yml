@@ -25,11 +25,13 @@ groups:
           runbook_url: docs/guides/monitoring.md#kraftelectionstorm
 
       # Most of the others must agree, because a node that is cut off blames all of them. Nodes
-      # without groups aren't asked: one that has left doesn't learn of later changes.
+      # without groups aren't asked: one that has left doesn't learn of later changes. A node in
+      # maintenance is expected to be away.
       - alert: KraftNodeUnreachable
         expr: |
           avg by (cluster, peer) (kraft_peer_alive and on (cluster, instance) kraft_groups > 0)
             < 0.5
+            unless on (cluster, peer) (kraft_peer_maintenance == 1)
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -98,7 +100,7 @@ groups:
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $value }} groups have too few living replicas."
+          summary: "{{ $labels.cluster }}: groups with too few living replicas: {{ $value }}."
           runbook_url: docs/guides/monitoring.md#krafttoofewcopies
 
       # Groups differ in size after every split, so kind="data" is left out.

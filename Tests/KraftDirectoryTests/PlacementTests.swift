@@ -263,6 +263,22 @@ import Testing
         #expect(leaderCounts(view)[1] >= 2)
     }
 
+    @Test(arguments: [3, 5], [9, 13, 60])
+    func `only what balancing would mend is an imbalance`(nodes: Int, groups: Int) {
+        var view = ClusterView.even(nodes: nodes, groups: groups)
+        for place in view.groups.indices
+        where view.groups[place].replicas.contains(where: { $0.node == 1 }) {
+            view.groups[place].leader = 1
+        }
+        view.groups[1].load = .init(steady: 900)
+        var idle = policy
+        idle.isBalancing = false
+        #expect(Placement.imbalance(of: view, policy: idle).leaders > 0.2)
+        settle(&view)
+        #expect(Placement.balance(of: view, policy: policy).leaders > 0)
+        #expect(Placement.imbalance(of: view, policy: idle) == (0, 0))
+    }
+
     @Test func `the busiest groups don't end up on one node`() {
         var view = ClusterView.even(nodes: 6, groups: 60)
         for place in view.groups.indices where place % 6 == 0 {

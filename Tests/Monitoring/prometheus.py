@@ -210,11 +210,9 @@ class Prometheus:
             for alert in alerts if alert["state"] in states
         }
 
-    def wait_for_alerts(self, states, wanted, allowed=frozenset()):
+    def wait_for_alerts(self, states, wanted):
         try:
-            wait_until(
-                lambda: self.alerts(*states) - allowed == wanted, f"the alerts are {sorted(wanted)}"
-            )
+            wait_until(lambda: self.alerts(*states) == wanted, f"the alerts are {sorted(wanted)}")
         except Failure as failure:
             raise Failure(f"{failure}, not {sorted(self.alerts(*states))}") from None
 
@@ -257,6 +255,7 @@ class Scenario:
 
     def a_healthy_cluster_is_quiet(self):
         # Placement may still be spreading the first leaders.
+        self.cluster.command("member", "rebalance", "--wait", "--timeout", "20s")
         self.prometheus.wait_for_alerts(["pending", "firing"], set())
         deadline = time.monotonic() + 3
         while time.monotonic() < deadline:
@@ -289,10 +288,7 @@ class Scenario:
 
     def a_killed_node_fires(self):
         self.cluster.kill(3)
-        # Whoever wins an election takes the dead node's group, so leaders needn't be even.
-        self.prometheus.wait_for_alerts(
-            ["firing"], {"KraftNodeUnreachable 3", "KraftTooFewCopies"}, allowed={"KraftImbalance"}
-        )
+        self.prometheus.wait_for_alerts(["firing"], {"KraftNodeUnreachable 3", "KraftTooFewCopies"})
 
     def a_lost_quorum_fires(self):
         self.cluster.kill(2)

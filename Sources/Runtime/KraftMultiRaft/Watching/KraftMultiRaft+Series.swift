@@ -11,7 +11,16 @@ extension KraftMultiRaft {
         let folder = Folder(configuration.dataDirectory)
         let source = configuration.tls?.source
         let version = status.info.part("version") ?? "unknown"
+        let table = agent.table
         let all: [MetricFamily] = [
+            .init(
+                "kraft_maintenance", "1 while this node is in maintenance.",
+                flag: table.node(status.node)?.mode == .maintenance),
+            .init(
+                "kraft_peer_maintenance", "1 while the peer is in maintenance.", by: "peer",
+                status.peers.filter { !$0.hasLeft }.map {
+                    ("\($0.node)", table.node($0.node)?.mode == .maintenance ? 1 : 0)
+                }),
             .init(
                 "kraft_groups_incomplete",
                 "Groups that this node leads and that have fewer living replicas than they should.",
@@ -104,17 +113,7 @@ extension KraftMultiRaft {
         let groups = status.groups.filter { !$0.name.isInternal }
         let sizes = await stateSizes(of: groups.map(\.name))
         let led = groups.filter { $0.role == .leader }.compactMap { sizes[$0.name] }
-        let table = agent.table
-        // Nodes that are to be emptied have no share.
-        let loads =
-            (status.peers.filter { $0.isAlive && !$0.hasLeft }.map {
-                ($0.node, $0.groupsLed, $0.groups)
-            }
-            + [(status.node, status.groupsLed, status.groups.count)])
-            .filter { table.node($0.0)?.mode ?? .active == .active }
-        let own = status.groups.filter(\.name.isInternal)
-        let leaders = loads.map { load in load.1 - own.count { $0.leader == load.0 } }
-        let replicas = loads.map { load in load.2 - own.count { $0.voters.contains(load.0) } }
+        let spread = await imbalance(of: status)
         let data = keyspaces.tables.map {
             KraftMultiRaft.imbalance($0.router.owners.compactMap { sizes[$0.group]?.byteCount })
         }
@@ -136,10 +135,23 @@ extension KraftMultiRaft {
                 "By how much the fullest node, or the largest group, exceeds its share.",
                 by: "kind",
                 [
-                    ("leaders", KraftMultiRaft.imbalance(leaders)),
-                    ("replicas", KraftMultiRaft.imbalance(replicas)), ("data", data.max() ?? 0),
+                    ("leaders", spread.leaders), ("replicas", spread.replicas),
+                    ("data", data.max() ?? 0),
                 ]),
         ]
+    }
+
+    /// Placement weighs sizes, loads and datacenters, which only the directory's leader knows. The others say 0.
+    private func imbalance(of status: NodeStatus) async -> (leaders: Double, replicas: Double) {
+        if await cluster.hasDirectory() { return agent.office?.imbalance ?? (0, 0) }
+        let peers = status.peers.filter { $0.isAlive && !$0.hasLeft }
+        let leaders = peers.map(\.groupsLed) + [status.groupsLed]
+        // Automatic placement would accept a difference of two leaders, too.
+        let isEven = (leaders.max() ?? 0) - (leaders.min() ?? 0) <= 2
+        return (
+            isEven ? 0 : KraftMultiRaft.imbalance(leaders),
+            KraftMultiRaft.imbalance(peers.map(\.groups) + [status.groups.count])
+        )
     }
 
     /// 0 if the amounts are as even as whole numbers can be.

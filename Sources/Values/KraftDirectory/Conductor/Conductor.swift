@@ -38,6 +38,11 @@ package struct Conductor: Sendable {
         package var steward: Steward
 
         package func step(of plan: Plan) -> PlanStep { steward.step(of: plan, in: directory) }
+
+        package var imbalance: (leaders: Double, replicas: Double) {
+            Placement.imbalance(
+                of: ClusterView(directory, steward.reports), policy: directory.table.policy)
+        }
     }
 
     package enum Effect: Hashable, Sendable {

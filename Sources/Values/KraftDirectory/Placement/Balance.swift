@@ -39,4 +39,19 @@ extension Placement {
         }
         return balance
     }
+
+    /// The ratios of `balance`, but 0 where balancing would move nothing, even if it were on.
+    package static func imbalance(of view: ClusterView, policy: PlacementPolicy) -> (
+        leaders: Double, replicas: Double
+    ) {
+        var policy = policy
+        policy.isBalancing = true
+        let balance = balance(of: view, policy: policy)
+        var found = (leaders: 0.0, replicas: 0.0)
+        for action in actions(for: view, policy: policy) {
+            if case .betterLeader = action.reason { found.leaders = balance.leaders }
+            if case .heavy = action.reason { found.replicas = balance.replicas }
+        }
+        return found
+    }
 }
