@@ -36,17 +36,23 @@ struct ExplanationScenarios {
             }
         }
 
+        func condition(of node: NodeID) -> NodeCondition? {
+            stage.simulation.inspect(node) { engine, now in
+                watches[node, default: TroubleWatch()].condition(
+                    of: node, engine, slots: engine.slots, now: now)
+            }
+        }
+
+        func diagnose(_ conditions: [NodeCondition?]) -> Diagnosis {
+            Diagnosis(
+                conditions.compactMap { $0 }, listed: [(GroupName("g")!, 3)],
+                unixMilliseconds: 1_000_000)
+        }
+
         /// Only the nodes that this one hears answer it.
         func explain(from asker: NodeID) throws -> Explanation {
             let heard = stage.simulation.peers(of: asker).filter(\.isAlive).map(\.node)
-            let conditions = ([asker] + heard).compactMap { node in
-                stage.simulation.inspect(node) { engine, now in
-                    watches[node, default: TroubleWatch()].condition(
-                        of: node, engine, slots: engine.slots, now: now)
-                }
-            }
-            let diagnosis = Diagnosis(
-                conditions, listed: [(GroupName("g")!, 3)], unixMilliseconds: 1_000_000)
+            let diagnosis = diagnose(([asker] + heard).map(condition))
             #expect(diagnosis.ofCluster.status == diagnosis.of(group: "g")?.status)
             return try #require(diagnosis.of(group: "g"))
         }
@@ -73,12 +79,15 @@ struct ExplanationScenarios {
             down.status == .degraded && down.findings.map(\.code) == [.nodeDown]
                 && names(down, .nodeDown, [victim]), "\(down)")
         #expect((993_000...995_000).contains(down.findings[0].sinceUnixMilliseconds ?? 0))
+        #expect(!down.replicas.contains { $0.matchIndex == 0 }, "\(down.replicas)")
         cluster.stage.simulation.kill(second)
         cluster.pass(seconds: 3)
         let lost = try cluster.explain(from: asker)
         #expect(lost.status == .critical && names(lost, .noQuorum, [victim, second]), "\(lost)")
         #expect(
             lost.replicas.filter(\.holdsUpCommit).map(\.node).sorted() == [victim, second].sorted())
+        let own = try #require(cluster.diagnose([cluster.condition(of: asker)]).of(node: asker))
+        #expect(own.status == .critical && names(own, .noQuorum, [victim, second]), "\(own)")
         for node in [victim, second] { cluster.stage.simulation.restart(node) }
         cluster.pass(seconds: 10)
         #expect(try cluster.explain(from: asker).findings == [])
@@ -98,6 +107,23 @@ struct ExplanationScenarios {
                 found.status == .degraded && !found.findings.contains { $0.code == .nodeDown },
                 "\(found.findings)")
         }
+    }
+
+    @Test(arguments: UInt64(1)...20)
+    func `a node that has just frozen isn't taken for a cut link`(seed: UInt64) throws {
+        let cluster = Watched(seed: seed)
+        let (witness, victim) = (cluster.followers[0], cluster.followers[1])
+        cluster.stage.simulation.pause(victim, for: .seconds(60))
+        var codes: [Explanation.Code] = []
+        for _ in 0..<5 {
+            // The witness answers at once, and the asker waits for the victim.
+            var early = cluster.condition(of: witness)
+            cluster.stage.wait(milliseconds: 800)
+            early?.age(byMilliseconds: 800)
+            codes += cluster.diagnose([cluster.condition(of: cluster.leader), early]).ofCluster
+                .findings.map(\.code)
+        }
+        #expect(codes.contains(.nodeDown) && !codes.contains(.linkDown), "\(codes)")
     }
 
     @Test(arguments: UInt64(1)...20)

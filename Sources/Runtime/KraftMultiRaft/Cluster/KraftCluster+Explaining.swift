@@ -32,19 +32,25 @@ extension KraftCluster {
         try await diagnosis(of: .notable).ofCluster
     }
 
-    /// Throws `notFound` if there is no such member.
+    /// Throws `notFound` if there is no such member, and `unavailable` for another node if this one has left the
+    /// cluster or was outvoted at its founding.
     public func explain(node: NodeID) async throws(KraftError) -> Explanation {
-        guard let explanation = try await diagnosis(of: .notable).of(node: node) else {
-            throw KraftError(.notFound, "node \(node) is not a member")
+        let diagnosis = try await diagnosis(of: .notable)
+        guard let explanation = diagnosis.of(node: node) else {
+            let state =
+                diagnosis.departed.contains(node) ? "has left the cluster" : "is not a member"
+            throw diagnosis.refusal ?? KraftError(.notFound, "node \(node) \(state)")
         }
         return explanation
     }
 
-    /// Throws `notFound` if no node that answers has the group.
+    /// Throws `notFound` if no node that answers has the group, and `unavailable` as for a node.
     public func explain(group: String) async throws(KraftError) -> Explanation {
         let name = try GroupName(checking: group)
-        guard let explanation = try await diagnosis(of: .group(group)).of(group: group) else {
-            throw KraftError(.notFound, "no node that answers has this group", group: name)
+        let diagnosis = try await diagnosis(of: .group(group))
+        guard let explanation = diagnosis.of(group: group) else {
+            throw diagnosis.refusal
+                ?? KraftError(.notFound, "no node that answers has this group", group: name)
         }
         return explanation
     }
@@ -81,9 +87,18 @@ extension KraftCluster {
         _ = try await kraft.started()
         let deadline = ContinuousClock.now + KraftCluster.bulletinTimeout
         let others = await currentNodes().mapAtOnce { node in
-            try? await attempt(.bulletin(scope), .node(node), deadline) as NodeBulletin
+            let answer = try? await attempt(.bulletin(scope), .node(node), deadline) as NodeBulletin
+            return answer.map { (bulletin: $0, arrival: ContinuousClock.now) }
         }
-        return [try await bulletin(scope == .notable ? .all : scope)] + others.compactMap { $0 }
+        // While a node hangs, the answers of the others grow old.
+        let end = ContinuousClock.now
+        return [try await bulletin(scope == .notable ? .all : scope)]
+            + others.compactMap { $0 }.map { answer in
+                var bulletin = answer.bulletin
+                bulletin.condition.age(
+                    byMilliseconds: UInt64((end - answer.arrival) / .milliseconds(1)))
+                return bulletin
+            }
     }
 
     func bulletin(_ scope: NodeBulletin.Scope) async throws(KraftError) -> NodeBulletin {
@@ -119,6 +134,12 @@ extension KraftCluster {
                 .init(.notFounded, "waits for its cluster to be founded"))
         }
         return whole
+    }
+}
+
+extension Diagnosis {
+    fileprivate var refusal: KraftError? {
+        obstacle.map { KraftError(.unavailable, "\($0); ask another node") }
     }
 }
 

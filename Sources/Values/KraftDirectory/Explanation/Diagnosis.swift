@@ -13,7 +13,13 @@ package struct Diagnosis: Sendable {
     package private(set) var groups: [GroupDiagnosis] = []
     private var internalGroups: [GroupDiagnosis] = []
     private var nodeFindings: [Finding] = []
+    /// Why the node that asks can't judge the others: they don't talk to it, so they only seem to be down.
+    package private(set) var obstacle: String?
+    /// The nodes that have left the cluster.
+    package let departed: [NodeID]
     private let members: [NodeID]
+    /// The node that asks, if it reaches none of the others.
+    private var isolated: NodeID?
     private let unixMilliseconds: UInt64
 
     /// - `conditions`: of the nodes that have answered, the one that asks first. A node may leave out a sound replica whose
@@ -26,10 +32,18 @@ package struct Diagnosis: Sendable {
         self.unixMilliseconds = unixMilliseconds
         let peers = conditions.flatMap(\.peers)
         let (answered, left) = (conditions.map(\.node), peers.filter(\.hasLeft).map(\.node))
+        departed = left
+        if let own = conditions.first, let trouble = own.troubles.first(where: \.isExclusion) {
+            let text = "node \(own.node) \(trouble.text)"
+            (members, obstacle) = ([own.node], text)
+            nodeFindings = [finding(.init(rawValue: trouble.code), text, members, age: trouble.age)]
+            return
+        }
         members = Set(answered + peers.map(\.node)).subtracting(left).sorted()  // ordered: sorted
         let down = members.filter { node in
-            !answered.contains(node) && !peers.contains { $0.node == node && $0.isAlive }
+            !answered.contains(node) && !Diagnosis.isHeard(peers.filter { $0.node == node })
         }
+        if down.count == members.count - 1 { isolated = answered.first }
         for condition in conditions
         where condition.node == answered[0] || !left.contains(condition.node) {
             nodeFindings += condition.troubles.map {
@@ -69,6 +83,13 @@ package struct Diagnosis: Sendable {
                 finding(
                     .noDirectory, "the directory has no quorum", problem.nodes, age: problem.age))
         }
+    }
+
+    /// Whether a node runs, by what the others say about it. They don't all notice at once that it has stopped. So
+    /// one of them must have heard it well after the others last did.
+    private static func isHeard(_ opinions: [NodeCondition.Peer]) -> Bool {
+        let silence = opinions.filter { !$0.isAlive }.compactMap(\.silence).min() ?? .max
+        return opinions.contains { $0.isAlive && $0.silence ?? 0 <= silence / 2 }
     }
 
     private func finding(_ code: Explanation.Code, _ text: String, _ nodes: [NodeID], age: UInt64?)
@@ -136,11 +157,22 @@ package struct Diagnosis: Sendable {
 
     /// Nil if there is no such member.
     package func of(node: NodeID) -> Explanation? {
-        let all = (nodeFindings + findings(of: groups)).filter { $0.nodes.contains(node) }
-        guard members.contains(node) || !all.isEmpty else { return nil }
+        let held = groups.filter { group in
+            group.nodes.contains(node) || group.problems.contains { $0.nodes.contains(node) }
+        }
+        // It can't serve a group that is critical, whoever is at fault.
+        let all =
+            nodeFindings.filter {
+                $0.nodes.contains(node) || node == isolated && $0.code == .nodeDown
+            }
+            + findings(of: held).filter { $0.nodes.contains(node) || $0.status == .critical }
+        guard members.contains(node) || all.contains(where: { $0.nodes.contains(node) }) else {
+            return nil
+        }
         return explain(
             "node \(node)", "Node \(node)", all,
-            fine: "the others hear it, and its replicas keep up")
+            fine: members.count == 1
+                ? "it is the only node" : "the others hear it, and its replicas keep up")
     }
 
     /// Nil if no node has the group.

@@ -69,7 +69,7 @@ extension Explanation {
             case .stopped:
                 "The node's program has to start or open the group, unless it is restoring it just now."
             case .noDirectory:
-                "Bring back the cluster's first nodes. Data is served meanwhile, but plans and placement wait."
+                "Bring back the cluster's first nodes. Plans and placement wait until then."
             case .diskSlow: "Find what else uses the disk, or replace it. Others lead meanwhile."
             case .diskFull: "Make space on the disk, but delete nothing in the data folder."
             case .diskStalled: "Check the disk or its volume. Others lead meanwhile."

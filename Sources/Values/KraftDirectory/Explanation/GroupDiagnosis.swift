@@ -138,11 +138,13 @@ package struct GroupDiagnosis: Sendable {
             var word = member.node == leader ? "leader" : "follower"
             if ["unreachable", "snapshot"].contains(member.state) { word = member.state }
             if let state = state(on: member.node), state != "running" { word = state }
+            // A leader has 0 for a replica that hasn't answered it yet.
+            let match = isLeaders && member.match > 0 ? member.match : own?.last
             return Explanation.Replica(
                 node: member.node, kind: member.kind,
                 state: down.contains(member.node) ? "down" : word,
-                matchIndex: isLeaders ? member.match : own?.last, appliedIndex: own?.applied,
-                lagEntries: isLeaders ? best.last - min(best.last, member.match) : nil,
+                matchIndex: match, appliedIndex: own?.applied,
+                lagEntries: isLeaders ? match.map { best.last - min(best.last, $0) } : nil,
                 lagMilliseconds: isLeaders ? member.lag : nil,
                 holdsUpCommit: holdingUp.contains(member.node))
         }

@@ -24,6 +24,9 @@ package struct NodeCondition: Codable, Sendable {
         var text: String
         var age: UInt64?
 
+        /// Whether the other nodes don't talk to this one because of it.
+        var isExclusion: Bool { [.hasLeft, .outvoted].contains(Explanation.Code(rawValue: code)) }
+
         package init(_ code: Explanation.Code, _ text: String, age: UInt64? = nil) {
             (self.code, self.text, self.age) = (code.rawValue, text, age)
         }
@@ -63,6 +66,13 @@ package struct NodeCondition: Codable, Sendable {
     package var peers: [Peer]
     package var troubles: [Trouble] = []
     package var groups: [Group] = []
+
+    /// Makes its silences comparable with those of a report that was made so much later.
+    package mutating func age(byMilliseconds delay: UInt64) {
+        for place in peers.indices {
+            peers[place].silence = peers[place].silence.map { $0 + min(delay, .max - $0) }
+        }
+    }
 }
 
 /// Remembers since when things are wrong on a node, which its engine doesn't.
@@ -82,7 +92,7 @@ package struct TroubleWatch: Sendable {
     /// Call this about once a second, and before the others.
     package mutating func look(at engine: borrowing Engine, now: Instant) {
         let earlier = waits
-        waits = [:]
+        waits = [:]  // ordered: looked up only
         engine.forEachWait { group, node, match, last in
             let wait = Wait(group: group, node: node)
             let known = earlier[wait].flatMap { node.isNone || match < $0.index ? $0 : nil }
