@@ -316,7 +316,11 @@ final class ClusterHandler: Sendable {
         let status = await manager.status()
         var metrics = MetricsText(status, groups: hasGroups ? await manager.metrics() : nil)
         for family in await manager.series(beside: status) { metrics.write(family) }
-        for service in services { for metric in await service.metrics() { metrics.write(metric) } }
+        for service in services {
+            for metric in await service.metrics() where hasGroups || metric.label != "group" {
+                metrics.write(metric)
+            }
+        }
         return .text(metrics.text, contentType: MetricsText.contentType)
     }
 }

@@ -46,6 +46,7 @@ public struct ServiceMetric: Sendable {
     public var name: String
     public var help: String
     /// The name of the label that tells the things apart. Empty if there is only one number.
+    /// With `group`, the metric is left out of `/metrics/summary`.
     public var label: String
     public var values: [(key: String, value: Double)]
 

@@ -90,6 +90,13 @@ extension ProcessTests {
                     #expect(
                         metrics.contains(
                             #"kraft_vector_shard_queries_total{collection="\#(name)"} 3"#))
+                    let summary = try await cluster.send(.get, "/metrics/summary", to: 1).text
+                    #expect(
+                        metrics.contains("kraft_vector_points{group=")
+                            && !summary.contains("group="))
+                    #expect(
+                        summary.contains(#"kraft_vector_collection_points{collection="\#(name)"} "#)
+                    )
                     let page = try await store.points(in: name, from: 2, limit: 4)
                     #expect(page.points.map(\.id) == [2, 2, 2] && page.next == 3)
                     await #expect(throws: KraftError.self) {

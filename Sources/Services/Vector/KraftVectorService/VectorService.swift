@@ -150,6 +150,7 @@ public final class VectorService: KraftService {
         }
         let deadline = ContinuousClock.now + .seconds(1)
         var shards: [(name: String, answer: ShardAnswer)] = []
+        var sums: [(name: String, answers: [ShardAnswer])] = []
         var searches: [(name: String, all: OpenCollection.Searches)] = []
         // Without asking the leaders, so that groups at rest stay so.
         for spec
@@ -163,6 +164,7 @@ public final class VectorService: KraftService {
             let names = collection.keyspace.groups.map(\.group.string)
             if let answers, answers.count == names.count {
                 shards += zip(names, answers).map { ($0, $1) }
+                sums.append((spec.name, answers))
             }
         }
         func ofShards(_ name: String, _ help: String, _ value: (ShardAnswer) -> Int)
@@ -171,6 +173,13 @@ public final class VectorService: KraftService {
             ServiceMetric(
                 "kraft_vector_\(name)", help: help, label: "group",
                 values: shards.map { ($0.name, Double(value($0.answer))) })
+        }
+        func ofCollections(_ name: String, _ help: String, _ value: (ShardAnswer) -> Int)
+            -> ServiceMetric
+        {
+            ServiceMetric(
+                "kraft_vector_collection_\(name)", help: help, label: "collection",
+                values: sums.map { ($0.name, Double($0.answers.map(value).reduce(0, +))) })
         }
         func ofSearches(
             _ name: String, _ help: String, _ value: (OpenCollection.Searches) -> Double
@@ -185,6 +194,10 @@ public final class VectorService: KraftService {
                 "unindexed_points",
                 "Points that each search measures, because the graph lacks them."
             ) { $0.count - $0.indexedCount },
+            ofCollections("points", "Points in all shards.") { $0.count },
+            ofCollections("unindexed_points", "Points that the shards' graphs lack.") {
+                $0.count - $0.indexedCount
+            },
             ofSearches("searches_total", "Searches that this node has answered.") {
                 Double($0.count)
             },
