@@ -62,8 +62,11 @@ extension NodeDriver {
         case .peerAlive(let peer, let isAlive):
             peersSeen[peer, default: (false, false)].isAlive = isAlive
             watching.quorum.isStale = true
+            let isFirst = isAlive && watching.heard.insert(peer).inserted
             logger.notice(
-                isAlive ? "peer is heard again" : "peer is not heard any more",
+                isFirst
+                    ? "peer is heard"
+                    : isAlive ? "peer is heard again" : "peer is not heard any more",
                 metadata: ["peer": "\(peer)"])
             publishOfNode(.peerAlive(peer, alive: isAlive))
         case .connectionRefused(let connection, let peer, let reason):

@@ -216,6 +216,20 @@ struct DepartureTests {
         #expect(health.incomplete == 2 && health.verdict == .degraded)
         #expect(health.reasons.last == "2 groups have too few replicas: a has 2 of 3")
         #expect(health.json.text.contains(#""incomplete_since_unix_ms":1001000"#))
+
+        // The quorum is lost, and the shortages are from when this node still led.
+        var lost = node(names.map { group($0, leader: .none) }, absent: 2)
+        lost.peers[1].hasLeft = true
+        for place in lost.groups.indices { lost.groups[place].members.removeLast() }
+        let after = ClusterHealth(lost, shortages: shortages, table: directory.table)
+        #expect(after.reasons.last == "2 groups have too few replicas: a has 2 of 3")
+        lost.peers[0].isAlive = true
+        lost.groups = [lost.groups[0]]
+        lost.groups[0].leader = 2
+        #expect(
+            ClusterHealth(lost, table: directory.table).reasons == [
+                "1 group has too few replicas: a has 2 of 3; add a node"
+            ])
     }
 }
 

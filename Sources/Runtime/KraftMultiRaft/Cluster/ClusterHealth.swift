@@ -28,6 +28,8 @@ public struct ClusterHealth: Hashable, Sendable {
     static let lagLimitEntries = 1_000
     /// The limit of listed reasons. Further ones are only counted.
     static let reasonLimit = 20
+    package static let unfoundedReason =
+        "this node waits for its cluster; found one with 'kraft-node init'"
 
     /// - `unixMilliseconds`: the date at `now`.
     package init(
@@ -51,15 +53,15 @@ public struct ClusterHealth: Hashable, Sendable {
         }
         if status.hasLeft { worsen(to: .critical, "this node has left the cluster") }
         if status.isShutOut { worsen(to: .critical, Engine.shutOutReason) }
-        if status.awaitsInitialization {
-            worsen(
-                to: .critical, "this node waits for its cluster; found one with 'kraft-node init'")
-        }
+        if status.awaitsInitialization { worsen(to: .critical, ClusterHealth.unfoundedReason) }
         if status.isJoining { worsen(to: .critical, "no cluster has let this node in yet") }
         for node in absent.sorted() { worsen(to: .degraded, "nothing is heard from node \(node)") }
         if verdict != .healthy { reasons += status.neededDialFailures.map(\.description) }
         for group in status.groups where !group.name.isInternal { count(group, absent: absent) }
-        count(shortages.filter { !$0.group.isInternal }, now, unixMilliseconds)
+        // They were found a moment ago. Since then this node may have stopped leading.
+        let led = Set(status.groups.filter { $0.role == .leader }.map(\.name))
+        let shortages = shortages.filter { !$0.group.isInternal && led.contains($0.group) }
+        count(shortages, now, unixMilliseconds)
         judgeCopies(status, shortages, table)
         if reasons.count > ClusterHealth.reasonLimit {
             let more = reasons.count - ClusterHealth.reasonLimit
@@ -143,11 +145,15 @@ public struct ClusterHealth: Hashable, Sendable {
         short.removeAll { $0.group.isInternal }
         // Whoever runs a single node knows that.
         guard let first = short.first, !status.peers.isEmpty else { return }
-        let remedy = status.peers.count { !$0.hasLeft } + 1 < first.wanted ? "; add a node" : ""
+        // Another node doesn't help until the missing ones are back.
+        let peers = status.peers.filter { !$0.hasLeft }
+        let lacksNode =
+            peers.count + 1 < first.wanted && leaderless == 0 && peers.allSatisfy(\.isAlive)
+        let subject = short.count == 1 ? "1 group has" : "\(short.count) groups have"
         worsen(
             to: .degraded,
-            "\(short.count) groups have too few replicas: \(first.group) has \(first.have) of "
-                + "\(first.wanted)\(remedy)")
+            "\(subject) too few replicas: \(first.group) has \(first.have) of "
+                + "\(first.wanted)\(lacksNode ? "; add a node" : "")")
     }
 
     private static func lag(of group: GroupStatus) -> String? {

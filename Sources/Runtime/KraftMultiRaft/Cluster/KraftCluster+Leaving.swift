@@ -116,7 +116,7 @@ extension HolderCalls {
         guard let first = left.first else { return groups.map(\.name.string) }
         throw KraftError(
             left.contains { $0.code == .outcomeUnknown } ? .outcomeUnknown : .unavailable,
-            "node \(node) is still a member of \(left.count) groups (\(first.group?.string ?? ""): "
+            "node \(node) is still a member of \(left.count) group\(left.count == 1 ? "" : "s") (\(first.group?.string ?? ""): "
                 + "\(first.message)); repeat the request to continue", group: first.group)
     }
 

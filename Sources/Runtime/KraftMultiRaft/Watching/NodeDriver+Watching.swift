@@ -15,6 +15,8 @@ struct Watching {
     var forwarded: (count: UInt64, errors: UInt64) = (0, 0)
     /// The groups without a quorum, as last logged; and whether that may have changed.
     var quorum = (lostCount: 0, isStale: false)
+    /// The peers that were heard since the start.
+    var heard: Set<NodeID> = []
 }
 
 extension NodeDriver {
