@@ -31,7 +31,39 @@ struct KraftNode: AsyncParsableCommand {
             complain(complaint)
             exit(withError: NodeExit.usage)
         }
-        await main(respelt(arguments))
+        do {
+            var command = try parseAsRoot(respelt(arguments))
+            if var command = command as? any AsyncParsableCommand {
+                try await command.run()
+            } else {
+                try command.run()
+            }
+        } catch {
+            guard let complaint = unknownFlag(in: arguments, message(for: error)) else {
+                exit(withError: error)
+            }
+            complain(complaint)
+            exit(withError: NodeExit.usage)
+        }
+    }
+
+    /// The parser's message with a suggestion, if it names an unknown flag and has none. The parser only suggests
+    /// flags that differ in three letters at most.
+    static func unknownFlag(in arguments: [String], _ message: String) -> String? {
+        guard let flag = message.wholeMatch(of: /Unknown option '--([^']+)'/)?.1 else { return nil }
+        var command: any ParsableCommand.Type = KraftNode.self
+        for word in arguments {
+            guard
+                let next = command.configuration.subcommands.first(where: {
+                    $0._commandName == word
+                })
+            else { break }
+            command = next
+        }
+        let flags = helpMessage(for: command).matches(of: /\n  --([a-z-]+)/).map { String($0.1) }
+        return String(flag).nearest(among: flags).map {
+            "unknown option '--\(flag)'; did you mean '--\($0)'?"
+        }
     }
 
     /// Nil if all words that stand for commands are some.
@@ -53,9 +85,10 @@ struct KraftNode: AsyncParsableCommand {
         return nil
     }
 
-    /// The flags of `run` may be spelt like the keys of its file.
+    /// The flags of `run` may be spelt like the keys of its file. The times of other commands may have units, as
+    /// settings may.
     static func respelt(_ arguments: [String]) -> [String] {
-        guard arguments.first == "run" else { return arguments }
+        guard arguments.first == "run" else { return inMilliseconds(arguments) }
         return arguments.flatMap { word -> [String] in
             let name = word.prefix { $0 != "=" }
             guard name.hasPrefix("--"), let field = SettingsField(named: String(name)) else {
@@ -64,6 +97,25 @@ struct KraftNode: AsyncParsableCommand {
             let rest = word.dropFirst(name.count)
             return rest == "=" ? ["--\(field.rawValue)", ""] : ["--\(field.rawValue)\(rest)"]
         }
+    }
+
+    private static func inMilliseconds(_ arguments: [String]) -> [String] {
+        func converted(_ value: some StringProtocol, of flag: some StringProtocol) -> String? {
+            guard flag.hasPrefix("--"), value.last?.isLetter == true,
+                flag == "--timeout" || flag == "--max-staleness" || flag.hasSuffix("-ms")
+            else { return nil }
+            return SettingsText.milliseconds(String(value)).map { "\($0)" }
+        }
+        var words = arguments
+        for place in arguments.prefix(while: { $0 != "--" }).indices.dropFirst() {
+            let parts = arguments[place].split(separator: "=", maxSplits: 1)
+            if let number = converted(arguments[place], of: arguments[place - 1]) {
+                words[place] = number
+            } else if parts.count == 2, let number = converted(parts[1], of: parts[0]) {
+                words[place] = "\(parts[0])=\(number)"
+            }
+        }
+        return words
     }
 
     private static var number: String { "0.1.0" }

@@ -45,6 +45,10 @@ extension ProcessTests {
                 let soon = "?timeout_ms=700"
                 for id in 1...3 { try await cluster.start(id) }
                 #expect(try await cluster.put("a", "0", to: 1, query: soon).status == 503)
+                let early = try await TestCluster.command([
+                    "kv", "get", "a", "--url", cluster.url(1), "--timeout", "0.7s",
+                ])
+                #expect(early.status == 69 && early.errors.contains("kraft-node init"), "\(early)")
                 let waiting = try await cluster.send(.get, "/readyz", to: 3)
                 #expect(waiting.status == 503 && waiting.text.contains("kraft-node init"))
 

@@ -144,8 +144,24 @@ extension ProcessTests {
                 #expect(
                     try await call("member maintenance 2 on --wait --timeout 60000").status == 0)
                 #expect(try await call("status").output.contains(/alive, maintenance +0\s/))
+                #expect(
+                    try await cluster.send(.get, "/metrics/summary", to: 1).text.contains(
+                        #"kraft_peer_maintenance{peer="2"} 1"#))
                 #expect(try await call("member maintenance 2 off").status == 0)
-                #expect(try await call("member drain 3 --wait").status == 0)
+                #expect(
+                    try await call("member drain 3 --wait --timeout 1m") == (0, "node 3 has left\n")
+                )
+                try await waitFor("the departure") {
+                    try await TestCluster.command(["explain", "--node", "3", "--url", nodes]).errors
+                        .contains("node 3 has left the cluster")
+                }
+                try await waitFor("its own view") {
+                    let answer = try await cluster.send(.get, "/v1/cluster/explain", to: 3)
+                    return try ExplanationInfo(answer: Array(answer.text.utf8)).findings.map(\.code)
+                        == ["has_left"]
+                }
+                #expect(
+                    try await cluster.send(.get, "/v1/cluster/explain?node=1", to: 3).status == 503)
                 try await waitFor("two of three") {
                     try await call("status").output.contains("has 2 of 3")
                 }
@@ -162,6 +178,11 @@ extension ProcessTests {
                         status == 0 && (try? JSON(parsing: Array(output.utf8))) != nil,
                         "\(line): \(output)")
                 }
+                #expect(
+                    try await call("restore --verify --from \(cluster.directory)/b").status == 0)
+                try Data([0]).write(to: URL(fileURLWithPath: "\(cluster.directory)/b/kv-0.snap"))
+                #expect(
+                    try await call("restore --verify --from \(cluster.directory)/b").status == 74)
                 try cluster.kill9(2)
                 try await waitFor("no quorum") {
                     try await call("status --detailed-exit-codes").status == 4

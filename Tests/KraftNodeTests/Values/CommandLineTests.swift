@@ -23,6 +23,34 @@ struct CommandLineTests {
                 == ["run", "--cluster-id=a_b", "--lease-ms", "5s", "--redis", "", "--config", "id"])
     }
 
+    @Test func `an unknown flag is named, with the nearest one`() {
+        func complaint(_ words: String...) -> String? {
+            do { _ = try KraftNode.parseAsRoot(words) } catch {
+                return KraftNode.unknownFlag(in: words, KraftNode.message(for: error))
+            }
+            return nil
+        }
+        #expect(
+            complaint("run", "--electon-timeout", "5s")?.hasSuffix("'--election-timeout-ms'?")
+                == true)
+        #expect(
+            complaint("member", "list", "--detailed")?.hasSuffix("'--detailed-exit-codes'?") == true
+        )
+        #expect(complaint("status", "--xyzzyxyzzy") == nil)
+    }
+
+    @Test func `times may have units, and other words stay as they are`() {
+        #expect(
+            KraftNode.respelt([
+                "kv", "put", "--timeout", "5s", "1m", "--ttl-ms=1m", "--", "--timeout", "5s",
+            ])
+                == [
+                    "kv", "put", "--timeout", "5000", "1m", "--ttl-ms=60000", "--", "--timeout",
+                    "5s",
+                ])
+        #expect(KraftNode.respelt(["status", "--timeout", "soon"]).last == "soon")
+    }
+
     @Test func `a list of nodes needs neither scheme nor port`() {
         #expect(
             NodeList(argument: "a, HTTPS://b/,[::1]:9,")?.urls == [

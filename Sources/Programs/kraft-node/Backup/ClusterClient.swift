@@ -135,12 +135,12 @@ struct ClusterOptions: ParsableArguments {
     @Flag(help: "Print one JSON object; all else goes to standard error.") var json = false
     @Option(help: "Only this group. May be repeated; all groups if not given.")
     var group: [String] = []
-    @Option(help: "How long each group may take, in milliseconds.") var timeout = 600_000
+    @Option(help: "How long each group may take: milliseconds, or 30s, 2m.") var timeout = 600_000
     @OptionGroup var access: CredentialOptions
 
     func validate() throws {
         guard (1...600_000).contains(timeout) else {
-            throw ValidationError("timeout: must be from 1 to 600000")
+            throw ValidationError("timeout: must be from 1 to 600000 ms (10m)")
         }
         guard Set(group).count == group.count else {
             throw ValidationError("group: one is given twice")

@@ -25,12 +25,15 @@ struct RestoreCommand: AsyncParsableCommand {
             """)
     var members: String?
     @Flag(help: "Check everything, show what would be done, and change nothing.") var dryRun = false
+    @Flag(help: "Only read and check the backup's files. No cluster is needed.") var verify = false
 
     func validate() throws {
         guard members == nil || memberList != nil else {
             throw ValidationError("members: node numbers, 1,2,3")
         }
     }
+
+    private var isCheck: Bool { dryRun || verify }
 
     private var memberList: [UInt32]? {
         guard let members else { return nil }
@@ -44,13 +47,17 @@ struct RestoreCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await ProgressLine.showing(
-            { [dryRun] in dryRun ? "checking the backup" : "checking and restoring the backup" },
+            { [isCheck] in isCheck ? "checking the backup" : "checking and restoring the backup" },
             restore)
-        if options.json { say(json: ["from": .string(from), "restored": .bool(!dryRun)]) }
+        if options.json { say(json: ["from": .string(from), "restored": .bool(!isCheck)]) }
     }
 
     private func restore() async throws {
         do {
+            if verify {
+                if try !CompanionRestore(from, tell: options.tell).isAlone { _ = try read() }
+                return
+            }
             var others =
                 options.group.isEmpty ? try CompanionRestore(from, tell: options.tell) : nil
             if let others, others.isAlone {

@@ -7,7 +7,7 @@ struct ClientOptions: ParsableArguments {
     @Option(help: NodeList.help) var url: NodeList?
     @Option(
         name: .customLong("timeout"),
-        help: "How long the request may take, in milliseconds. (default: 5000)")
+        help: "How long the request may take: milliseconds, or 30s, 2m. (default: 5000)")
     var givenTimeout: Int?
     @Flag(help: "Print JSON.") var json = false
     @Flag(
@@ -41,7 +41,7 @@ struct ClientOptions: ParsableArguments {
 
     func validate() throws {
         guard (1...600_000).contains(timeout) else {
-            throw ValidationError("timeout: must be from 1 to 600000")
+            throw ValidationError("timeout: must be from 1 to 600000 ms (10m)")
         }
     }
 

@@ -147,12 +147,7 @@ struct MemberCommand: AsyncParsableCommand {
             let answer = try await ProgressLine.showing(progress) {
                 try await client.post("/v1/cluster/leave", RosterRequest(NodeID(node)))
             }
-            let warnings = try answer.json(DepartureInfo.self).warnings ?? []
-            if let first = warnings.first {
-                complain(
-                    "\(warnings.count) groups have fewer replicas than they should, for want of "
-                        + "nodes: \(first)")
-            }
+            MemberCommand.warn(of: try answer.json(DepartureInfo.self).warnings ?? [])
             options.show(answer, "node \(node) has left")
         }
     }
@@ -160,7 +155,7 @@ struct MemberCommand: AsyncParsableCommand {
     struct Drain: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Moves all replicas away from a node, which then leaves the cluster.",
-            discussion: "The plan's id is printed. Unlike 'leave', it returns at once.")
+            discussion: "Without --wait it returns at once, and prints the plan's id.")
         @Argument(help: "The node.") var node: UInt32
         @Flag(help: "Return when it has left: after ten minutes at most, or --timeout.") var wait =
             false
@@ -170,11 +165,10 @@ struct MemberCommand: AsyncParsableCommand {
             var client = try options.client
             let answer = try await client.post("/v1/cluster/drain", RosterRequest(NodeID(node)))
             let plan = try answer.json(PlanReference.self).plan
-            for case .string(let warning) in try JSON(parsing: answer.body).items("warnings")
-                .prefix(1)
-            {
-                complain("warning: groups will have fewer replicas than they should: \(warning)")
-            }
+            MemberCommand.warn(
+                of: try JSON(parsing: answer.body).items("warnings").compactMap {
+                    if case .string(let group) = $0 { group } else { nil }
+                })
             if wait {
                 // In the end the node that is drained can't tell any more.
                 let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
@@ -188,8 +182,18 @@ struct MemberCommand: AsyncParsableCommand {
                     else { throw error }
                 }
             }
-            options.show(answer, plan)
+            options.show(answer, wait ? "node \(node) has left" : plan)
         }
+    }
+
+    /// Names the groups that lose a replica because no other node can take it.
+    private static func warn(of groups: [String]) {
+        guard !groups.isEmpty else { return }
+        let names =
+            groups.prefix(3).joined(separator: ", ") + (groups.count > 3 ? " and others" : "")
+        complain(
+            "warning: too few nodes remain for all replicas of \(Words.many(groups.count, "group")): \(names)"
+        )
     }
 
     private static func member(_ node: UInt32, _ client: NodeClient) async throws -> MemberInfo? {

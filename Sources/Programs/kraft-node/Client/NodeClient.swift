@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import KraftBodies
 import KraftHTTPClient
+import KraftMultiRaft
 import KraftServer
 
 /// Talks HTTP to one node, or to the first of several that can answer, for the subcommands.
@@ -68,6 +69,9 @@ struct NodeClient {
                 complaints.append(
                     (nodes.count > 1 ? "\(node.url): " : "")
                         + (error.map { "\($0.code): \($0.message)" } ?? "status \(answer.status)"))
+                if error?.code == "unavailable", !isQuiet, await isUnfounded(node) {
+                    complaints.append(ClusterHealth.unfoundedReason)
+                }
                 if answer.status == 401, credentials.token == nil {
                     complaints.append("set KRAFT_TOKEN, or give --token")
                 }
@@ -94,6 +98,14 @@ struct NodeClient {
         }
         for complaint in complaints where !isQuiet { complain(complaint) }
         throw exit
+    }
+
+    /// Such a node's services only know that they find no group.
+    private func isUnfounded(_ node: NodeChoice.Node) async -> Bool {
+        let request = HTTPClientRequest(.get, "\(node.url)/readyz", credentials: node.credentials)
+        let response = try? await HTTPClient.shared.send(request, timeout: .seconds(1))
+        let info = response.flatMap { try? ErrorInfo(answer: $0.body) }
+        return info?.error.message.hasPrefix(ClusterHealth.unfoundedReason) == true
     }
 
     /// In the order in which they are asked.
