@@ -32,6 +32,17 @@ private struct Fragile: SumMachine {
     }
 }
 
+private struct FragileOffLoop: SumMachine {
+    static var appliesOffLoop: Bool { true }
+    var sum: Int64 = 0
+
+    mutating func apply(_ command: Int64, at context: ApplyContext) -> Int64 {
+        precondition(command > 0, "a bug")
+        sum += command
+        return sum
+    }
+}
+
 /// A child of the test process runs a node until that traps. The test goes on with its folder.
 @Suite("Real processes that trap while they apply", .serialized, .timeLimit(.minutes(2)))
 struct TrapTests {
@@ -97,6 +108,22 @@ struct TrapTests {
             let fragile = try await kraft.createGroup("fragile") { Fragile() }
             try await kraft.startGroup("fragile")
             #expect(try await fragile.propose(.add(1)) == 6)
+            await kraft.shutdown()
+        }
+    }
+
+    @Test("A trap on a worker stops only its group, too")
+    func onWorker() async throws {
+        try await withFolder { folder in
+            await #expect(processExitsWith: .failure) {
+                let kraft = try await TrapTests.start(TrapTests.folder(of: getppid()))
+                let group = try await kraft.createGroup("g") { FragileOffLoop() }
+                for command: Int64 in [1, 0] { _ = try await group.propose(command) }
+            }
+            let kraft = try await TrapTests.start(folder)
+            _ = try await kraft.createGroup("g") { FragileOffLoop() }
+            let status = try await kraft.status(of: "g")
+            #expect(status.halt?.cause == .trapped && status.halt?.index == LogIndex(3))
             await kraft.shutdown()
         }
     }

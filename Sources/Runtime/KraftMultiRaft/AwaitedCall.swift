@@ -20,6 +20,8 @@ class AwaitedCall: Call, @unchecked Sendable {
     /// Why the call could not be served. Belongs to the caller once it is resumed.
     private(set) final var error: KraftError?
 
+    final override var hasEnded: Bool { phase.load(ordering: .relaxed) == Phase.ended }
+
     /// Whether the request may take effect although nobody waits for it any more. Reads have no
     /// effect.
     var mayTakeEffect: Bool { true }

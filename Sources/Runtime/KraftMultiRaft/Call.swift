@@ -6,6 +6,8 @@ class Call: @unchecked Sendable {
     let group: GroupName?
     /// What keeps the group from serving, if the driver knows. Set before an error is reported.
     final var hindrance: String?
+    /// Of a query. The engine watches it only until the query may run.
+    final var deadline = Instant.never
 
     init(group: GroupName?) { self.group = group }
 
@@ -29,6 +31,8 @@ class Call: @unchecked Sendable {
     /// The call as a whole failed: its requests never reached the engine, or `error` says that
     /// their outcome is unknown.
     func fail(_ error: KraftError) { preconditionFailure("abstract") }
+
+    var hasEnded: Bool { preconditionFailure("abstract") }
 
     /// The node ends while the call's requests are in flight.
     func abandon() { preconditionFailure("abstract") }

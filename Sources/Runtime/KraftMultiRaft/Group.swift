@@ -115,6 +115,7 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
         let kind: Submission.Kind = consistency == .local ? .localRead : .read
         var submission = submission(kind, call, route: route, timeout: timeout)
         submission.freshness = consistency.freshness
+        call.deadline = submission.deadline
         return submission
     }
 

@@ -156,6 +156,7 @@ extension NodeDriver {
         if box.readiness != .ready, let obstacle = box.obstacle(group: call.group) {
             return call.fail(obstacle)
         }
+        if box.worker != nil, call.deadline != .never { watchDeadline(of: call) }
         call.answer(
             from: box, at: engine.time(of: slot, now: now), index: engine.queriedIndex(of: slot))
     }

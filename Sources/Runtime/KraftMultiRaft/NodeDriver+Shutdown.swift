@@ -58,6 +58,7 @@ extension NodeDriver {
         transport.stop()
         failWaitingSubmissions()
         for call in calls.removeAll() { call.abandon() }
+        for call in workerReads { call.abandon() }
         for server in servers { server.abandoned() }
         registry.removeAll()
         for case let group? in groups { group.box.worker?.end(group.box) }

@@ -42,6 +42,8 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     var begunChanges: [ChangeID] = []
     /// What groups that were split have lost, until the new groups use it.
     var parts: [SnapshotName: MachineBox] = [:]
+    var workerReads: [Call] = []
+    var workerReadTimer: LoopTimer?
     /// Groups into which a backup is being restored.
     var restores: [GroupName] = []
     var peersSeen: [NodeID: (isConnected: Bool, isAlive: Bool)] = [:]

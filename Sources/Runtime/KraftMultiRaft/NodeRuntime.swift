@@ -103,8 +103,7 @@ final class NodeRuntime: Sendable {
         let queue = SubmissionQueue(
             loop, requestLimit: configuration.submissionLimit,
             sizeLimitBytes: configuration.submissionSizeLimitBytes)
-        let states = StateFolders(dataFolder: folder)
-        if !engine.knowsItsGroups { states.leftovers = [] }
+        let states = try StateFolders(dataFolder: folder, for: engine)
         let driver = NodeDriver(
             engine: engine, loop: loop, transport: transport, files: LogFiles(loop, directory),
             snapshots: FileSnapshots(

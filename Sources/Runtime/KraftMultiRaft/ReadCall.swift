@@ -25,25 +25,30 @@ final class ReadCall<S: StateMachine & Sendable>: AwaitedCall, @unchecked Sendab
         guard ObjectIdentifier(type(of: box)) == access.boxType else {
             return fail(KraftError(.conflict, "the group holds another type", group: group))
         }
+        if let worker = box.worker { return ask(worker, box, at: now, index: index()) }
         guard claim() else { return }
         if wantsIndex { self.index = index() }
-        if let worker = box.worker {
-            return worker.read(box) { [self] in
-                access.answer(box, query, now, isLocal)
-            } then: { [self] result in
-                switch result {
-                case .success(let answer): end(with: answer)
-                case .failure(let error):
-                    wake(with: KraftError(error.code, error.message, group: group))
-                }
-            }
-        }
         guard S.needsWorker(query) else {
             return end(with: access.answer(box, query, now, isLocal))
         }
         let work = access.freeze(box, query, now, isLocal)
         if !Workers.queries.run({ self.end(with: work()) }) {
             wake(with: .tooManySlowQueries(group))
+        }
+    }
+
+    private func ask(_ worker: MachineWorker, _ box: MachineBox, at now: GroupTime, index: LogIndex)
+    {
+        worker.read(box) { [self] in
+            hasEnded ? nil : access.answer(box, query, now, isLocal)
+        } then: { [self] result in
+            switch result {
+            case .success(let answer):
+                guard claim() else { return }
+                self.index = index
+                end(with: answer)
+            case .failure(let error): fail(KraftError(error.code, error.message, group: group))
+            }
         }
     }
 

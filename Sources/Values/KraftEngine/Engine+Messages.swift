@@ -273,6 +273,7 @@ extension Engine {
             precondition(
                 reference.name.position == offer.position,
                 "offers a snapshot that this node doesn't have")
+            if !reference.name.isStub { copyOffered(of: slot, to: replica.node) }
             rare.offersMade += 1
             envelope.snapshot = reference
         }

@@ -65,6 +65,12 @@ package struct LostQuorum {
             if let obstacle = loss.obstacle {
                 throw KraftError(.conflict, "\(name): \(obstacle)", group: name)
             }
+            if groups.first(where: { $0.name == name })?.snapshot?.name.isStub == true,
+                !StateFolders.hasFiles(of: name, in: folder)
+            {
+                throw KraftError(
+                    .conflict, "\(name): its folder in `state` is missing", group: name)
+            }
         }
         try change { recovery, directory throws(KraftError) in
             try recovery.leave(lost, &directory)

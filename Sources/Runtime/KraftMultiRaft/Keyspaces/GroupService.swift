@@ -198,13 +198,17 @@ final class GroupService: LoopServer, @unchecked Sendable {
         _ work: @escaping @Sendable () -> @Sendable () -> EncodedAnswer, on box: MachineBox,
         for call: GroupCall, at index: LogIndex, waitingUntil end: Instant?
     ) {
-        let (token, deadline) = (token(for: call) & ~tokenStart, call.attempt.deadline)
-        box.worker?.read(box) { () -> @Sendable () -> EncodedAnswer in
+        let token = token(for: call) & ~tokenStart
+        let watch = WorkerQuery(group: call.group) { [self] in take(token)?.refused($0) }
+        watch.deadline = call.attempt.deadline
+        driver.watchDeadline(of: watch)
+        box.worker?.read(box) { [deadline = watch.deadline] () -> @Sendable () -> EncodedAnswer in
             guard Instant.loopClock >= deadline else { return work() }
-            let reason = "the query has waited too long for the state machine"
-            return { .failed(KraftError(.unavailable, reason)) }
+            return { .failed(.lateQuery(nil)) }
         } then: { [self] result in
             driver.loop.execute { [self] in
+                guard !watch.hasEnded else { return }
+                watch.end()
                 guard let call = take(token), let group = call.attempt.contact else { return }
                 guard replica(of: group) != .absent else {
                     return fail(call, .refused(.groupNotFound, leader: .none))
@@ -323,4 +327,19 @@ final class GroupService: LoopServer, @unchecked Sendable {
         }
         for waiter in changed { resume(waiter) }
     }
+}
+
+/// Stands for a query that a worker has, so that it ends at its deadline. Loop-confined.
+private final class WorkerQuery: Call, @unchecked Sendable {
+    private var refuse: ((KraftError) -> Void)?
+
+    init(group: GroupName?, refuse: @escaping (KraftError) -> Void) {
+        self.refuse = refuse
+        super.init(group: group)
+    }
+
+    override var hasEnded: Bool { refuse == nil }
+    func end() { refuse = nil }
+    override func fail(_ error: KraftError) { refuse.take()?(error) }
+    override func abandon() { fail(.notRunning(group)) }
 }

@@ -79,9 +79,9 @@ final class MachineWorker: @unchecked Sendable {
     var knownDigest: UInt64? { known.withLock { $0.changeCount == changeCount ? $0.digest : nil } }
 
     func digest(_ box: MachineBox) -> Later<UInt64> {
-        if let knownDigest { return Later(.success(knownDigest)) }
-        return box.later { [self, changeCount] box in
-            let digest = box.digest()
+        box.later { [self, changeCount] box in
+            let earlier = known.withLock { $0.changeCount == changeCount ? $0.digest : nil }
+            let digest = earlier ?? box.digest()
             if box.diskFailure == nil {
                 known.withLock { ($0.digest, $0.changeCount) = (digest, changeCount) }
             }
@@ -117,7 +117,7 @@ final class MachineWorker: @unchecked Sendable {
     }
 
     func open(_ box: MachineBox) throws -> DiskCheckpoint? {
-        try lane.folder.make(isPrivate: true)
+        try lane.makeFolder()
         hasFolder = true
         return try box.open(in: lane.folder.path)
     }

@@ -4,9 +4,12 @@ import KraftLoop
 extension NodeDriver {
     func giveWorker(to box: MachineBox, of name: GroupName, in slot: GroupSlot) {
         guard box.kind != .onLoop else { return }
+        // The news that the last replica of this name is gone may still be on its way.
+        if let last = registry.find(name)?.box, last !== box { last.worker?.end(last) }
         box.worker = MachineWorker(
             states.lane(of: name), isOnDisk: box.kind == .onDisk, traps: traps.noteForWorker()
-        ) { [self] worker, failure in
+        ) { [weak self] worker, failure in
+            guard let self else { return }
             onLoop { [self] in
                 if groups[slot.rawValue]?.box.worker === worker { machineFailed(slot, failure) }
             }
@@ -55,6 +58,17 @@ extension NodeDriver {
     private func machineFailed(_ slot: GroupSlot, _ failure: KraftError) {
         groups[slot.rawValue]?.box.readiness = .broken
         engine.machineFailed(slot, reason: failure.message, now: now)
+    }
+
+    /// A read that a worker has must end in time, even if the machine hangs.
+    func watchDeadline(of call: Call) {
+        workerReads.append(call)
+        guard workerReadTimer == nil else { return }
+        workerReadTimer = LoopTimer(loop, everyMilliseconds: 20) { [unowned self] in
+            for call in workerReads where call.deadline <= now { call.fail(.lateQuery(call.group)) }
+            workerReads.removeAll { $0.hasEnded }
+            if workerReads.isEmpty { workerReadTimer.take()?.stop() }
+        }
     }
 
     // MARK: Applying

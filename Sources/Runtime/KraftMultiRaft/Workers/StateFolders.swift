@@ -1,6 +1,7 @@
 import Dispatch
 import Foundation
 import KraftLoop
+import Synchronization
 
 /// The folders of the machines on disk, `state/<group>`, and the queues of all machines off the loop.
 /// Loop-confined.
@@ -10,11 +11,12 @@ final class StateFolders {
     /// One for all replicas that a name has over time, so that each is closed before the next is opened.
     final class Lane: Sendable {
         let folder: Folder
+        private let root: Root
         private let queue: DispatchQueue
         private let jobs: DispatchGroup
 
-        fileprivate init(_ folder: Folder, jobs: DispatchGroup) {
-            (self.folder, self.jobs) = (folder, jobs)
+        fileprivate init(_ folder: Folder, in root: Root, jobs: DispatchGroup) {
+            (self.folder, self.root, self.jobs) = (folder, root, jobs)
             queue = DispatchQueue(label: "kraft.machine")
         }
 
@@ -22,9 +24,46 @@ final class StateFolders {
             queue.async(group: jobs) { [self] in withExtendedLifetime(self, job) }
         }
 
+        func makeFolder() throws {
+            try root.claim()
+            try folder.make(isPrivate: true)
+        }
+
         func removeFolder() throws {
+            try root.claim()
             guard FileManager.default.fileExists(atPath: folder.path) else { return }
             try FileManager.default.removeItem(atPath: folder.path)
+        }
+    }
+
+    /// `state` is marked with the id of the log. Without that mark it may be somebody else's, and nothing in it is
+    /// touched.
+    fileprivate final class Root: Sendable {
+        let folder: Folder
+        private let id: [String]
+        private let lock = Mutex(())
+        /// No group has this name.
+        private var mark: MarkFile { MarkFile(folder: folder, name: "+id") }
+
+        init(dataFolder: Folder, store: UInt64) {
+            folder = Folder(dataFolder.path(of: StateFolders.folderName))
+            id = [String(store, radix: 16)]
+        }
+
+        var isOwn: Bool { (try? mark.read()) == id }
+
+        func claim() throws {
+            try lock.withLock { _ in
+                guard !isOwn else { return }
+                try folder.make(isPrivate: true)
+                let isEmpty = try folder.names().allSatisfy {
+                    $0 == "lost+found" || $0 == mark.name + Folder.temporarySuffix
+                }
+                guard isEmpty else {
+                    throw KraftError(.storage, "\(folder.path) has files that aren't this node's")
+                }
+                guard try mark.write(id) else { throw KraftError(.storage, "the disk is full") }
+            }
         }
     }
 
@@ -34,27 +73,38 @@ final class StateFolders {
 
     /// All that the workers have yet to do.
     let jobs = DispatchGroup()
-    private let root: Folder
+    private let root: Root
     private var lanes: [GroupName: WeakLane] = [:]
     /// Groups whose folders may be of no use.
-    var leftovers: [GroupName]
+    var leftovers: [GroupName] = []
 
-    init(dataFolder: Folder) {
-        root = Folder(dataFolder.path(of: StateFolders.folderName))
-        leftovers = ((try? root.names()) ?? []).compactMap {
+    /// Throws `storage` if the log relies on folders that aren't there: they may be on a volume that isn't mounted.
+    init(dataFolder: Folder, for engine: borrowing Engine) throws(KraftError) {
+        root = Root(dataFolder: dataFolder, store: engine.storeID)
+        guard root.isOwn else {
+            guard engine.hasStubs else { return }
+            throw .missingPart("its folder `state` is missing, or is another node's")
+        }
+        guard engine.knowsItsGroups else { return }
+        leftovers = ((try? root.folder.names()) ?? []).compactMap {
             GroupName(String($0.prefix { $0 != "+" }))
         }
     }
 
+    static func hasFiles(of name: GroupName, in dataFolder: Folder) -> Bool {
+        let root = Folder(dataFolder.path(of: folderName))
+        return (try? folder(of: name, in: root).names())?.isEmpty == false
+    }
+
     func lane(of name: GroupName) -> Lane {
         if let lane = lanes[name]?.lane { return lane }
-        let lane = Lane(folder(of: name), jobs: jobs)
+        let lane = Lane(Self.folder(of: name, in: root.folder), in: root, jobs: jobs)
         lanes[name] = WeakLane(lane: lane)
         return lane
     }
 
     /// Some file systems don't tell capitals from small letters.
-    private func folder(of name: GroupName) -> Folder {
+    private static func folder(of name: GroupName, in root: Folder) -> Folder {
         guard name.string != name.string.lowercased() else {
             return Folder(root.path(of: name.string))
         }
@@ -65,8 +115,8 @@ final class StateFolders {
 
     /// What can't be removed now is tried again at the next start.
     func remove(_ name: GroupName) {
-        if lanes[name]?.lane == nil, !FileManager.default.fileExists(atPath: folder(of: name).path)
-        {
+        let path = Self.folder(of: name, in: root.folder).path
+        if lanes[name]?.lane == nil, !FileManager.default.fileExists(atPath: path) {
             lanes[name] = nil
             return
         }

@@ -45,6 +45,11 @@ package final class Workers: Sendable {
 }
 
 extension KraftError {
+    static func lateQuery(_ group: GroupName?) -> KraftError {
+        KraftError(
+            .unavailable, "the query has waited too long for the state machine", group: group)
+    }
+
     static func tooManySlowQueries(_ group: GroupName?) -> KraftError {
         KraftError(.overloaded, "too many slow queries wait for a worker", group: group)
     }

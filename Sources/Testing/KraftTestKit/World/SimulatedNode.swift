@@ -120,8 +120,6 @@ final class SimulatedNode<Machine: StateMachine> {
     var parts: [(name: SnapshotName, machine: Machine)] = []
     /// Of machines on disk, by group. They outlive the process.
     var folders: [Int: SimulatedFolder] = [:]
-    /// So it may have to give a replica up.
-    var hasLostMachine = false
     var spareEffects = Effects()
     /// Positions of requests that may not have ended.
     var openRequests: [Int] = []

@@ -378,9 +378,7 @@ extension Simulation {
             report((.durability, "node \(node.id) doubts its folder without a reason"))
         case .replicaDamaged(_, let reason):
             note("node \(node.id) lost a group's state: \(reason)")
-            if !node.disk.snapshots.contains(where: \.isRotten), rolledBack != node.position,
-                !node.hasLostMachine
-            {
+            if !node.disk.snapshots.contains(where: \.isRotten), rolledBack != node.position {
                 report((.durability, "node \(node.id) lost a group's state: \(reason)"))
             }
         case .peerAlive(let peer, let isAlive):

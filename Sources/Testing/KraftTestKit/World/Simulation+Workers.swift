@@ -118,7 +118,6 @@ extension Simulation {
         _ now: Instant
     ) {
         workerCounts.failures += 1
-        node.hasLostMachine = true
         box.engine.machineFailed(replica.slot, reason: "simulated failure", now: now)
     }
 
@@ -137,7 +136,7 @@ extension Simulation {
             workerCounts.reopenings += 1
             compare(replica, at: folder.checkpoint.index, node)
         } else if box.engine.status(of: replica.slot).state == .unrestored {
-            (replica.isFailing, node.hasLostMachine) = (true, true)
+            replica.isFailing = true
             guard name.isStub, !node.disk.wasRolledBack, !node.disk.isDecayed else { return }
             report((.durability, "node \(node.id) can't go on from what a machine has persisted"))
         }

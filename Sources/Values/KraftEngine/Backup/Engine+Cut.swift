@@ -64,7 +64,7 @@ extension Engine {
         _ slot: GroupSlot, since mark: BackupMark, cut: UInt64, snapshot: () -> any StateSnapshot
     ) -> FrozenGroup? {
         guard let now = backupMark(of: slot, firstPart: mark.owned), now.isUnchanged(since: mark),
-            !now.isClosed, mayPersist(slot.rawValue),
+            !now.isClosed, !groups[slot.rawValue].isApplying, mayPersist(slot.rawValue),
             let term = groups[slot.rawValue].raft.log.term(at: now.appliedIndex)
         else { return nil }
         let slot = slot.rawValue
@@ -81,7 +81,7 @@ extension Engine {
 extension Group {
     fileprivate var canBeMarked: Bool {
         guard isRunning, raft.isLeader, !isDamaged, !isDivided else { return false }
-        return !isRestoring && !isApplying && hasAppliedOwnTerm
+        return !isRestoring && hasAppliedOwnTerm
     }
 
     /// Until when new proposals wait for a backup; zero if they don't.

@@ -85,7 +85,7 @@ extension Engine {
     mutating func repairDue(_ slot: Int, now: Instant) {
         groups[slot].repairDeadline = .never
         if groups[slot].restoreFailure == .unreadable { return restore(slot) }
-        if groups[slot].restoreFailure == .damaged { return giveUpIfReplaceable(slot, now: now) }
+        if groups[slot].restoreFailure == .damaged { return askForReplacement(slot, now: now) }
         guard groups[slot].isDamaged else { return inquireIfUnborn(slot, now: now) }
         for place in peers.indices where peers[place].isReady { reportDamage(slot, to: place) }
     }

@@ -225,7 +225,12 @@ extension Engine {
         groups[slot].isSnapshotWanted = false
         groups[slot].compact(upTo: target, position)
         let batch = writeCheckpoint(of: slot, isReset: false)
-        if let old { retire(old, after: batch, now: now) }
+        if let old, groups[slot].machine == .onDisk {
+            // A large copy takes long to send. It goes as soon as nobody fetches it.
+            snapshots.retired.add(old, after: batch, until: .never)
+        } else if let old {
+            retire(old, after: batch, now: now)
+        }
         return batch
     }
 

@@ -116,6 +116,15 @@ extension Engine {
         noteDeadline(groups[slot].nextCapture, slot)
     }
 
+    /// A follower may have to wait for its turn to fetch the copy.
+    mutating func copyOffered(of slot: Int, to node: NodeID) {
+        guard groups[slot].machine == .onDisk, !groups[slot].isSnapshotWanted,
+            turnTime < groups[slot].lastCapture + configuration.snapshots.retention,
+            !snapshots.serves.isServing(node, in: groups[slot].id, now: turnTime)
+        else { return }
+        keepCopy(of: slot, now: turnTime)
+    }
+
     // MARK: Failing
 
     /// The machine's disk has failed. Its replica still votes and stores entries, until it is replaced or
@@ -132,15 +141,16 @@ extension Engine {
         postponeReplacement(of: place, now: now)
     }
 
-    /// A damaged replica no longer votes. So one gives up only if the others can replace it, which they can't if,
-    /// say, all disks are full.
-    mutating func giveUpIfReplaceable(_ slot: Int, now: Instant) {
+    /// Reports the replica as damaged, so that its leader replaces it. It still votes until then, because it may not
+    /// know of a change that makes the group depend on it. A restart takes the report back.
+    mutating func askForReplacement(_ slot: Int, now: Instant) {
+        postponeReplacement(of: slot, now: now)
         var others = aliveMembers(of: slot)
         let (membership, leader) = (groups[slot].raft.membership, groups[slot].raft.leader)
         if let own = membership.position(of: configuration.node) { others.remove(own) }
         guard leader != configuration.node, peers.isAlive(leader), membership.isQuorum(others)
-        else { return postponeReplacement(of: slot, now: now) }
-        stateLost(slot, reason: "its state machine's disk has failed", now: now)
+        else { return }
+        for place in peers.indices where peers[place].isReady { reportDamage(slot, to: place) }
     }
 
     /// Replicas that have failed together decide one after the other.
@@ -153,6 +163,14 @@ extension Engine {
 
     /// Whether the groups that were removed stay so after a crash. Their folders must be kept until then.
     package var areRemovalsDurable: Bool { !isFenced && lastRemovalBatch <= log.completed }
+
+    /// What all parts of the data folder are marked with.
+    package var storeID: UInt64 { lives.record.store }
+
+    /// Whether the log relies on the folder of a machine on disk.
+    package var hasStubs: Bool {
+        slots.contains { groups[$0.rawValue].snapshot?.name.isStub == true }
+    }
 
     /// Whether the log knows all groups whose states this node has.
     package var knowsItsGroups: Bool { !mayHaveForgotten && !slots.isEmpty }
