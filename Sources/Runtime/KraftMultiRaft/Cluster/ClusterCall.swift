@@ -22,6 +22,9 @@ enum ClusterCall: Codable, BinaryCodable {
     case cancelMigration(String)
     case policy
 
+    // For any replica of the directory.
+    case recordedPlans
+
     // For a node that has the group.
     case order(Coded<Action.Order>)
     case split(String, key: [UInt8]?, into: String?)
@@ -53,7 +56,7 @@ enum ClusterCall: Codable, BinaryCodable {
     var isRead: Bool {
         switch self {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
-            .bulletin:
+            .recordedPlans, .bulletin:
             true
         default: false
         }
@@ -303,6 +306,7 @@ extension KraftCluster {
             return try await status(of: id, isFinal: isFinal, deadline).map(
                 kraft.ownPlans.times.stamped)
         case .cancel(let id): try await cancelHere(id, deadline)
+        case .recordedPlans: return try await directory.recordedPlans()
         case .plans: return await plansHere()
         case .bulletin(let scope): return try await bulletin(scope)
         case .depart(let node): return try await groups.depart(node)

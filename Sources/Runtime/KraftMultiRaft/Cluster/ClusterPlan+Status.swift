@@ -68,6 +68,14 @@ extension ClusterPlan.Status {
             }
     }
 
+    /// A running plan of the directory, while no leader tells how far it is.
+    init(unled plan: Plan) {
+        self.init(
+            .init(.directory(plan.id)), kind: plan.goal.kind.rawValue, group: plan.goal.subject,
+            step: "unknown")
+        waitsFor = "the directory's leader"
+    }
+
     /// A split, which is applied: does the new group serve its keys?
     init(split parent: GroupName, into child: GroupName, isSafe: Bool, isLed: Bool) {
         self.init(

@@ -217,9 +217,26 @@ struct DirectoryCalls {
         guard var office = kraft.agent.office else { return [] }
         // The office may not have heard of the newest plans.
         if let directory = try? await read() { office.directory = directory }
-        let plans = Array(office.directory.plans)
-        let ended = plans.filter { !$0.isRunning }.suffix(ClusterPlan.Status.endedLimit)
-        return (plans.filter(\.isRunning) + ended).map { .init($0, office.step(of: $0)) }
+        return office.directory.recentPlans.map { .init($0, office.step(of: $0)) }
+    }
+
+    /// The plans in this node's replica, which needs no quorum but may be behind.
+    func recordedPlans() async throws(KraftError) -> [ClusterPlan.Status] {
+        guard let directory = try? await group().read((), .local, timeout: deadline.timeLeft),
+            let own = try? await kraft.status(of: GroupName.directory.string)
+        else { throw await elsewhere("this node can't read a replica of the directory") }
+        let plans = directory.recentPlans
+        // After a restart, a replica may need a leader to learn which of its entries are committed.
+        guard !plans.isEmpty || !own.leader.isNone || own.appliedIndex >= own.lastIndex else {
+            throw await elsewhere("this node's replica of the directory is behind")
+        }
+        return plans.map { plan in
+            let status =
+                plan.isRunning
+                ? ClusterPlan.Status(unled: plan)
+                : .init(plan, directory.nextAction(for: plan, Reports()))
+            return kraft.ownPlans.times.stamped(status)
+        }
     }
 
     func status(of id: PlanID) async throws(KraftError) -> ClusterPlan.Status? {
@@ -298,6 +315,15 @@ struct DirectoryCalls {
     private func elsewhere(_ reason: String) async -> KraftError {
         await cluster.hasDirectory()
             ? KraftError(.elsewhere, reason, group: .directory) : .noDirectory
+    }
+}
+
+extension Directory {
+    /// Those that are running, and the last ones that have ended.
+    fileprivate var recentPlans: [Plan] {
+        let all = Array(plans)
+        return all.filter(\.isRunning)
+            + all.filter { !$0.isRunning }.suffix(ClusterPlan.Status.endedLimit)
     }
 }
 

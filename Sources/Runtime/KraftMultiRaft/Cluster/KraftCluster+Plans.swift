@@ -55,12 +55,39 @@ extension KraftCluster {
     public func plan(_ id: ClusterPlan.ID) -> ClusterPlan { ClusterPlan(.init(id: id), of: self) }
 
     /// What is under way in the cluster, then what has ended lately, as far as the living nodes know.
+    ///
+    /// The list lacks the directory's plans if none of its replicas can tell them.
     public func plans(timeout: Duration? = nil) async -> [ClusterPlan.Status] {
-        let deadline = min(deadline(timeout), .now + KraftCluster.othersTimeout)
+        await knownPlans(timeout: timeout).plans
+    }
+
+    /// Like `plans`. `failure` is set if the directory's plans are missing.
+    package func knownPlans(
+        timeout: Duration?
+    ) async -> (plans: [ClusterPlan.Status], failure: KraftError?) {
+        let time = min(deadline(timeout).timeLeft, KraftCluster.othersTimeout)
+        let deadline = ContinuousClock.now + time
         let lists = await ([kraft.node] + currentNodes()).mapAtOnce { node in
             (try? await attempt(.plans, .node(node), deadline)) ?? [ClusterPlan.Status]()
         }
-        return Array(lists.joined()).merged
+        var plans = Array(lists.joined())
+        let hasLeadersPlans = plans.contains {
+            if case .directory = $0.id.form { true } else { false }
+        }
+        // Either the directory has no plans, or it has no leader to list them.
+        if !hasLeadersPlans, await hasDirectory() {
+            do throws(KraftError) {
+                plans +=
+                    try await attempt(.recordedPlans, .directory, .now + time / 2)
+                    as [ClusterPlan.Status]
+            } catch {
+                // Earlier releases don't know the call. Their directory's leader has been asked.
+                let reason = "no replica of the directory can tell its plans now; try again"
+                let failure = KraftError(.unavailable, reason, group: .directory)
+                return (plans.merged, error.code == .unavailable ? failure : nil)
+            }
+        }
+        return (plans.merged, nil)
     }
 
     /// The other living nodes that know these calls.
@@ -73,17 +100,13 @@ extension KraftCluster {
     // MARK: On the node that knows
 
     func plansHere() async -> [ClusterPlan.Status] {
-        let groups = await kraft.status().groups
-        let here = Dictionary(groups.map { ($0.name, $0) }) { first, _ in first }
-        var splits = kraft.ownPlans.splits
-        for parent in groups {
-            guard let id = parent.splitOff, let child = groups.first(where: { $0.id == id })
-            else { continue }
-            splits.append((parent.name, child.name))
-        }
+        let ownSplits = kraft.ownPlans.splits
+        let work = await kraft.running?.all { $0.groupWork(splits: ownSplits) } ?? []
+        let here = Dictionary(work.flatMap(\.groups).map { ($0.name, $0) }) { first, _ in first }
+        let splits = ownSplits + work.flatMap(\.splits)
         let directory = DirectoryCalls(cluster: self, deadline: .now + .milliseconds(500))
         var plans = await directory.plans()
-        plans += await kraft.changes().compactMap { status(of: $0) }
+        plans += work.flatMap(\.changes).compactMap { status(of: $0) }
         plans += kraft.ownPlans.handOvers.map { status(of: $0.id, $0.move) }.recent
         plans += splits.compactMap { parent, child in
             here[child].map { status(ofSplit: parent, here[parent], into: $0) }

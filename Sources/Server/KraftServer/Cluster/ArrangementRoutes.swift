@@ -104,7 +104,9 @@ struct ArrangementRoutes: Sendable {
         [
             HTTPRoute("GET", "/v1/plans", needs: .read) { request in
                 async let theirs = earlier.plans(for: request)
-                let plans = await cluster.plans(timeout: request.timeout / 2) + theirs
+                let known = await cluster.knownPlans(timeout: request.timeout / 2)
+                let plans = await known.plans + theirs
+                if plans.isEmpty, let failure = known.failure { throw failure }
                 return .json(.array(plans.merged.map(\.json)))
             },
             route("GET", "/v1/plans/{id}", needs: .read) {
