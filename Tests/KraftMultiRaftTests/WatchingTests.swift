@@ -31,6 +31,22 @@ import Testing
                 && history.samples.first?.p50 ?? 1 < 0.13)
     }
 
+    @Test func `a node's past outlives its silence and its restart, for ten minutes`() {
+        func sample(_ time: UInt64, _ elections: UInt64) -> History.Sample {
+            .init(unixMilliseconds: time, requests: 0, errors: 0, elections: elections)
+        }
+        var history = ClusterHistory()
+        var elections: UInt64 { history.samples.reduce(0) { $0 + $1.elections } }
+        history.update([(1, [sample(0, 11)]), (2, [sample(0, 5)])], unixMilliseconds: 5_000)
+        history.update([(1, [sample(0, 11), sample(5_000, 2)])], unixMilliseconds: 10_000)
+        #expect(elections == 18)
+        history.update([(2, [])], unixMilliseconds: 15_000)
+        history.update([(2, [sample(15_000, 1)])], unixMilliseconds: 20_000)
+        #expect(elections == 19)
+        history.update([], unixMilliseconds: 615_000)
+        #expect(elections == 1)
+    }
+
     @Test func `whole numbers that can't be more even are balanced`() {
         #expect(
             [[2, 1, 1], [0, 0], [], [6, 5, 4]].map(KraftMultiRaft.imbalance) == [0, 0, 0, 0.2])

@@ -186,7 +186,7 @@ function mapColumn(groups) {
     groups, leads, holds, troubled,
     status: worst?.status ?? "healthy",
     keyspace: groups[0].keyspace === groups.at(-1).keyspace ? groups[0].keyspace : "several",
-    bytes: sum(groups, (group) => group.bytes),
+    bytes: groups.some((group) => group.bytes != null) ? sum(groups, (group) => group.bytes) : null,
     writes: sum(groups, (group) => group.writes_per_s),
   };
 }

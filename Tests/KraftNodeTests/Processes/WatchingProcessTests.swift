@@ -5,6 +5,31 @@ import Testing
 extension ProcessTests {
     @Suite("Watching a cluster")
     struct WatchingProcessTests {
+        @Test func `plans, and the sizes of groups, are still shown without a quorum`() async throws
+        {
+            try await TestCluster.with(groups: 2, flags: ["--placement", "automatic"]) { cluster in
+                func text(_ path: String, _ node: Int) async throws -> String {
+                    try await cluster.send(.get, path, to: node).text
+                }
+                _ = try await cluster.put("k", "v", to: 1)
+                try await waitFor("a plan") {
+                    try await cluster.send(
+                        .post, "/v1/cluster/rebalance", to: 1, body: Array("{}".utf8)
+                    ).status == 202
+                }
+                try await waitFor("its end") {
+                    try await text("/v1/plans", 1).contains(#""state":"done""#)
+                }
+                try cluster.kill9(2)
+                try cluster.kill9(3)
+                try await waitFor("the lost quorum") {
+                    try await text("/v1/overview", 1).contains("2 groups have no quorum")
+                }
+                #expect(try await text("/v1/overview/groups", 1).contains(#""keys":1,"#))
+                #expect(try await text("/v1/plans", 1).contains(#""kind":"rebalance""#))
+            }
+        }
+
         @Test func `explanations, metrics and the log tell of a lost node and a lost quorum`()
             async throws
         {

@@ -148,12 +148,15 @@ extension NodeDriver {
         watch()
         let slots = slots(in: scope)
         var condition = watching.troubles.condition(of: meter.node, engine, slots: slots, now: now)
-        for (place, slot) in slots.enumerated() where condition.groups[place].leader == meter.node {
-            let size = readyBox(of: slot)?.size
-            (condition.groups[place].keyCount, condition.groups[place].byteCount) = (
-                size?.keyCount ?? 0, size?.byteCount ?? 0
-            )
-            condition.groups[place].commandCount = engine.metrics(of: slot).commandsApplied
+        for (place, slot) in slots.enumerated() {
+            let leader = engine.leader(of: slot).node
+            if leader == meter.node {
+                condition.groups[place].commandCount = engine.metrics(of: slot).commandsApplied
+            } else if isAlive(leader) {
+                continue
+            }
+            guard engine.holdsData(slot), let size = readyBox(of: slot)?.size else { continue }
+            condition.groups[place].size = .init(keyCount: size.keyCount, byteCount: size.byteCount)
         }
         let failures = dials.failures(at: now)
         for (place, peer) in peers.enumerated() {

@@ -47,3 +47,27 @@ package struct History: Sendable {
         last = now
     }
 }
+
+/// The last known history of each node, so that a node's past stays when it stops answering or restarts.
+package struct ClusterHistory: Sendable {
+    private var histories: [NodeID: [History.Sample]] = [:]
+
+    package init() {}
+
+    /// Those of all nodes, in no order.
+    package var samples: [History.Sample] { Array(histories.values.joined()) }
+
+    /// Takes what nodes have answered, and forgets what is too old for a plot.
+    package mutating func update(
+        _ answers: [(node: NodeID, samples: [History.Sample])], unixMilliseconds now: UInt64
+    ) {
+        for (node, samples) in answers {
+            let start = samples.first?.unixMilliseconds ?? .max
+            let earlier = histories[node, default: []].filter { $0.unixMilliseconds < start }
+            histories[node] = earlier + samples
+        }
+        let oldest = now - min(now, UInt64(History.sampleLimit + 1) * History.stepMilliseconds)
+        histories = histories.mapValues { $0.filter { $0.unixMilliseconds >= oldest } }
+            .filter { !$0.value.isEmpty }
+    }
+}

@@ -12,6 +12,7 @@ actor Overview {
         var diagnosis: Diagnosis
         var verdict: Explanation
         var nodeStatuses: [NodeID: Explanation.Status]
+        var tally: Tally
         var rates: [String: Double]
         var unixMilliseconds: UInt64
         /// What was true of the nodes then.
@@ -23,11 +24,26 @@ actor Overview {
         }
     }
 
+    /// Counted once for each look, because pages ask far more often.
+    private struct Tally {
+        var statuses: [Explanation.Status: Int] = [:]
+        var loads: [NodeID: (leads: Int, replicas: Int)] = [:]
+
+        init(_ groups: [GroupDiagnosis]) {
+            for group in groups {
+                statuses[group.status, default: 0] += 1
+                loads[group.leader, default: (0, 0)].leads += 1
+                for node in group.nodes { loads[node, default: (0, 0)].replicas += 1 }
+            }
+        }
+    }
+
     private let kraft: KraftMultiRaft
     private let book: AddressBook
     private var look: (value: Look, at: ContinuousClock.Instant)?
     private var document: (json: JSON, at: ContinuousClock.Instant)?
     private var groupsDocument: JSON?
+    private var history = ClusterHistory()
     private var refresh: Task<JSON, any Error>?
 
     init(_ server: KraftServer) { (kraft, book) = (server.kraft, server.book) }
@@ -74,8 +90,8 @@ actor Overview {
         [
             "name": .string(group.name), "status": .string(group.status.rawValue),
             "leader": .node(group.leader),
-            "replicas": .array(group.nodes.map(JSON.node)), "keys": .whole(group.best?.keyCount),
-            "bytes": .whole(group.best?.byteCount), "writes_per_s": .real(rate ?? 0),
+            "replicas": .array(group.nodes.map(JSON.node)), "keys": .whole(group.size?.keyCount),
+            "bytes": .whole(group.size?.byteCount), "writes_per_s": .real(rate ?? 0),
         ]
     }
 
@@ -85,20 +101,21 @@ actor Overview {
             "\(node.node) \(node.peers.filter { $0.isAlive && !$0.hasLeft }.map(\.node)) \(node.troubles.map(\.code))"
         }
         let look = try await currentLook(signature)
-        let groups = look.diagnosis.groups.map(\.status)
+        let total = look.diagnosis.groups.count
         let counts = [Explanation.Status.healthy, .degraded, .critical].map { status in
-            JSON.Member(name: status.rawValue, value: .whole(groups.count { $0 == status }))
+            JSON.Member(name: status.rawValue, value: .whole(look.tally.statuses[status] ?? 0))
         }
         let now = EventLoop.wallClockMilliseconds
+        history.update(bulletins.map { ($0.condition.node, $0.history) }, unixMilliseconds: now)
         return [
             "cluster_id": .string(kraft.configuration.clusterID), "local_id": .node(kraft.node),
             "now_unix_ms": .unsigned(now),
             "has_directory": .bool(await kraft.cluster.hasDirectory()),
             "verdict": look.verdict.json,
-            "groups": .object([.init(name: "total", value: .whole(groups.count))] + counts),
+            "groups": .object([.init(name: "total", value: .whole(total))] + counts),
             "groups_unix_ms": .unsigned(look.unixMilliseconds),
             "nodes": .array(await nodes(bulletins, look, now)),
-            "history": .array(Overview.merged(bulletins.map(\.history), now: now)),
+            "history": .array(Overview.merged(history.samples, now: now)),
         ]
     }
 
@@ -111,24 +128,23 @@ actor Overview {
         let diagnosis = try await kraft.cluster.diagnosis(of: .notable)
         var rates: [String: Double] = [:]
         if let (last, at) = look {
-            let earlier = Dictionary(last.diagnosis.groups.map { ($0.name, $0) }) { first, _ in
-                first
-            }
+            let seconds = (ContinuousClock.now - at) / .seconds(1)
+            // Both lists are sorted by name.
+            var earlier = last.diagnosis.groups[...]
             for group in diagnosis.groups {
+                earlier = earlier.drop { $0.name < group.name }
                 // Each node counts from its own start.
-                guard let old = earlier[group.name], old.leader == group.leader,
-                    let (from, to) = old.best.flatMap({ old in
-                        group.best.map { (old.commandCount, $0.commandCount) }
-                    }), to > from
+                guard let old = earlier.first, old.name == group.name, old.leader == group.leader,
+                    let from = old.best?.commandCount, let to = group.best?.commandCount, to > from
                 else { continue }
-                rates[group.name] = Double(to - from) / ((.now - at) / .seconds(1))
+                rates[group.name] = Double(to - from) / seconds
             }
         }
         let nodes = await kraft.peers().map(\.node) + [kraft.node]
         let new = Look(
             diagnosis: diagnosis, verdict: diagnosis.ofCluster,
             nodeStatuses: nodes.reduce(into: [:]) { $0[$1] = diagnosis.of(node: $1)?.status },
-            rates: rates,
+            tally: Tally(diagnosis.groups), rates: rates,
             unixMilliseconds: EventLoop.wallClockMilliseconds, signature: signature)
         (look, groupsDocument) = ((new, .now), nil)
         return new
@@ -137,11 +153,7 @@ actor Overview {
     private func nodes(_ bulletins: [NodeBulletin], _ look: Look, _ now: UInt64) async -> [JSON] {
         let (peers, table) = (await kraft.peers(), kraft.agent.table)
         let ownInfo = await kraft.onDriver { $0.info } ?? ""
-        var loads: [NodeID: (leads: Int, replicas: Int)] = [:]
-        for group in look.diagnosis.groups {
-            loads[group.leader, default: (0, 0)].leads += 1
-            for node in group.nodes { loads[node, default: (0, 0)].replicas += 1 }
-        }
+        let loads = look.tally.loads
         return (peers.map(\.node) + [kraft.node]).sorted().map { node in
             let (peer, own) = (
                 peers.first { $0.node == node }, bulletins.first { $0.condition.node == node }
@@ -175,10 +187,10 @@ actor Overview {
     }
 
     /// Sums of the counts, and the times of the slowest node.
-    static func merged(_ histories: [[History.Sample]], now: UInt64) -> [JSON] {
+    static func merged(_ samples: [History.Sample], now: UInt64) -> [JSON] {
         let (step, steps) = (
             History.stepMilliseconds,
-            Dictionary(grouping: histories.joined(), by: \.unixMilliseconds)
+            Dictionary(grouping: samples, by: \.unixMilliseconds)
         )
         let end = now / step * step
         let start = max(steps.keys.min() ?? end, end - min(end, UInt64(History.sampleLimit) * step))

@@ -55,6 +55,7 @@ package struct Diagnosis: Sendable {
         findAbsent(conditions, down: down)
         findClocks(conditions)
         var views: [String: [GroupDiagnosis.View]] = [:]  // ordered: sorted below
+        views.reserveCapacity(conditions.first?.groups.count ?? 0)
         for condition in conditions {
             for group in condition.groups {
                 views[group.name, default: []].append((condition.node, group))
@@ -150,15 +151,17 @@ package struct Diagnosis: Sendable {
 
     package var ofCluster: Explanation {
         let nodes = members.count == 1 ? "1 node serves" : "\(members.count) nodes serve"
+        let count = groups.count
         return explain(
             "cluster", "The cluster", nodeFindings + findings(of: groups),
-            fine: "\(nodes) \(groups.count) group\(groups.count == 1 ? "" : "s")")
+            fine: "\(nodes) \(count.withCommas) group\(count == 1 ? "" : "s")")
     }
 
     /// Nil if there is no such member.
     package func of(node: NodeID) -> Explanation? {
         let held = groups.filter { group in
-            group.nodes.contains(node) || group.problems.contains { $0.nodes.contains(node) }
+            guard !group.problems.isEmpty else { return false }
+            return group.nodes.contains(node) || group.problems.contains { $0.nodes.contains(node) }
         }
         // It can't serve a group that is critical, whoever is at fault.
         let all =
@@ -177,9 +180,8 @@ package struct Diagnosis: Sendable {
 
     /// Nil if no node has the group.
     package func of(group name: String) -> Explanation? {
-        guard let group = (groups + internalGroups).first(where: { $0.name == name }) else {
-            return nil
-        }
+        guard let group = [groups, internalGroups].joined().first(where: { $0.name == name })
+        else { return nil }
         let causes = nodeFindings.filter { finding in
             finding.code != .noDirectory && finding.nodes.allSatisfy(group.nodes.contains)
         }
@@ -198,9 +200,12 @@ package struct Diagnosis: Sendable {
         let sorted =
             findings.filter { $0.status == .critical } + findings.filter { $0.status != .critical }
         let status = sorted.first?.status ?? .healthy
+        var reason = sorted.first?.text ?? fine
+        // The sentence has named its subject already.
+        if reason.hasPrefix("\(subject) ") { reason = "it" + reason.dropFirst(subject.count) }
         return Explanation(
             subject: subject, status: status,
-            summary: "\(name) is \(status.rawValue): \(sorted.first?.text ?? fine).",
+            summary: "\(name) is \(status.rawValue): \(reason).",
             findings: Array(sorted.prefix(Diagnosis.findingLimit)))
     }
 
@@ -223,12 +228,20 @@ package struct Diagnosis: Sendable {
             }
         }
         return found.map { problem, example, count in
-            let subject = count == 1 ? "group \(example) has" : "\(count) groups have"
+            let subject = count == 1 ? "group \(example) has" : "\(count.withCommas) groups have"
             var finding = finding(
                 problem.code, "\(subject) \(problem.text)", problem.nodes, age: problem.age)
             (finding.group, finding.groupCount) = (example, count)
             return finding
         }
+    }
+}
+
+extension Int {
+    /// `10,000`. For counts, which aren't negative.
+    fileprivate var withCommas: String {
+        guard self >= 1_000 else { return "\(self)" }
+        return "\((self / 1_000).withCommas),\(String(1_000 + self % 1_000).dropFirst())"
     }
 }
 

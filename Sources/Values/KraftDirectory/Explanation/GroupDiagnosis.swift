@@ -30,7 +30,14 @@ package struct GroupDiagnosis: Sendable {
     private let down: [NodeID]
     private var holdingUp: [NodeID] = []
 
-    package var nodes: [NodeID] { best?.members.map(\.node) ?? [] }
+    package let nodes: [NodeID]
+
+    /// The leader's, or else that of the replica that has applied most. Nil if none has told it.
+    package var size: NodeCondition.Size? {
+        best?.size
+            ?? views.filter { $0.group.size != nil }.max { $0.group.applied < $1.group.applied }?
+            .group.size
+    }
 
     package var status: Explanation.Status {
         problems.map(\.code.status).max()
@@ -43,6 +50,7 @@ package struct GroupDiagnosis: Sendable {
         }
         let newest = views.max { rank($0) < rank($1) }
         (self.name, self.views, best, down) = (name, views, newest?.group, cluster.down)
+        nodes = newest?.group.members.map(\.node) ?? []
         guard let (reporter, group) = newest else {
             problems = [
                 Problem(code: .noQuorum, text: "no replica that can be reached", nodes: down)
@@ -73,8 +81,10 @@ package struct GroupDiagnosis: Sendable {
         _ group: NodeCondition.Group, isLeaders: Bool, _ cluster: Cluster
     ) {
         let voters = group.members.filter(\.votes)
-        let lost = voters.map(\.node).filter {
-            down.contains($0) || ["damaged", "stopped"].contains(state(on: $0))
+        let lost = voters.compactMap { voter in
+            let state = state(on: voter.node)
+            let isLost = down.contains(voter.node) || state == "damaged" || state == "stopped"
+            return isLost ? voter.node : nil
         }
         // A replica that hasn't learned its members yet knows nothing.
         guard !voters.isEmpty else { return }

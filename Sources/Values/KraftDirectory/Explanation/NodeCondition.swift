@@ -32,7 +32,7 @@ package struct NodeCondition: Codable, Sendable {
         }
     }
 
-    package struct Member: Codable, Sendable {
+    package struct Member: Equatable, Sendable {
         package var node: NodeID
         var kind: String
         var state: String
@@ -43,7 +43,16 @@ package struct NodeCondition: Codable, Sendable {
         var votes: Bool { kind != "learner" }
     }
 
-    package struct Group: Codable, Sendable {
+    package struct Size: Equatable, Sendable {
+        package var keyCount: Int
+        package var byteCount: Int
+
+        package init(keyCount: Int, byteCount: Int) {
+            (self.keyCount, self.byteCount) = (keyCount, byteCount)
+        }
+    }
+
+    package struct Group: Equatable, Sendable {
         package var name: String
         var state: String
         package var leader: NodeID
@@ -56,16 +65,16 @@ package struct NodeCondition: Codable, Sendable {
         var divergence: String?
         /// For how long it has had no leader.
         var leaderless: UInt64?
-        /// These are only filled in on the leader.
-        package var keyCount = 0
-        package var byteCount = 0
-        package var commandCount: UInt64 = 0
+        /// Only from the leader, and from replicas with data that have no living leader.
+        package var size: Size?
+        /// Only from the leader.
+        package var commandCount: UInt64?
     }
 
     package var node: NodeID
     package var peers: [Peer]
     package var troubles: [Trouble] = []
-    package var groups: [Group] = []
+    @PackedGroups package var groups: [Group] = []
 
     /// Makes its silences comparable with those of a report that was made so much later.
     package mutating func age(byMilliseconds delay: UInt64) {
@@ -138,6 +147,7 @@ package struct TroubleWatch: Sendable {
             condition.troubles.append(
                 .init(conflict.isOutvoted ? .outvoted : .foundingConflict, text))
         }
+        condition.groups.reserveCapacity(slots.count)
         for slot in slots { condition.groups.append(describe(engine.status(of: slot), now)) }
         return condition
     }

@@ -1,0 +1,67 @@
+import KraftMachines
+import KraftRouting
+import RaftCore
+import Testing
+
+@testable import KraftDirectory
+
+@Suite struct ExplanationTests {
+    private func group(_ name: String, leader: NodeID) -> NodeCondition.Group {
+        NodeCondition.Group(
+            name: name, state: "running", leader: leader, term: 2, commit: 4, applied: 3, last: 5,
+            members: [1, 2, 3].map {
+                .init(node: NodeID(rawValue: $0), kind: "voter", state: "probe", match: 5, lag: 7)
+            })
+    }
+
+    /// What node 1 concludes from its own report.
+    private func diagnosis(_ groups: [NodeCondition.Group], othersLive: Bool) -> Diagnosis {
+        var condition = NodeCondition(
+            node: NodeID(rawValue: 1),
+            peers: [2, 3].map {
+                .init(node: NodeID(rawValue: $0), isAlive: othersLive, hasLeft: false)
+            })
+        condition.groups = groups
+        return Diagnosis([condition], listed: [], unixMilliseconds: 0)
+    }
+
+    @Test func `a summary names its subject once`() {
+        let lost = diagnosis([group("kv-0", leader: .none)], othersLive: false)
+        #expect(
+            lost.of(group: "kv-0")?.summary
+                == "Group kv-0 is critical: it has no quorum without nodes 2 and 3.")
+        #expect(lost.of(group: "kv-0")?.findings.first?.text.hasPrefix("group kv-0 has") == true)
+    }
+
+    @Test func `thousands of groups have a comma`() {
+        let groups = (0..<1_005).map { group("kv-\($0)", leader: NodeID(rawValue: 1)) }
+        #expect(
+            diagnosis(groups, othersLive: true).ofCluster.summary
+                == "The cluster is healthy: 3 nodes serve 1,005 groups.")
+    }
+
+    @Test func `a group without a leader has a follower's size, or none`() {
+        var sized = group("a", leader: .none)
+        sized.size = .init(keyCount: 3, byteCount: 40)
+        let groups = diagnosis([sized, group("b", leader: .none)], othersLive: false).groups
+        #expect(groups.map(\.size) == [sized.size, nil])
+    }
+
+    @Test func `a report's groups arrive as they were sent`() throws {
+        struct Message: Codable, BinaryCodable { var condition: NodeCondition }
+        var full = group("full", leader: NodeID(rawValue: 2))
+        (full.trouble, full.divergence, full.leaderless) = ("halted", "at 7", 9)
+        (full.size, full.commandCount) = (.init(keyCount: 3, byteCount: 40), 12)
+        for groups in [[], [full, group("plain", leader: .none)]] {
+            var condition = NodeCondition(node: NodeID(rawValue: 1), peers: [])
+            condition.groups = groups
+            var writer = ByteWriter()
+            Message(condition: condition).encode(into: &writer)
+            let message = try writer.bytes.withUnsafeBytes { bytes in
+                var reader = ByteReader(bytes)
+                return try Message(from: &reader)
+            }
+            #expect(message.condition.groups == groups)
+        }
+    }
+}
