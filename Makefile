@@ -49,7 +49,7 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
 	chaos-bank chaos-placement soak mutants dialogues check clean \
-	example-cluster bench-vectors clients releases add-release upgrade package test-package
+	example-cluster example-ledger bench-vectors clients releases add-release upgrade package test-package
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -155,6 +155,11 @@ example-cluster: setup ## runs Examples/Accounts: it grows, loses a node, splits
 	@scripts/setup jq
 	swift build $(CONFIG) --product accounts
 	@Examples/Accounts/grow-and-shrink $(BIN)/accounts
+
+example-ledger: setup ## runs Examples/Ledger: SQL beyond its memory, kill -9, a new node, a split
+	@scripts/setup jq curl
+	swift build $(CONFIG) --product ledger
+	@Examples/Ledger/outgrow-memory $(BIN)/ledger
 
 bench: setup ## measures all targets, or BENCH_ARGS="writes --groups 48 --in-flight 16 --payload 16"
 	swift build $(CONFIG) --product kraft-bench

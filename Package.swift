@@ -59,6 +59,8 @@ let package = Package(
         .library(name: "KraftQueueService", targets: ["KraftQueueService"]),
         .library(name: "KraftTLS", targets: ["KraftTLS"]),
         .library(name: "KraftTokens", targets: ["KraftTokens"]),
+        // Only this one needs SQLite.
+        .library(name: "KraftSQLite", targets: ["KraftSQLite"]),
         // Released programs that depend on this product alone import KraftEngine.
         .library(name: "KraftKeyValue", targets: ["KraftKeyValue", "KraftEngine"]),
         .library(name: "KraftTestKit", targets: ["KraftTestKit"]),
@@ -92,6 +94,9 @@ let package = Package(
         .systemLibrary(
             name: "CLua", path: "CSources/CLua", pkgConfig: "lua5.1",
             providers: [.apt(["liblua5.1-0-dev"])]),
+        .systemLibrary(
+            name: "CSQLite", path: "CSources/CSQLite", pkgConfig: "sqlite3",
+            providers: [.apt(["libsqlite3-dev"]), .brew(["sqlite"])]),
         .target(
             name: "CKraftLua", dependencies: ["CLua"], path: "CSources/CKraftLua",
             exclude: ["README.md"]),
@@ -120,6 +125,7 @@ let package = Package(
         // Async, threads, sockets, files.
         module("Sources/Runtime/KraftLoop", ["CKraftUV"]),
         module("Sources/Runtime/KraftTLS", ["COpenSSL", "KraftLoop", "KraftBase", logging]),
+        module("Sources/Runtime/KraftSQLite", ["CSQLite", "KraftMachines"]),
         module("Sources/Runtime/KraftKeyspaces", ["KraftBase"]),
         module(
             "Sources/Runtime/KraftMultiRaft",
@@ -172,6 +178,9 @@ let package = Package(
         .executableTarget(
             name: "accounts", dependencies: ["Kraft", "KraftServer"], path: "Examples/Accounts",
             exclude: ["README.md", "grow-and-shrink"], swiftSettings: ours),
+        .executableTarget(
+            name: "ledger", dependencies: ["Kraft", "KraftServer", "KraftSQLite"],
+            path: "Examples/Ledger", exclude: ["README.md", "outgrow-memory"], swiftSettings: ours),
 
         // The simulator: the same engine on simulated network, disk and clock.
         module("Sources/Testing/KraftTestKit", ["KraftEngine"]),
@@ -192,7 +201,7 @@ let package = Package(
             name: "kraft-bench",
             dependencies: [
                 "KraftMultiRaft", "KraftKeyValue", "KraftDirectory", "KraftHarness",
-                "KraftVectorMachine",
+                "KraftVectorMachine", "KraftSQLite", "CSQLite",
                 argumentParser,
                 .product(
                     name: "Histogram", package: "hdrhistogram-swift",
@@ -232,6 +241,9 @@ let package = Package(
             swiftSettings: waiting),
         .testTarget(
             name: "KraftVectorTests", dependencies: ["KraftVectorMachine", "KraftTestKit"],
+            swiftSettings: waiting),
+        .testTarget(
+            name: "KraftSQLiteTests", dependencies: ["KraftSQLite", "KraftTestKit"],
             swiftSettings: waiting),
         .testTarget(
             name: "KraftTestKitTests",

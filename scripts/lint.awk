@@ -84,7 +84,7 @@ function target_of(path,    name) {
 }
 
 function is_ours(module) {
-    return module ~ /^(RaftCore|Kraft[A-Za-z]*|CKraft(UV|Vectors)|CLibuv|CXXHash|COpenSSL)$/ \
+    return module ~ /^(RaftCore|Kraft[A-Za-z]*|CKraft(UV|Vectors)|CLibuv|CXXHash|COpenSSL|CSQLite)$/ \
         || module ~ /^kraft_(node|bench|guard)$/
 }
 

@@ -49,7 +49,7 @@ function finish_file() {
     body = hidden = ""
     imports = "import KraftClient\nimport KraftKeyValue\nimport Kraft\nimport KraftTestKit\n" \
         "import KraftServer\nimport KraftTLS\nimport KraftTokens\nimport KraftQueueService\n" \
-        "import KraftVectorService\n"
+        "import KraftVectorService\nimport KraftSQLite\n"
     isHidden = isCode = 0
 }
 

@@ -16,6 +16,7 @@ struct KraftBench: AsyncParsableCommand {
             FailOverCommand.self, GrowthCommand.self, SweepCommand.self, LoopsCommand.self,
             NeighbourCommand.self, AwayCommand.self, RoutedCommand.self, SplitsCommand.self,
             TransactionsCommand.self, KeyspacesCommand.self, PlacementCommand.self,
+            SlowMachineCommand.self, SQLiteInsertsCommand.self, SQLiteRestartCommand.self,
             VectorsCommand.self, TargetsCommand.self, NodeCommand.self,
         ],
         defaultSubcommand: WritesCommand.self)

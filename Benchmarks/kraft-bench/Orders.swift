@@ -42,6 +42,14 @@ enum Order: Codable, Sendable {
     case fillLedger(LedgerLoad)
     /// Like `begin`.
     case beginLedger(LedgerLoad)
+    /// Opens one of the groups of `WorkerHost`. Answer: `done`.
+    case openOnWorker(group: String)
+    /// Like `begin`, with this many tasks that propose to such a group.
+    case beginOnWorker(group: String, tasks: Int)
+    /// Writes these large rows, or writes them again. Answer: `done`.
+    case fillRows(Range<Int>)
+    /// Reads one row, as of now. Answer: `done`.
+    case readRow
     /// Takes over the leadership of these groups. Answer: `done`.
     case lead(groups: [String])
     /// Starts clients, which work until `drain`. Several sets can run at once. Answer: `done`.

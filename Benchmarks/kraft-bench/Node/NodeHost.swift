@@ -35,6 +35,7 @@ final class NodeHost: Sendable {
     private let watch = LeaderWatch()
     private let keyspace: KeyspaceHost
     private let ledgers: LedgerHost
+    private let workers: WorkerHost
 
     init(_ setup: NodeSetup) throws {
         node = NodeID(setup.node)
@@ -58,6 +59,7 @@ final class NodeHost: Sendable {
         kraft = try KraftMultiRaft(configuration)
         keyspace = KeyspaceHost(kraft)
         ledgers = LedgerHost(kraft)
+        workers = WorkerHost(kraft)
     }
 
     func start() async throws { try await kraft.start() }
@@ -78,6 +80,21 @@ final class NodeHost: Sendable {
         case .beginLedger(let load):
             let made = Clients(kind: .tasks(try ledgers.begin(load)), isMeasured: true)
             clients.withLock { $0.append(made) }
+            return .done
+        case .openOnWorker(let group):
+            try await workers.open(group)
+            return .done
+        case .beginOnWorker(let group, let tasks):
+            let made = Clients(
+                kind: .tasks(try workers.begin(group, tasks: tasks)),
+                isMeasured: group != WorkerHost.slow)
+            clients.withLock { $0.append(made) }
+            return .done
+        case .fillRows(let numbers):
+            try await workers.fill(numbers)
+            return .done
+        case .readRow:
+            try await workers.readRow()
             return .done
         case .lead(let names): return try await lead(names)
         case .begin(let workload): return try await begin(workload)
@@ -289,6 +306,10 @@ final class NodeHost: Sendable {
         for name in names {
             if LedgerLoad.groups.contains(name) {
                 tallies.append(try await ledgers.look(name))
+                continue
+            }
+            if [WorkerHost.slow, WorkerHost.rows].contains(name) {
+                tallies.append(try await workers.look(name))
                 continue
             }
             let group = try kraft.group(name, of: CountingMachine.self)

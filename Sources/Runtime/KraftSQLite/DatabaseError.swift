@@ -1,0 +1,27 @@
+import CSQLite
+
+/// Why a statement, a schema or a database file can't be used.
+public struct DatabaseError: Error, Hashable, Sendable, CustomStringConvertible {
+    /// SQLite's extended result code.
+    public let code: Int32
+    public let message: String
+
+    init(_ message: String, code: Int32 = SQLITE_ERROR) {
+        (self.message, self.code) = (message, code)
+    }
+
+    /// Whether a row broke a `PRIMARY KEY`, `UNIQUE`, `CHECK`, `NOT NULL` or `FOREIGN KEY` rule, or a trigger raised an error.
+    public var isConstraintViolation: Bool { code & 0xFF == SQLITE_CONSTRAINT }
+
+    public var description: String { message }
+
+    /// Whether every replica gets this error. All others come from this node's disk or memory.
+    var isDeterministic: Bool {
+        switch code & 0xFF {
+        case SQLITE_ERROR, SQLITE_CONSTRAINT, SQLITE_MISMATCH, SQLITE_TOOBIG, SQLITE_RANGE,
+            SQLITE_AUTH:
+            true
+        default: false
+        }
+    }
+}

@@ -1,0 +1,39 @@
+import KraftMachines
+
+/// What `SQLiteModel.answer` has returned or thrown.
+public enum SQLiteAnswer<Value: Sendable>: Sendable {
+    case value(Value)
+    /// The description of the error.
+    case refused(String)
+
+    /// Throws `badRequest` if the query has thrown.
+    public func get() throws(KraftError) -> Value {
+        switch self {
+        case .value(let value): return value
+        case .refused(let reason): throw KraftError(.badRequest, reason)
+        }
+    }
+}
+
+extension SQLiteAnswer: Equatable where Value: Equatable {}
+
+extension SQLiteAnswer: BinaryCodable where Value: BinaryCodable {
+    public func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .value(let value):
+            writer.write(UInt8(0))
+            value.encode(into: &writer)
+        case .refused(let reason):
+            writer.write(UInt8(1))
+            reason.encode(into: &writer)
+        }
+    }
+
+    public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        switch try reader.read(UInt8.self) {
+        case 0: self = .value(try Value(from: &reader))
+        case 1: self = .refused(try String(from: &reader))
+        default: throw ByteReader.Malformed()
+        }
+    }
+}

@@ -1,0 +1,248 @@
+import KraftMachines
+import KraftRouting
+import RaftCore
+
+/// A state machine that keeps the tables of a `SQLiteModel` in a SQLite database, so they may be larger than memory.
+///
+/// All commands since the last checkpoint share one transaction, and only `persist` commits it. So a command costs no
+/// sync of its own, and a crash leaves exactly the state of a checkpoint.
+public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskStateMachine,
+    @unchecked Sendable
+{
+    // Unchecked: Kraft calls a machine from one thread at a time.
+
+    public typealias Command = Model.Command
+    public typealias Reply = Model.Reply
+    public typealias Query = Model.Query
+    public typealias Answer = SQLiteAnswer<Model.Answer>
+
+    private static var schema: Schema { Schema(script: Model.schema, keyColumns: Model.keyColumns) }
+
+    private let model: Model
+    private let cacheSizeBytes: Int
+    /// Nil while there are no rows and no folder, so that making a machine doesn't block.
+    private(set) var store: Store?
+    /// Set while the tables hold only some rows of a snapshot.
+    private var isHalfRestored = false
+    public private(set) var failure: (any Error)?
+
+    /// - `cacheSizeBytes`: the memory for pages of this group's database, at least 64 KiB. The operating system caches
+    ///   the file too.
+    public init(_ model: Model, cacheSizeBytes: Int = 2 << 20) {
+        (self.model, self.cacheSizeBytes) = (model, max(cacheSizeBytes, 64 << 10))
+    }
+
+    /// Throws a `DatabaseError` if the model's schema is wrong or breaks a rule. Otherwise you learn that only when
+    /// replicas fail to open.
+    public static func checkSchema() throws {
+        _ = try Store(schema, at: .temporary, cacheSizeBytes: 1 << 20)
+    }
+
+    public static var typeName: String { Model.typeName }
+    public static func addsData(_ command: Command) -> Bool { Model.addsData(command) }
+    public static func key(of command: Command) -> [UInt8] { Model.key(of: command).keyBytes }
+    public static func key(of query: Query) -> [UInt8]? { Model.key(of: query)?.keyBytes }
+
+    private func makeStore(at place: Store.Place) throws -> Store {
+        try Store(Self.schema, at: place, cacheSizeBytes: cacheSizeBytes)
+    }
+
+    /// Any error of `body` ends the machine for good.
+    private func latching<Value>(_ body: () throws -> Value) throws -> Value {
+        if let failure { throw failure }
+        do { return try body() } catch {
+            failure = error
+            throw error
+        }
+    }
+
+    private func withStore<Value>(_ body: (Store) throws -> Value) throws -> Value {
+        try latching {
+            let store = try store ?? makeStore(at: .temporary)
+            self.store = store
+            return try body(store)
+        }
+    }
+
+    // MARK: Commands and queries
+
+    /// Carries out one command, and throws what the model throws. For tests of a model without a cluster.
+    public func execute(
+        _ command: Command, at context: ApplyContext = ApplyContext(index: LogIndex(1))
+    ) throws -> Reply {
+        try outcome(of: command, at: context).get()
+    }
+
+    private func outcome(of command: Command, at context: ApplyContext) throws -> Result<
+        Reply, any Error
+    > {
+        try withStore { try $0.command { try model.apply(command, at: context, in: $0) } }
+    }
+
+    /// Nil if the command is refused, or the machine has failed.
+    private func reply(to command: Command, at context: ApplyContext) -> Reply? {
+        switch try? outcome(of: command, at: context) {
+        case .success(let reply): reply
+        case .failure(let error): model.reply(to: command, refusedWith: error)
+        case nil: nil
+        }
+    }
+
+    public func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
+        for (context, bytes) in batch {
+            var reader = ByteReader(bytes)
+            guard let command = try? Command(from: &reader), reader.remaining == 0 else {
+                return replies.stop()
+            }
+            let reply = reply(to: command, at: context)
+            guard failure == nil else { return replies.stop() }
+            if let reply { replies.append(reply) } else { replies.refuse() }
+        }
+    }
+
+    /// Traps if there is no reply. Kraft applies batches instead, and tests use `execute`.
+    public func apply(_ command: Command, at context: ApplyContext) -> Reply {
+        guard let reply = reply(to: command, at: context) else {
+            preconditionFailure("a command of \(Model.self) has thrown: call execute to see why")
+        }
+        return reply
+    }
+
+    public func applyInTransaction(_ command: Command, at context: ApplyContext) -> Reply? {
+        reply(to: command, at: context)
+    }
+
+    public func answer(_ query: Query) -> Answer {
+        do {
+            let result = try withStore {
+                try $0.run(as: .query) { try model.answer(query, in: $0) }
+            }
+            return .value(try result.get())
+        } catch {
+            return .refused("\(error)")
+        }
+    }
+
+    // MARK: The folder
+
+    public func open(in path: String) throws -> DiskCheckpoint? {
+        try latching {
+            let folder = StateFolder(path: path)
+            try folder.removeParts()
+            if let stored = try reopen(folder) {
+                guard try store?.size().keyCount ?? 0 == 0 else {
+                    throw DatabaseError("\(path) has a state already, and this machine has rows")
+                }
+                store = stored
+                return stored.checkpoint
+            }
+            // Rows without a checkpoint are those of a part that has crashed before its first `persist`.
+            try folder.removeDatabase()
+            if let store, case .part(let file) = store.place {
+                try store.commit(nil)
+                if try folder.adopt(file) { self.store = nil }
+            }
+            let opened = try makeStore(at: .folder(folder))
+            if let store { try opened.copyRows(from: store) }
+            store = opened
+            return nil
+        }
+    }
+
+    /// Nil unless the folder has a checkpoint.
+    private func reopen(_ folder: StateFolder) throws -> Store? {
+        guard folder.hasDatabase else { return nil }
+        let stored = try makeStore(at: .folder(folder))
+        return stored.checkpoint == nil ? nil : stored
+    }
+
+    public func persist(_ checkpoint: DiskCheckpoint) throws {
+        try withStore { store in
+            guard !isHalfRestored else { throw DatabaseError("the last restore didn't finish") }
+            guard case .folder = store.place else { return }
+            try store.commit(checkpoint)
+        }
+    }
+
+    public func close() { store = nil }
+
+    // MARK: The whole state
+
+    /// Takes no time right after `persist`. Otherwise, as without a folder, it copies the rows to a temporary database.
+    public func snapshot() -> SQLiteSnapshot {
+        do {
+            let cursor = try latching { () -> RowCursor? in
+                guard let store else { return nil }
+                if let reader = try store.openReader() { return RowCursor(reader, store.tables) }
+                let copy = try makeStore(at: .temporary)
+                try copy.copyRows(from: store)
+                return RowCursor(copy.connection, copy.tables)
+            }
+            return SQLiteSnapshot(cursor, fingerprint: Self.schema.fingerprint)
+        } catch {
+            return SQLiteSnapshot(failure: error)
+        }
+    }
+
+    public func restore(from pieces: inout SnapshotPieces) throws {
+        isHalfRestored = true
+        // A bad snapshot is no failure of this machine: another one may follow.
+        let result = try withStore { store in
+            try store.deleteRows(in: nil)
+            let result = Result {
+                try store.movingRows {
+                    try SQLiteSnapshot.read(
+                        &pieces, fingerprint: Self.schema.fingerprint, store.insert)
+                }
+            }
+            if let failure = store.connection.failure { throw failure }
+            return result
+        }
+        try result.mapError { $0 is DatabaseError ? ByteReader.Malformed() : $0 }.get()
+        isHalfRestored = false
+    }
+
+    /// Reads all rows.
+    public func digest() -> UInt64 { (try? latching { try store?.digest() }) ?? 0 }
+
+    // MARK: Parts
+
+    public func split(off part: KeyPart) -> SQLiteMachine {
+        let other = SQLiteMachine(model, cacheSizeBytes: cacheSizeBytes)
+        other.store = try? latching {
+            guard let store, !part.isEmpty else { return nil }
+            var place = Store.Place.temporary
+            if case .folder(let folder) = store.place { place = .part(path: folder.makePartPath()) }
+            let taken = try makeStore(at: place)
+            try taken.copyRows(from: store, in: part)
+            try store.deleteRows(in: part)
+            return taken
+        }
+        other.failure = failure
+        return other
+    }
+
+    public func absorb(_ part: SQLiteMachine) {
+        try? withStore { store in
+            if let failure = part.failure { throw failure }
+            if let rows = part.store { try store.copyRows(from: rows) }
+        }
+    }
+
+    /// Reads the rows of the part.
+    public func middle(of part: KeyPart) -> [UInt8]? { sample(of: part)?.middle }
+
+    /// Reads the rows of the part.
+    public func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
+        sample(of: part)?.borders(every: byteCount) ?? []
+    }
+
+    private func sample(of part: KeyPart) -> KeySample? {
+        try? latching { try store?.sample(of: part) }
+    }
+
+    /// The size of the pages in use. The number of keys is a guess from that, and 0 only without rows.
+    public var stateSize: StateSize? {
+        try? latching { try store?.size() ?? StateSize(keyCount: 0, byteCount: 0) }
+    }
+}

@@ -1,0 +1,83 @@
+import KraftMachines
+
+/// The rows of a `SQLiteMachine` at one index, read from a connection of their own.
+///
+/// The pieces form one stream, which is cut anywhere: a format number (1 byte), the schema's fingerprint (8 bytes), each
+/// row with its size (4 bytes), and a size of 0.
+public final class SQLiteSnapshot: StateSnapshot, @unchecked Sendable {
+    // Unchecked: nothing else uses the cursor's connection, and one thread at a time reads a snapshot.
+
+    private static let format: UInt8 = 1
+    private static let pieceSizeBytes = 64 << 10
+
+    public private(set) var failure: (any Error)?
+    /// Nil after the last row. That ends the read transaction, which keeps the write-ahead log from being reused.
+    private var cursor: RowCursor?
+    private var pending = ByteWriter()
+    private var sentCount = 0
+
+    /// - `cursor`: nil for no rows.
+    init(_ cursor: RowCursor?, fingerprint: Int64) {
+        self.cursor = cursor
+        pending.write(SQLiteSnapshot.format)
+        pending.write(fingerprint)
+        if cursor == nil { pending.write(UInt32(0)) }
+    }
+
+    init(failure: any Error) { self.failure = failure }
+
+    public func writePiece(into writer: inout ByteWriter) -> Bool {
+        guard failure == nil else { return false }
+        if sentCount == pending.count {
+            pending.removeAll()
+            sentCount = 0
+        }
+        do {
+            while let cursor, pending.count < SQLiteSnapshot.pieceSizeBytes {
+                guard try cursor.advance() else {
+                    pending.write(UInt32(0))
+                    self.cursor = nil
+                    break
+                }
+                pending.write(UInt32(cursor.row.count))
+                cursor.row.bytes.withUnsafeBytes { pending.write(raw: $0) }
+            }
+        } catch {
+            (failure, cursor) = (error, nil)
+            return false
+        }
+        // A piece takes the row that crosses its size too, unless that is a large one.
+        let range = sentCount..<min(pending.count, sentCount + 2 * SQLiteSnapshot.pieceSizeBytes)
+        pending.bytes[range].withUnsafeBytes { writer.write(raw: $0) }
+        sentCount = range.upperBound
+        return !range.isEmpty
+    }
+
+    /// Passes each row of a snapshot to `insert`.
+    static func read(
+        _ pieces: inout SnapshotPieces, fingerprint: Int64,
+        _ insert: (UnsafeRawBufferPointer) throws -> Void
+    ) throws {
+        var (buffer, used) = ([UInt8](), 0)
+        func take<Value>(_ count: Int, _ body: (inout ByteReader) throws -> Value) throws -> Value {
+            while buffer.count - used < count {
+                guard let piece = try pieces.next() else { throw ByteReader.Malformed() }
+                buffer.removeFirst(used)
+                used = 0
+                buffer.append(contentsOf: piece)
+            }
+            defer { used += count }
+            return try buffer[used..<used + count].withUnsafeBytes { bytes in
+                var reader = ByteReader(bytes)
+                return try body(&reader)
+            }
+        }
+        guard try take(1, { try $0.read(UInt8.self) }) == format,
+            try take(8, { try $0.read(Int64.self) }) == fingerprint
+        else { throw ByteReader.Malformed() }
+        while case let size = Int(try take(4) { try $0.read(UInt32.self) }), size > 0 {
+            try take(size) { try insert($0.read(count: size)) }
+        }
+        guard used == buffer.count, try pieces.next() == nil else { throw ByteReader.Malformed() }
+    }
+}

@@ -1,0 +1,164 @@
+import CSQLite
+
+/// One connection to SQLite, used by one thread at a time. Dropping it rolls its transaction back.
+final class Connection {
+    /// At the limit, a cache is emptied.
+    private static let cachedStatementLimit = 256
+
+    let handle: OpaquePointer
+    let restrictions = Restrictions()
+    /// The first error of the disk or of memory. No statement runs after it.
+    private(set) var failure: DatabaseError?
+    /// Statements that aren't in use. They are kept apart because `restrictions` apply when one is prepared.
+    private var ownStatements: [String: Statement] = [:]
+    private var modelStatements: [String: Statement] = [:]
+
+    /// An empty path is a temporary database, which goes to a file only when it outgrows its cache.
+    init(path: String, isReadOnly: Bool = false) throws {
+        let mode = isReadOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
+        var opened: OpaquePointer?
+        let code = sqlite3_open_v2(path, &opened, mode | SQLITE_OPEN_NOMUTEX, nil)
+        guard code == SQLITE_OK, let opened else {
+            sqlite3_close_v2(opened)
+            throw DatabaseError("\(path): \(String(cString: sqlite3_errstr(code)))", code: code)
+        }
+        handle = opened
+        sqlite3_extended_result_codes(handle, 1)
+        try check(restrictions.install(on: handle))
+    }
+
+    deinit {
+        (ownStatements, modelStatements) = ([:], [:])
+        sqlite3_close_v2(handle)
+    }
+
+    var database: Database { Database(connection: self) }
+    var isInTransaction: Bool { sqlite3_get_autocommit(handle) == 0 }
+
+    func check(_ code: Int32) throws {
+        guard code != SQLITE_OK else { return }
+        let error = DatabaseError(
+            restrictions.takeDenial() ?? String(cString: sqlite3_errmsg(handle)), code: code)
+        if !error.isDeterministic, failure == nil { failure = error }
+        throw error
+    }
+
+    /// Runs several statements without keeping them.
+    func run(script: String) throws {
+        if let failure { throw failure }
+        try check(sqlite3_exec(handle, script, nil, nil, nil))
+    }
+
+    /// Sets one of the `SQLITE_DBCONFIG` options.
+    func set(_ option: Int32, _ isOn: Bool) throws {
+        try check(kraft_sqlite_switch(handle, option, isOn ? 1 : 0))
+    }
+
+    // MARK: Statements
+
+    func prepare(_ sql: String) throws -> Statement {
+        if restrictions.caller != .kraft { try Restrictions.check(statement: sql) }
+        var prepared: OpaquePointer?
+        let hasMore = try sql.withCString { text in
+            var rest: UnsafePointer<CChar>?
+            try check(sqlite3_prepare_v2(handle, text, -1, &prepared, &rest))
+            return rest.map { SQLTokens.of(String(cString: $0)).contains { $0 != ";" } } ?? false
+        }
+        guard let statement = prepared.map(Statement.init), !hasMore else {
+            throw DatabaseError("a call takes exactly one statement: \(sql)")
+        }
+        return statement
+    }
+
+    /// Lends a statement from the cache. `body` may borrow the same text again.
+    func withStatement<Result>(
+        _ sql: String, _ arguments: [any DatabaseValueConvertible]?,
+        _ body: (Statement) throws -> Result
+    ) throws -> Result {
+        if let failure { throw failure }
+        let isOwn = restrictions.caller == .kraft
+        let cached =
+            isOwn
+            ? ownStatements.removeValue(forKey: sql) : modelStatements.removeValue(forKey: sql)
+        let statement = try cached ?? prepare(sql)
+        defer {
+            statement.reset()
+            func keep(in cache: inout [String: Statement]) {
+                if cache.count >= Connection.cachedStatementLimit { cache.removeAll() }
+                cache[sql] = statement
+            }
+            if isOwn { keep(in: &ownStatements) } else { keep(in: &modelStatements) }
+        }
+        if restrictions.caller == .query, !statement.isReadOnly {
+            throw DatabaseError("a query can't write: \(sql)")
+        }
+        if let arguments { try bind(arguments, to: statement, sql) }
+        return try body(statement)
+    }
+
+    private func bind(
+        _ arguments: [any DatabaseValueConvertible], to statement: Statement, _ sql: String
+    ) throws {
+        let count = sqlite3_bind_parameter_count(statement.handle)
+        guard arguments.count == count else {
+            throw DatabaseError("\(arguments.count) arguments for \(count) parameters: \(sql)")
+        }
+        for (place, argument) in zip(Int32(1)..., arguments) {
+            try check(statement.bind(argument.databaseValue, at: place))
+        }
+    }
+
+    /// Returns whether there is a row.
+    func step(_ statement: Statement) throws -> Bool {
+        if let failure { throw failure }
+        let code = sqlite3_step(statement.handle)
+        if code != SQLITE_ROW, code != SQLITE_DONE { try check(code) }
+        return code == SQLITE_ROW
+    }
+
+    // MARK: Columns
+
+    /// Valid until the next step. Numbers are converted to text.
+    func bytes(of statement: Statement, at column: Int32) throws -> UnsafeRawBufferPointer {
+        guard let start = sqlite3_column_blob(statement.handle, column) else {
+            if sqlite3_errcode(handle) == SQLITE_NOMEM { try check(SQLITE_NOMEM) }
+            return UnsafeRawBufferPointer(start: nil, count: 0)
+        }
+        return .init(start: start, count: Int(sqlite3_column_bytes(statement.handle, column)))
+    }
+
+    private func value(of statement: Statement, at column: Int32) throws -> DatabaseValue {
+        switch sqlite3_column_type(statement.handle, column) {
+        case SQLITE_INTEGER: .integer(sqlite3_column_int64(statement.handle, column))
+        case SQLITE_FLOAT: .real(sqlite3_column_double(statement.handle, column))
+        case SQLITE_TEXT:
+            .text(String(decoding: try bytes(of: statement, at: column), as: UTF8.self))
+        case SQLITE_BLOB: .blob(Array(try bytes(of: statement, at: column)))
+        default: .null
+        }
+    }
+
+    func row<each Column: DatabaseValueConvertible>(
+        of statement: Statement
+    ) throws -> (repeat each Column) {
+        var count: Int32 = 0
+        for _ in repeat (each Column).self { count += 1 }
+        guard count == statement.columnCount else {
+            throw DatabaseError("\(count) types for \(statement.columnCount) columns")
+        }
+        var column: Int32 = 0
+        return (repeat try read((each Column).self, of: statement, at: &column))
+    }
+
+    private func read<Column: DatabaseValueConvertible>(
+        _: Column.Type, of statement: Statement, at column: inout Int32
+    ) throws -> Column {
+        defer { column += 1 }
+        let value = try value(of: statement, at: column)
+        if let converted = Column(databaseValue: value) { return converted }
+        let name = sqlite3_column_name(statement.handle, column).map { String(cString: $0) } ?? ""
+        throw DatabaseError(
+            "column \(name) holds \("\(value)".prefix(40)), which is no \(Column.self)",
+            code: SQLITE_MISMATCH)
+    }
+}

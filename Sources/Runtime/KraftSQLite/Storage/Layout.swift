@@ -1,0 +1,120 @@
+import KraftMachines
+
+/// What a model says about its tables.
+struct Schema {
+    let script: String
+    let keyColumns: [String: String]
+
+    /// Equal for schemas that differ only in comments, spacing and the case of words. Stored in files and snapshots.
+    var fingerprint: Int64 {
+        var hash = StableHash()
+        for token in SQLTokens.of(script) where token != ";" { hash.combine(token) }
+        return Int64(bitPattern: hash.value)
+    }
+
+    func create(in connection: Connection) throws {
+        try Restrictions.check(statement: script)
+        guard !SQLTokens.of(script).contains("AUTOINCREMENT") else {
+            throw DatabaseError(
+                "AUTOINCREMENT gives the same numbers in each group, so groups couldn't be merged")
+        }
+        connection.restrictions.caller = .schema
+        defer { connection.restrictions.caller = .kraft }
+        try connection.run(script: script)
+    }
+}
+
+/// A table of the model. Its name and columns are quoted for SQL.
+struct Table {
+    let name: String
+    let key: String
+    /// Without generated columns.
+    let columns: [String]
+    let insertion: String
+
+    init(name: String, key: String, columns: [String]) {
+        (self.name, self.key) = (SQLTokens.quoted(name), SQLTokens.quoted(key))
+        // The key comes first, so that a reader of rows finds it.
+        self.columns = [self.key] + columns.filter { $0 != key }.map(SQLTokens.quoted)
+        insertion = """
+            INSERT OR ABORT INTO \(self.name) (\(self.columns.joined(separator: ","))) \
+            VALUES (\(columns.map { _ in "?" }.joined(separator: ",")))
+            """
+    }
+}
+
+/// Reads the tables from a database, and checks that their rows can be divided by key and merged again.
+struct Layout {
+    let db: Database
+    let keyColumns: [String: String]
+
+    /// Ordered by name.
+    func tables() throws -> [Table] {
+        let listed = try db.rows(
+            """
+            SELECT name, wr FROM pragma_table_list WHERE schema = 'main' AND type = 'table'
+            AND name NOT GLOB 'sqlite_*' AND name NOT GLOB 'kraft_*' ORDER BY name
+            """, as: (String, Bool).self)
+        if let unknown = Set(keyColumns.keys).subtracting(listed.map(\.0)).min() {
+            throw DatabaseError("keyColumns names \(unknown), which is no table of the schema")
+        }
+        return try listed.map { name, isWithoutRowID in
+            guard let key = keyColumns[name] else {
+                throw DatabaseError("table \(name) is missing in keyColumns")
+            }
+            let columns = try columns(of: name, key: key)
+            try checkUniqueIndexes(of: name, key: key)
+            guard isWithoutRowID else {
+                throw DatabaseError(
+                    "table \(name) must be WITHOUT ROWID: row ids differ between replicas")
+            }
+            try checkForeignKeys(of: name, key: key)
+            return Table(name: name, key: key, columns: columns)
+        }
+    }
+
+    private func columns(of table: String, key: String) throws -> [String] {
+        let columns = try db.rows(
+            "SELECT name, upper(type), pk FROM pragma_table_xinfo(?) WHERE hidden = 0 ORDER BY cid",
+            table, as: (String, String, Int).self)
+        guard let (_, type, place) = columns.first(where: { $0.0 == key }) else {
+            throw DatabaseError("table \(table) has no column \(key), which keyColumns names")
+        }
+        guard type == "TEXT" || type == "BLOB" else {
+            throw DatabaseError("the key column \(table).\(key) must be TEXT or BLOB, not \(type)")
+        }
+        guard place == 1 else {
+            throw DatabaseError("the primary key of \(table) must begin with its key column \(key)")
+        }
+        return columns.map(\.0)
+    }
+
+    private func checkUniqueIndexes(of table: String, key: String) throws {
+        let faulty = try db.row(
+            """
+            SELECT list.name FROM pragma_index_list(?1) AS list WHERE list."unique" AND NOT EXISTS (
+                SELECT 1 FROM pragma_index_xinfo(list.name) AS part
+                WHERE part.key AND part.name = ?2 AND upper(part.coll) = 'BINARY')
+            """, table, key, as: String.self)
+        guard let faulty else { return }
+        throw DatabaseError(
+            "the unique index \(faulty) must include \(table).\(key) with the collation BINARY: "
+                + "a group can't see the rows of other keys")
+    }
+
+    private func checkForeignKeys(of table: String, key: String) throws {
+        let pairs = try db.rows(
+            #"SELECT id, seq, "table", "from", "to" FROM pragma_foreign_key_list(?)"#, table,
+            as: (Int, Int, String, String, String?).self)
+        let sound = pairs.filter { _, place, parent, from, to in
+            let parentKey = keyColumns.first { $0.key.lowercased() == parent.lowercased() }?.value
+            // Without columns it refers to the primary key, which begins with the key column.
+            return from == key && parentKey != nil
+                && (to.map { $0.lowercased() == parentKey?.lowercased() } ?? (place == 0))
+        }.map(\.0)
+        guard let faulty = pairs.first(where: { !sound.contains($0.0) }) else { return }
+        throw DatabaseError(
+            "the foreign key from \(table) to \(faulty.2) must join their key columns: "
+                + "a group can't see the rows of other keys")
+    }
+}

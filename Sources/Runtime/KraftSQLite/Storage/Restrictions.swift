@@ -1,0 +1,157 @@
+import CSQLite
+import KraftRouting
+
+/// Keeps a model's SQL from ending Kraft's transaction, and from seeing what differs between replicas.
+///
+/// It guards against mistakes, not against a hostile model.
+final class Restrictions {
+    enum Caller { case kraft, schema, command, query }
+
+    /// These are replaced, because the authorizer doesn't see a function in a column's `DEFAULT`.
+    private static let varyingFunctions = [
+        "random", "randomblob", "current_time", "current_date", "current_timestamp", "changes",
+        "total_changes", "last_insert_rowid", "sqlite_version", "sqlite_source_id", "sqlite_offset",
+        "sqlite_compileoption_get", "sqlite_compileoption_used",
+    ]
+    /// These vary only with certain arguments.
+    private static let timeFunctions = [
+        "date", "time", "datetime", "julianday", "unixepoch", "strftime", "timediff",
+    ]
+    private static let hiddenPrefixes = ["kraft_", "sqlite_", "pragma_", "dbstat"]
+
+    /// Whose statement is running.
+    var caller = Caller.kraft
+    /// The keys for which the SQL function `kraft_is_in_part` is true.
+    var part = KeyPart(noneOf: .key)
+    private var denial: String?
+    /// A connection that still has SQLite's own time functions.
+    private var calendar: OpaquePointer?
+
+    deinit { sqlite3_close_v2(calendar) }
+
+    /// Why the last statement was denied, in better words than SQLite's.
+    func takeDenial() -> String? { denial.take() }
+
+    /// The authorizer doesn't see `OR ROLLBACK`, `ON CONFLICT ROLLBACK` and `RAISE(ROLLBACK)`.
+    static func check(statement sql: String) throws {
+        guard SQLTokens.of(sql).contains("ROLLBACK") else { return }
+        throw DatabaseError(
+            "ROLLBACK would undo other commands too: use ABORT, or throw", code: SQLITE_AUTH)
+    }
+
+    /// Returns a result code. The connection must keep this object alive.
+    func install(on handle: OpaquePointer) -> Int32 {
+        typealias Body =
+            @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
+        var codes: [Int32] = []
+        func define(_ name: String, flags: Int32, _ body: Body) {
+            let function = Unmanaged.passRetained(Function(name: name, owner: self)).toOpaque()
+            let code = sqlite3_create_function_v2(
+                handle, name, -1, SQLITE_UTF8 | SQLITE_INNOCUOUS | flags, function, body, nil, nil
+            ) { $0.map { Unmanaged<Function>.fromOpaque($0).release() } }
+            codes.append(code)
+        }
+        for name in Restrictions.varyingFunctions {
+            define(name, flags: 0) { call, _, _ in
+                let message = "\(Function.of(call).name)() differs between replicas"
+                sqlite3_result_error(call, "\(message): put the value into the command", -1)
+            }
+        }
+        for name in Restrictions.timeFunctions {
+            define(name, flags: SQLITE_DETERMINISTIC) { call, count, values in
+                let function = Function.of(call)
+                let arguments = UnsafeBufferPointer(start: values, count: Int(count))
+                function.owner.computeTime(function.name, Array(arguments), for: call)
+            }
+        }
+        define("kraft_is_in_part", flags: 0) { call, _, values in
+            let start = sqlite3_value_blob(values?[0])
+            let count = Int(sqlite3_value_bytes(values?[0]))
+            guard start != nil || count == 0 else { return sqlite3_result_error_nomem(call) }
+            let key = UnsafeRawBufferPointer(start: start, count: count)
+            sqlite3_result_int(call, Function.of(call).owner.part.contains(key) ? 1 : 0)
+        }
+        if let code = codes.first(where: { $0 != SQLITE_OK }) { return code }
+        return sqlite3_set_authorizer(
+            handle,
+            { context, action, first, second, _, _ in
+                guard let context else { return SQLITE_DENY }
+                let owner = Unmanaged<Restrictions>.fromOpaque(context).takeUnretainedValue()
+                guard owner.caller != .kraft else { return SQLITE_OK }
+                let name = (action == SQLITE_FUNCTION ? second : first).map { String(cString: $0) }
+                guard let reason = owner.objection(to: action, on: name?.lowercased() ?? "") else {
+                    return SQLITE_OK
+                }
+                owner.denial = reason
+                return SQLITE_DENY
+            }, Unmanaged.passUnretained(self).toOpaque())
+    }
+
+    private func objection(to action: Int32, on name: String) -> String? {
+        let isHidden = Restrictions.hiddenPrefixes.contains { name.hasPrefix($0) }
+        switch action {
+        case SQLITE_SELECT, SQLITE_RECURSIVE: return nil
+        case SQLITE_FUNCTION: return name.hasPrefix("kraft_") ? "\(name)() is Kraft's own" : nil
+        case SQLITE_TRANSACTION, SQLITE_SAVEPOINT:
+            return "Kraft begins and ends transactions: a command is atomic, and throws to undo"
+        case SQLITE_ATTACH, SQLITE_DETACH: return "other databases aren't replicated: no ATTACH"
+        case SQLITE_PRAGMA: return "PRAGMA isn't allowed: Kraft configures the database"
+        case SQLITE_READ where caller == .schema: return nil
+        case SQLITE_INSERT where caller == .schema, SQLITE_UPDATE where caller == .schema:
+            // CREATE writes to SQLite's own table.
+            return isHidden ? nil : "the schema writes to \(name): rows must come from commands"
+        case SQLITE_READ, SQLITE_INSERT, SQLITE_UPDATE, SQLITE_DELETE:
+            return isHidden ? "\(name) isn't part of the replicated state" : nil
+        case SQLITE_CREATE_TABLE, SQLITE_CREATE_INDEX, SQLITE_CREATE_VIEW, SQLITE_CREATE_TRIGGER,
+            SQLITE_REINDEX:
+            if caller != .schema { fallthrough }
+            return isHidden && action == SQLITE_CREATE_TABLE ? "the name \(name) is reserved" : nil
+        default:
+            return caller == .schema
+                ? "a schema only creates tables, indexes, views and triggers, none temporary or virtual"
+                : "commands and queries can't change the schema"
+        }
+    }
+
+    private func computeTime(
+        _ name: String, _ arguments: [OpaquePointer?], for call: OpaquePointer?
+    ) {
+        // Without a time, these functions mean now.
+        let times = arguments.dropFirst(name == "strftime" ? 1 : 0).map { value in
+            sqlite3_value_text(value).map { String(cString: $0).lowercased() } ?? ""
+        }
+        let isNow = times.first.map { $0.hasPrefix("subsec") } ?? true
+        guard !isNow, !times.contains(where: ["now", "localtime", "utc"].contains) else {
+            let message = "\(name)() would use this node's clock or time zone"
+            return sqlite3_result_error(call, "\(message): put the time into the command", -1)
+        }
+        if calendar == nil, sqlite3_open(":memory:", &calendar) != SQLITE_OK {
+            return sqlite3_result_error_nomem(call)
+        }
+        var statement: OpaquePointer?
+        defer { sqlite3_finalize(statement) }
+        let sql = "SELECT \(name)(\(arguments.map { _ in "?" }.joined(separator: ",")))"
+        var code = sqlite3_prepare_v2(calendar, sql, -1, &statement, nil)
+        for (place, value) in zip(Int32(1)..., arguments) where code == SQLITE_OK {
+            code = sqlite3_bind_value(statement, place, value)
+        }
+        if code == SQLITE_OK { code = sqlite3_step(statement) }
+        guard code == SQLITE_ROW else {
+            sqlite3_result_error(call, sqlite3_errmsg(calendar), -1)
+            return sqlite3_result_error_code(call, code)
+        }
+        sqlite3_result_value(call, sqlite3_column_value(statement, 0))
+    }
+}
+
+/// What the C callback of a SQL function gets to know.
+private final class Function {
+    let name: String
+    let owner: Restrictions
+
+    init(name: String, owner: Restrictions) { (self.name, self.owner) = (name, owner) }
+
+    static func of(_ call: OpaquePointer?) -> Function {
+        Unmanaged.fromOpaque(sqlite3_user_data(call)).takeUnretainedValue()
+    }
+}

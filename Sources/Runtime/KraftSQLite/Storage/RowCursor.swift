@@ -1,0 +1,135 @@
+import CSQLite
+import KraftMachines
+import KraftRouting
+
+/// Some rows of a table that its primary key finds.
+struct RowRange {
+    let table: Int
+    /// With up to two parameters: the bounds.
+    var condition = "1"
+    var bounds: [(bytes: [UInt8], isText: Bool)] = []
+
+    /// The ranges that together hold the rows of a part, or all rows for nil. `Restrictions.part` must be that part.
+    static func all(of part: KeyPart?, in tables: [Table]) -> [RowRange] {
+        tables.enumerated().flatMap { number, table -> [RowRange] in
+            guard let part else { return [RowRange(table: number)] }
+            let (key, filter) = (table.key, "kraft_is_in_part(\(table.key))")
+            guard part.placement == .key else {
+                return [RowRange(table: number, condition: filter)]
+            }
+            // A column may hold values of any type. SQLite sorts numbers before texts, and those before blobs.
+            var ranges = [RowRange(table: number, condition: "\(key) < '' AND \(filter)")]
+            for isText in [true, false] {
+                for place in stride(from: 0, to: part.borders.count, by: 2) {
+                    var bounds = part.borders[place...].prefix(2).map { ($0, isText) }
+                    if bounds.count == 1, isText { bounds.append(([], false)) }
+                    let condition = "\(key) >= ?" + (bounds.count == 2 ? " AND \(key) < ?" : "")
+                    ranges.append(RowRange(table: number, condition: condition, bounds: bounds))
+                }
+            }
+            return ranges
+        }
+    }
+
+    /// Prepares a statement that ends with this range's `WHERE`.
+    func statement(_ start: String, on connection: Connection) throws -> Statement {
+        let statement = try connection.prepare("\(start) WHERE \(condition)")
+        for (place, bound) in zip(Int32(1)..., bounds) {
+            try connection.check(
+                bound.bytes.withUnsafeBytes { statement.bind($0, isText: bound.isText, at: place) })
+        }
+        return statement
+    }
+}
+
+/// Reads rows one at a time, in the encoding in which they are copied, hashed and sent.
+///
+/// A row is the number of its table (2 bytes), and for each column SQLite's number for its type (1 byte) with the value:
+/// 8 bytes for a number, a size of 4 bytes and the bytes for a text or blob, nothing for NULL.
+final class RowCursor {
+    /// The current row.
+    private(set) var row = ByteWriter()
+    private let connection: Connection
+    private let tables: [Table]
+    private var ranges: ArraySlice<RowRange>
+    private var current: (statement: Statement, table: Int)?
+
+    /// - `part`: nil for all rows.
+    init(_ connection: Connection, _ tables: [Table], in part: KeyPart? = nil) {
+        (self.connection, self.tables) = (connection, tables)
+        ranges = RowRange.all(of: part, in: tables)[...]
+        if let part { connection.restrictions.part = part }
+    }
+
+    /// Moves to the next row. False at the end.
+    func advance() throws -> Bool {
+        while true {
+            if let (statement, table) = current, try connection.step(statement) {
+                try encode(statement, table: table)
+                return true
+            }
+            current = nil
+            guard let range = ranges.popFirst() else { return false }
+            let table = tables[range.table]
+            let start = "SELECT \(table.columns.joined(separator: ",")) FROM \(table.name)"
+            current = (try range.statement(start, on: connection), range.table)
+        }
+    }
+
+    /// The key of the current row.
+    func key() throws -> [UInt8] {
+        guard let current else { preconditionFailure("the cursor is at no row") }
+        return Array(try connection.bytes(of: current.statement, at: 0))
+    }
+
+    private func encode(_ statement: Statement, table: Int) throws {
+        row.removeAll()
+        row.write(UInt16(table))
+        for column in 0..<statement.columnCount {
+            let type = sqlite3_column_type(statement.handle, column)
+            row.write(UInt8(type))
+            switch type {
+            case SQLITE_INTEGER: row.write(sqlite3_column_int64(statement.handle, column))
+            case SQLITE_FLOAT: row.write(sqlite3_column_double(statement.handle, column).bitPattern)
+            case SQLITE_NULL: break
+            default:
+                let bytes = try connection.bytes(of: statement, at: column)
+                row.write(UInt32(bytes.count))
+                row.write(raw: bytes)
+            }
+        }
+    }
+
+    /// Inserts an encoded row. Throws `ByteReader.Malformed` if it doesn't fit the tables.
+    static func insert(
+        _ row: UnsafeRawBufferPointer, into tables: [Table], on connection: Connection
+    )
+        throws
+    {
+        var reader = ByteReader(row)
+        let number = Int(try reader.read(UInt16.self))
+        guard number < tables.count else { throw ByteReader.Malformed() }
+        try connection.withStatement(tables[number].insertion, nil) { statement in
+            for place in 1...Int32(tables[number].columns.count) {
+                let type = Int32(try reader.read(UInt8.self))
+                let code =
+                    switch type {
+                    case SQLITE_INTEGER:
+                        statement.bind(.integer(try reader.read(Int64.self)), at: place)
+                    case SQLITE_FLOAT:
+                        statement.bind(
+                            .real(Double(bitPattern: try reader.read(UInt64.self))), at: place)
+                    case SQLITE_NULL: statement.bind(.null, at: place)
+                    case SQLITE_TEXT, SQLITE_BLOB:
+                        statement.bind(
+                            try reader.read(count: Int(try reader.read(UInt32.self))),
+                            isText: type == SQLITE_TEXT, at: place)
+                    default: throw ByteReader.Malformed()
+                    }
+                try connection.check(code)
+            }
+            guard reader.remaining == 0 else { throw ByteReader.Malformed() }
+            _ = try connection.step(statement)
+        }
+    }
+}

@@ -1,0 +1,48 @@
+/// Divides SQL into words, quoted texts and single signs.
+enum SQLTokens {
+    /// Words are in upper case. Comments and spaces are left out.
+    static func of(_ sql: String) -> [String] {
+        var rest = Array(sql.utf8)[...]
+        var tokens: [String] = []
+        while let first = rest.first {
+            let start = rest
+            if rest.starts(with: "--".utf8) {
+                skip(&rest, opening: 2, past: "\n")
+            } else if rest.starts(with: "/*".utf8) {
+                skip(&rest, opening: 2, past: "*/")
+            } else if first <= UInt8(ascii: " ") {
+                rest.removeFirst()
+            } else if isInWord(first) {
+                rest = rest.drop(while: isInWord)
+                tokens.append(text(start[..<rest.startIndex]).uppercased())
+            } else {
+                switch Unicode.Scalar(first) {
+                case "'", "\"", "`": skip(&rest, opening: 1, past: text(rest.prefix(1)))
+                case "[": skip(&rest, opening: 1, past: "]")
+                default: rest.removeFirst()
+                }
+                tokens.append(text(start[..<rest.startIndex]))
+            }
+        }
+        return tokens
+    }
+
+    static func quoted(_ name: String) -> String { "\"\(name.replacing("\"", with: "\"\""))\"" }
+
+    private static func text(_ bytes: ArraySlice<UInt8>) -> String {
+        String(decoding: bytes, as: UTF8.self)
+    }
+
+    private static func isInWord(_ byte: UInt8) -> Bool {
+        switch Unicode.Scalar(byte) {
+        case "a"..."z", "A"..."Z", "0"..."9", "_", "$": true
+        default: byte >= 0x80
+        }
+    }
+
+    private static func skip(_ rest: inout ArraySlice<UInt8>, opening: Int, past end: String) {
+        rest.removeFirst(opening)
+        while !rest.isEmpty, !rest.starts(with: end.utf8) { rest.removeFirst() }
+        rest = rest.dropFirst(end.utf8.count)
+    }
+}

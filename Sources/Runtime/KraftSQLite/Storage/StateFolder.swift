@@ -1,0 +1,56 @@
+import CSQLite
+import Foundation
+
+/// The files of one replica: its database, and the parts that were split off and have no folder yet.
+struct StateFolder {
+    private static let (databaseName, partPrefix) = ("state.sqlite", "part-")
+
+    let path: String
+
+    var databasePath: String { "\(path)/\(StateFolder.databaseName)" }
+    var hasDatabase: Bool { access(databasePath, F_OK) == 0 || errno != ENOENT }
+
+    /// Never the same twice: a part may outlive the machine that it came from.
+    func makePartPath() -> String { "\(path)/\(StateFolder.partPrefix)\(UUID().uuidString)" }
+
+    func removeParts() throws { try remove(prefix: StateFolder.partPrefix) }
+
+    /// With SQLite's files beside it. These go first, so that a crash can't leave them to another database.
+    func removeDatabase() throws { try remove(prefix: StateFolder.databaseName) }
+
+    private func remove(prefix: String) throws {
+        for name in try FileManager.default.contentsOfDirectory(atPath: path).sorted(by: >)
+        where name.hasPrefix(prefix) {
+            guard unlink("\(path)/\(name)") == 0 || errno == ENOENT else {
+                throw StateFolder.lastError("removing \(path)/\(name)")
+            }
+        }
+    }
+
+    /// Makes a part's file this folder's database. False if it is gone, or on another file system.
+    func adopt(_ part: String) throws -> Bool {
+        guard access(part, F_OK) == 0 else { return false }
+        // Otherwise a power cut could leave a damaged database under the final name.
+        try StateFolder.sync(part)
+        return rename(part, databasePath) == 0
+    }
+
+    /// Makes the names of the files durable, and the folder's own.
+    func syncEntries() throws {
+        try StateFolder.sync(path)
+        try StateFolder.sync("\(path)/..")
+    }
+
+    static func removeFile(_ path: String) { unlink(path) }
+
+    private static func sync(_ path: String) throws {
+        let file = open(path, O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else { throw lastError("opening \(path)") }
+        defer { close(file) }
+        guard fsync(file) == 0 else { throw lastError("syncing \(path)") }
+    }
+
+    private static func lastError(_ action: String) -> DatabaseError {
+        DatabaseError("\(action): \(String(cString: strerror(errno)))", code: SQLITE_IOERR)
+    }
+}

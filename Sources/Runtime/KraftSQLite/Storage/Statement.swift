@@ -1,0 +1,45 @@
+import CSQLite
+
+/// A prepared statement. Its `Connection` runs it, and checks the result codes.
+final class Statement {
+    /// Makes SQLite copy a bound value.
+    private static var transient: sqlite3_destructor_type {
+        unsafeBitCast(-1, to: sqlite3_destructor_type.self)
+    }
+
+    let handle: OpaquePointer
+
+    init(_ handle: OpaquePointer) { self.handle = handle }
+    deinit { sqlite3_finalize(handle) }
+
+    var isReadOnly: Bool { sqlite3_stmt_readonly(handle) != 0 }
+    var columnCount: Int32 { sqlite3_column_count(handle) }
+
+    func reset() {
+        sqlite3_reset(handle)
+        sqlite3_clear_bindings(handle)
+    }
+
+    /// Places count from 1.
+    func bind(_ value: DatabaseValue, at place: Int32) -> Int32 {
+        switch value {
+        case .null: sqlite3_bind_null(handle, place)
+        case .integer(let value): sqlite3_bind_int64(handle, place, value)
+        case .real(let value): sqlite3_bind_double(handle, place, value)
+        case .text(var text): text.withUTF8 { bind(.init($0), isText: true, at: place) }
+        case .blob(let bytes): bytes.withUnsafeBytes { bind($0, isText: false, at: place) }
+        }
+    }
+
+    /// Text needn't be valid UTF-8.
+    func bind(_ bytes: UnsafeRawBufferPointer, isText: Bool, at place: Int32) -> Int32 {
+        // A null pointer would bind NULL.
+        let start = bytes.baseAddress ?? UnsafeRawPointer(handle)
+        guard isText else {
+            return sqlite3_bind_blob64(handle, place, start, UInt64(bytes.count), Self.transient)
+        }
+        return sqlite3_bind_text64(
+            handle, place, start.assumingMemoryBound(to: CChar.self), UInt64(bytes.count),
+            Self.transient, UInt8(SQLITE_UTF8))
+    }
+}

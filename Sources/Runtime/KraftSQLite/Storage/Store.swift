@@ -1,0 +1,233 @@
+import CSQLite
+import KraftMachines
+import KraftRouting
+import RaftCore
+
+/// One database with the model's tables. It is always in a write transaction, which only `commit` ends.
+final class Store {
+    enum Place {
+        /// SQLite's own temporary database.
+        case temporary
+        /// A file that is removed with the store, unless a folder adopts it.
+        case part(path: String)
+        case folder(StateFolder)
+    }
+
+    /// The write-ahead log is cut back to this size after it has been copied into the database.
+    private static let idleLogSizeBytes = 4 << 20
+    /// Counting rows would take a scan.
+    private static let assumedRowSizeBytes = 128
+
+    let connection: Connection
+    let place: Place
+    let tables: [Table]
+    /// What the file held when it was opened.
+    let checkpoint: DiskCheckpoint?
+    private let schema: Schema
+    private var changesAtCommit: Int64?
+    private var areEntriesSynced = false
+
+    private var db: Database { connection.database }
+
+    init(_ schema: Schema, at place: Place, cacheSizeBytes: Int) throws {
+        (self.schema, self.place) = (schema, place)
+        let (path, settings) =
+            switch place {
+            case .temporary: ("", "")
+            // The journal holds only pages from before the transaction, and a part has none.
+            case .part(let path): (path, "PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF;")
+            case .folder(let folder):
+                (
+                    folder.databasePath,
+                    """
+                    PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL;
+                    PRAGMA journal_size_limit = \(Store.idleLogSizeBytes);
+                    """
+                )
+            }
+        connection = try Connection(path: path)
+        // Closing must not take long, or write.
+        try connection.set(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)
+        try connection.run(
+            script: """
+                \(settings) PRAGMA cache_size = \(-cacheSizeBytes / 1_024); PRAGMA secure_delete = FAST;
+                PRAGMA foreign_keys = ON; BEGIN IMMEDIATE
+                """)
+        checkpoint = try Store.readOrCreate(schema, in: connection, path: path)
+        tables = try Layout(db: connection.database, keyColumns: schema.keyColumns).tables()
+        // The first use of these declares a table, which a model isn't allowed to do. Some builds lack them.
+        _ = try? connection.prepare("SELECT 1 FROM json_each('1'), json_tree('1')")
+        if checkpoint != nil { changesAtCommit = sqlite3_total_changes64(connection.handle) }
+    }
+
+    deinit { if case .part(let path) = place { StateFolder.removeFile(path) } }
+
+    private static func readOrCreate(
+        _ schema: Schema, in connection: Connection, path: String
+    ) throws -> DiskCheckpoint? {
+        let db = connection.database
+        guard try db.row("SELECT 1 FROM sqlite_schema", as: Int.self) != nil else {
+            try db.execute(
+                "CREATE TABLE kraft_checkpoint (schema INTEGER, log_index INTEGER, bytes BLOB)")
+            try db.execute("INSERT INTO kraft_checkpoint (schema) VALUES (?)", schema.fingerprint)
+            try schema.create(in: connection)
+            return nil
+        }
+        let stored = try db.row(
+            "SELECT schema, log_index, bytes FROM kraft_checkpoint",
+            as: (Int64, Int64?, [UInt8]?).self)
+        guard let (fingerprint, index, bytes) = stored, fingerprint == schema.fingerprint else {
+            throw DatabaseError(
+                "\(path) has another schema than this program: run the one that made it")
+        }
+        guard let index, let bytes else { return nil }
+        return DiskCheckpoint(index: LogIndex(UInt64(bitPattern: index)), bytes: bytes)
+    }
+
+    // MARK: Transactions
+
+    func commit(_ checkpoint: DiskCheckpoint?) throws {
+        if let checkpoint {
+            try db.execute(
+                "UPDATE kraft_checkpoint SET log_index = ?, bytes = ?",
+                Int64(bitPattern: checkpoint.index.rawValue), checkpoint.bytes)
+        }
+        try db.execute("COMMIT")
+        if case .folder(let folder) = place, !areEntriesSynced {
+            try folder.syncEntries()
+            areEntriesSynced = true
+        }
+        try db.execute("BEGIN IMMEDIATE")
+        changesAtCommit = sqlite3_total_changes64(connection.handle)
+    }
+
+    /// A second connection that keeps seeing the present state. Nil unless that is committed to a folder.
+    func openReader() throws -> Connection? {
+        guard case .folder(let folder) = place,
+            changesAtCommit == sqlite3_total_changes64(connection.handle)
+        else { return nil }
+        let reader = try Connection(path: folder.databasePath, isReadOnly: true)
+        // A transaction gets its view at its first read.
+        try reader.run(script: "PRAGMA cache_size = 64; BEGIN; SELECT 1 FROM kraft_checkpoint")
+        return reader
+    }
+
+    /// Runs a command of the model, and undoes it if it throws. Throws only errors of the disk or of memory.
+    func command<Reply>(_ body: (Database) throws -> Reply) throws -> Result<Reply, any Error> {
+        try db.execute("SAVEPOINT command")
+        let result = try run(as: .command) { db in
+            let reply = try body(db)
+            var (broken, highest): (Int32, Int32) = (0, 0)
+            sqlite3_db_status(connection.handle, SQLITE_DBSTATUS_DEFERRED_FKS, &broken, &highest, 0)
+            // It would make the commit fail, with all other commands.
+            guard broken == 0 else {
+                throw DatabaseError("FOREIGN KEY constraint failed", code: SQLITE_CONSTRAINT)
+            }
+            return reply
+        }
+        if case .failure = result { try db.execute("ROLLBACK TO command") }
+        try db.execute("RELEASE command")
+        return result
+    }
+
+    /// Runs code of the model. Throws errors of the disk or of memory, even if it has caught them.
+    func run<Value>(
+        as caller: Restrictions.Caller, _ body: (Database) throws -> Value
+    ) throws -> Result<Value, any Error> {
+        connection.restrictions.caller = caller
+        let result = Result { try body(db) }
+        connection.restrictions.caller = .kraft
+        if let failure = connection.failure { throw failure }
+        guard connection.isInTransaction else {
+            throw DatabaseError("SQLite has ended the transaction", code: SQLITE_ABORT)
+        }
+        return result
+    }
+
+    // MARK: Rows
+
+    /// Runs `body` with triggers and foreign keys off. Rows that move have had their effects already.
+    func movingRows(_ body: () throws -> Void) throws {
+        func enable(_ isOn: Bool) throws {
+            try connection.set(SQLITE_DBCONFIG_ENABLE_TRIGGER, isOn)
+            try connection.set(SQLITE_DBCONFIG_ENABLE_FKEY, isOn)
+        }
+        try enable(false)
+        let result = Result(catching: body)
+        try enable(true)
+        try result.get()
+    }
+
+    func insert(_ row: UnsafeRawBufferPointer) throws {
+        try RowCursor.insert(row, into: tables, on: connection)
+    }
+
+    /// - `part`: nil for all rows.
+    func copyRows(from other: Store, in part: KeyPart? = nil) throws {
+        let cursor = RowCursor(other.connection, other.tables, in: part)
+        try movingRows {
+            while try cursor.advance() { try cursor.row.bytes.withUnsafeBytes(insert) }
+        }
+    }
+
+    /// - `part`: nil for all rows.
+    func deleteRows(in part: KeyPart?) throws {
+        if let part { connection.restrictions.part = part }
+        try movingRows {
+            guard let part else {
+                return try tables.forEach { try db.execute("DELETE FROM \($0.name)") }
+            }
+            for range in RowRange.all(of: part, in: tables) {
+                let start = "DELETE FROM \(tables[range.table].name)"
+                _ = try connection.step(range.statement(start, on: connection))
+            }
+        }
+    }
+
+    /// The sum of the rows' hashes, which doesn't depend on their order.
+    func digest() throws -> UInt64 {
+        let cursor = RowCursor(connection, tables)
+        var sum: UInt64 = 0
+        while try cursor.advance() {
+            var hash = StableHash()
+            cursor.row.bytes.withUnsafeBytes { hash.combine(bytes: $0) }
+            sum &+= hash.value
+        }
+        return sum
+    }
+
+    /// Reads the part once. Each point stands for a run of rows, and the runs double when there are too many.
+    func sample(of part: KeyPart) throws -> KeySample {
+        let cursor = RowCursor(connection, tables, in: part)
+        var points: [(key: [UInt8], byteCount: Int)] = []
+        var (runLength, rowCount) = (1, 0)
+        while try cursor.advance() {
+            if rowCount % runLength == 0 {
+                if points.count == KeySample.limit * 2 {
+                    points = stride(from: 0, to: points.count, by: 2).map {
+                        (points[$0].key, points[$0].byteCount + points[$0 + 1].byteCount)
+                    }
+                    runLength *= 2
+                }
+                points.append((try cursor.key(), 0))
+            }
+            points[points.count - 1].byteCount += cursor.row.count
+            rowCount += 1
+        }
+        return KeySample(of: part) { add in
+            for point in points { point.key.withUnsafeBytes { add($0, point.byteCount) } }
+        }
+    }
+
+    /// By the pages in use, with those of indexes.
+    func size() throws -> StateSize {
+        func number(_ sql: String) throws -> Int { try db.row(sql, as: Int.self) ?? 0 }
+        guard try tables.contains(where: { try number("SELECT 1 FROM \($0.name) LIMIT 1") == 1 })
+        else { return StateSize(keyCount: 0, byteCount: 0) }
+        // Even an empty database has a page for the schema, and one for each table and index.
+        let fixed = try 1 + number("SELECT count(*) FROM sqlite_schema WHERE rootpage > 0")
+        let pages = try number("PRAGMA page_count") - number("PRAGMA freelist_count") - fixed
+        let byteCount = try max(pages * number("PRAGMA page_size"), Store.assumedRowSizeBytes)
+        return StateSize(keyCount: byteCount / Store.assumedRowSizeBytes, byteCount: byteCount)
+    }
+}
