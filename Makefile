@@ -48,8 +48,8 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
-	chaos-bank chaos-placement soak mutants dialogues check clean \
-	example-cluster example-ledger bench-vectors clients releases add-release upgrade package test-package
+	chaos-bank chaos-placement example-ledger soak mutants dialogues check clean \
+	example-cluster bench-vectors clients releases add-release upgrade package test-package
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile

@@ -84,8 +84,8 @@ function target_of(path,    name) {
 }
 
 function is_ours(module) {
-    return module ~ /^(RaftCore|Kraft[A-Za-z]*|CKraft(UV|Vectors)|CLibuv|CXXHash|COpenSSL|CSQLite)$/ \
-        || module ~ /^kraft_(node|bench|guard)$/
+    return module ~ /^(RaftCore|Kraft[A-Za-z]*|CKraft(UV|Vectors)|CLibuv|CXXHash|COpenSSL)$/ \
+        || module ~ /^(CSQLite|kraft_(node|bench|guard))$/
 }
 
 # Libraries that are values themselves: no IO, clock, random numbers or unordered iteration.
