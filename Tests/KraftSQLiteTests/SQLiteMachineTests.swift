@@ -230,8 +230,6 @@ struct SQLiteMachineTests {
         let machine = try scratch.open(Shelves())
         try fill(machine, 0..<300, size: 900)
         try machine.persist(checkpoint(1))
-        try machine.store?.connection.run(
-            script: "COMMIT; PRAGMA wal_checkpoint(TRUNCATE); BEGIN IMMEDIATE")
         let snapshot = machine.snapshot()
         let file = try #require(FileHandle(forWritingAtPath: scratch.folder() + "/state.sqlite"))
         try file.write(contentsOf: Data(repeating: 0xAB, count: 200_000))

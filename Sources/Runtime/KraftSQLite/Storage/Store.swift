@@ -13,8 +13,6 @@ final class Store {
         case folder(StateFolder)
     }
 
-    /// The write-ahead log is cut back to this size after it has been copied into the database.
-    private static let idleLogSizeBytes = 4 << 20
     /// Counting rows would take a scan.
     private static let assumedRowSizeBytes = 128
 
@@ -39,10 +37,7 @@ final class Store {
             case .folder(let folder):
                 (
                     folder.databasePath,
-                    """
-                    PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL;
-                    PRAGMA journal_size_limit = \(Store.idleLogSizeBytes);
-                    """
+                    "PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL;"
                 )
             }
         connection = try Connection(path: path)
@@ -97,6 +92,8 @@ final class Store {
             try folder.syncEntries()
             areEntriesSynced = true
         }
+        // A restart reads the whole write-ahead log. While a snapshot is being read, this does only part of its work.
+        try db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
         try db.execute("BEGIN IMMEDIATE")
         changesAtCommit = sqlite3_total_changes64(connection.handle)
     }
