@@ -138,6 +138,21 @@ tests:
       - {expr: *firing, eval_time: 90s, exp_samples: []}
       - {expr: *firing, eval_time: 4m, exp_samples: []}
 
+  - name: a node in maintenance may be away, but another one may not
+    interval: 1m
+    input_series:
+      - {series: 'kraft_groups{cluster="a",instance="1"}', values: 9x60}
+      - {series: 'kraft_peer_alive{cluster="a",instance="1",peer="2"}', values: 0x60}
+      - {series: 'kraft_peer_alive{cluster="a",instance="1",peer="3"}', values: 1x10 0x49}
+      - {series: 'kraft_peer_maintenance{cluster="a",instance="1",peer="2"}', values: 1x60}
+      - {series: 'kraft_peer_maintenance{cluster="a",instance="1",peer="3"}', values: 0x60}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - expr: count by (peer) (ALERTS{alertname="KraftNodeUnreachable",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{peer="3"}', value: 1}
+
   - name: a cluster of one is quiet
     interval: 1m
     input_series:
@@ -205,9 +220,11 @@ tests:
         exp_samples:
           - {labels: '{alertname="KraftRequestsFailing",cluster="a"}', value: 1}
 
-  - name: clients' errors and idle services are quiet
+  - name: clients' errors, probes and idle services are quiet
     interval: 1m
     input_series:
+      - series: 'kraft_requests_total{cluster="a",service="cluster",outcome="refused"}'
+        values: 0+6x20
       - series: 'kraft_requests_total{cluster="a",service="kv",outcome="client_error"}'
         values: 0+90x20
       - {series: 'kraft_requests_total{cluster="a",service="kv",outcome="error"}', values: 0x20}
