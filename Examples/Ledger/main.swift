@@ -8,14 +8,14 @@ struct Ledger: SQLiteModel {
     static let schema = """
         CREATE TABLE accounts (name TEXT PRIMARY KEY, balance INTEGER NOT NULL) WITHOUT ROWID;
         CREATE TABLE entries (
-            account TEXT, id TEXT, amount INTEGER NOT NULL, receipt BLOB NOT NULL,
+            account TEXT, id TEXT, amount INTEGER NOT NULL, receipt TEXT NOT NULL,
             PRIMARY KEY (account, id)
         ) WITHOUT ROWID;
         """
     static let keyColumns = ["accounts": "name", "entries": "account"]
 
     struct Entry: Codable, BinaryCodable {
-        var account: String, id: String, amount: Int, receipt: [UInt8]
+        var account: String, id: String, amount: Int, receipt: String
     }
     struct Totals: Codable, BinaryCodable { var rows = 0, balance = 0 }
     enum Query: Codable, BinaryCodable {
@@ -69,7 +69,7 @@ struct LedgerService: KraftService {
                 }
                 let entry = Ledger.Entry(
                     account: try request.text(at: 0), id: try request.text(at: 1),
-                    amount: Int(amount), receipt: request.body)
+                    amount: Int(amount), receipt: String(decoding: request.body, as: UTF8.self))
                 return .json(.integer(Int64(try await ledger.propose(entry))))
             },
             HTTPRoute("GET", "/accounts/{name}", needs: .read) { request in
