@@ -172,7 +172,8 @@ final class Store {
         if let part { connection.restrictions.part = part }
         try movingRows {
             guard let part else {
-                return try tables.forEach { try db.execute("DELETE FROM \($0.name)") }
+                for table in tables { try db.execute("DELETE FROM \(table.name)") }
+                return
             }
             for range in RowRange.all(of: part, in: tables) {
                 let start = "DELETE FROM \(tables[range.table].name)"
