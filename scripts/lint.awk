@@ -85,7 +85,7 @@ function target_of(path,    name) {
 
 function is_ours(module) {
     return module ~ /^(RaftCore|Kraft[A-Za-z]*|CKraft(UV|Vectors)|CLibuv|CXXHash|COpenSSL)$/ \
-        || module ~ /^kraft_(node|bench|guard)$/
+        || module ~ /^(CSQLite|kraft_(node|bench|guard))$/
 }
 
 # Libraries that are values themselves: no IO, clock, random numbers or unordered iteration.
