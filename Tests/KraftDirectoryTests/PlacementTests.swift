@@ -50,6 +50,19 @@ import Testing
             Placement.actions(for: view, policy: policy).allSatisfy { !"\($0)".contains("moves") })
     }
 
+    @Test func `groups on disk need no memory where they go, and free none`() {
+        var view = ClusterView.even(nodes: 5, groups: 10)
+        for place in view.groups.indices {
+            (view.groups[place].sizeBytes, view.groups[place].isOnDisk) = (100 << 20, true)
+        }
+        for place in view.nodes.indices { view.nodes[place].spareMemoryBytes = 15 << 20 }
+        (view.nodes[0].spareMemoryBytes, view.nodes[3].spareMemoryBytes) = (-1, 1 << 30)
+        #expect(Placement.actions(for: view, policy: policy).isEmpty)
+        view.nodes[3].silence = .seconds(400)
+        #expect(
+            Placement.actions(for: view, policy: policy).contains { "\($0)".contains("node 4") })
+    }
+
     @Test func `nothing happens before all living nodes have reported`() {
         var view = ClusterView.even(nodes: 5, groups: 10)
         view.nodes[3].silence = .seconds(400)

@@ -55,7 +55,9 @@ struct DirectoryRound {
         node.commandsApplied = await kraft.metrics().mapValues(\.commandsApplied)
         let led = status.groups.filter { $0.role == .leader }.map(\.name)
         for (name, size) in await kraft.stateSizes(of: led) {
-            node.sizes[name] = .init(keyCount: size.keyCount, byteCount: size.byteCount)
+            node.sizes[name] = .init(
+                keyCount: size.keyCount, byteCount: size.byteCount,
+                isOnDisk: size.byteCount > 0 && size.memoryBytes == 0)
         }
         node.serves = kraft.agent.state.withLock { Array($0.placed.keys) }
         if let store = kraft.keyspaces.table(named: DirectoryEntries.keyspace.string) {

@@ -119,6 +119,10 @@ extension NodeDriver {
 
     func reportSnapshot(_ notice: Notice) {
         switch notice {
+        case .snapshotTaken(let slot, let index, _) where isStub(slot):
+            logger.debug(
+                "state persisted",
+                metadata: ["group": "\(engine.name(of: slot))", "index": "\(index)"])
         case .snapshotTaken(let slot, let index, let byteCount):
             tell(slot, .info, "snapshot taken", ["index": "\(index)", "bytes": "\(byteCount)"]) {
                 .snapshotTaken(group: $0, index: index, byteCount: byteCount)
@@ -146,6 +150,11 @@ extension NodeDriver {
             }
         default: preconditionFailure("not news of a snapshot")
         }
+    }
+
+    private func isStub(_ slot: GroupSlot) -> Bool {
+        working(slot) != nil && engine.slots.contains(slot)
+            && engine.status(of: slot).snapshot?.name.isStub == true
     }
 
     func reportRepair(_ notice: Notice) {

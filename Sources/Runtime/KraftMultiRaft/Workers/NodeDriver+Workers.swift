@@ -42,7 +42,9 @@ extension NodeDriver {
     }
 
     func working(_ slot: GroupSlot) -> (box: MachineBox, worker: MachineWorker)? {
-        guard let box = groups[slot.rawValue]?.box, let worker = box.worker else { return nil }
+        guard groups.indices.contains(slot.rawValue), let box = groups[slot.rawValue]?.box,
+            let worker = box.worker
+        else { return nil }
         return (box, worker)
     }
 

@@ -46,9 +46,10 @@ extension Conductor {
     package struct Size: Hashable, Sendable {
         package var keyCount: Int
         package var byteCount: Int
+        package var isOnDisk: Bool
 
-        package init(keyCount: Int, byteCount: Int) {
-            (self.keyCount, self.byteCount) = (keyCount, byteCount)
+        package init(keyCount: Int, byteCount: Int, isOnDisk: Bool = false) {
+            (self.keyCount, self.byteCount, self.isOnDisk) = (keyCount, byteCount, isOnDisk)
         }
     }
 }
@@ -91,6 +92,7 @@ extension Conductor.Observation {
         report.load.now = UInt64(rates[group.name] ?? 0)
         guard let size = sizes[group.name] else { return report }
         report.sizeBytes = UInt64(max(0, size.byteCount))
+        report.isOnDisk = size.isOnDisk
         // Otherwise a group with a single hot key would be split again and again, once for each
         // leader of the directory.
         report.isDivisible =

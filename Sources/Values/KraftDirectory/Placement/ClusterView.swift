@@ -58,6 +58,8 @@ public struct ClusterView: Hashable, Sendable {
         /// replicas are replaced, and leaders go away from nodes that shouldn't lead.
         public var isPlanned = false
         public var sizeBytes: UInt64 = 0
+        package var isOnDisk = false
+        var sizeInMemoryBytes: UInt64 { isOnDisk ? 0 : sizeBytes }
         /// The most that it had during the policy's `mergeAfter`.
         public var peakSizeBytes: UInt64 = 0
         public var load = Load()

@@ -40,7 +40,7 @@ extension Placement {
         guard !tight.isEmpty else { return }
         let lists = groupsByNode()
         for source in tight {
-            let largest = lists[source].filter { view.groups[$0].sizeBytes > 0 }
+            let largest = lists[source].filter { view.groups[$0].sizeInMemoryBytes > 0 }
                 .sorted { (view.groups[$1].sizeBytes, $0) < (view.groups[$0].sizeBytes, $1) }
             let free = targets.free.joined().sorted().map(\.node).filter { isAtRest($0) }
             search: for group in largest where !groups[group].isTaken {
@@ -66,7 +66,7 @@ extension Placement {
     /// Whether a node's memory wouldn't be tight with another replica. A small key takes twice its size, or more.
     func hasMemory(for group: Int, on node: Int) -> Bool {
         let coming = UInt64(max(1, policy.migrationsAtOnce - nodes[node].freeMigrations + 1))
-        let need = Int64(clamping: view.groups[group].sizeBytes * 2 * coming)
+        let need = Int64(clamping: view.groups[group].sizeInMemoryBytes * 2 * coming)
         return need == 0 || view.nodes[node].spareMemoryBytes.map { $0 > need } ?? true
     }
 

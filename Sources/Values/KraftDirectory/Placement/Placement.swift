@@ -95,7 +95,7 @@ public struct Placement {
     init(_ view: ClusterView, _ policy: PlacementPolicy) {
         self.view = view
         self.policy = policy
-        let largest = view.groups.lazy.map(\.sizeBytes).max() ?? 0
+        let largest = view.groups.lazy.map(\.sizeInMemoryBytes).max() ?? 0
         isMemoryLimited = view.nodes.contains {
             $0.spareMemoryBytes ?? .max <= largest * 2 * UInt64(policy.migrationsAtOnce + 1)
         }

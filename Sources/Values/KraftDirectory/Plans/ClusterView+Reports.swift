@@ -63,6 +63,7 @@ extension ClusterView {
                     report.givesTo != nil || planned.containsAscending(record.name)
                 group.sizeBytes = min(report.sizeBytes, ClusterView.sizeLimitBytes)
                 group.peakSizeBytes = min(report.peakSizeBytes, ClusterView.sizeLimitBytes)
+                group.isOnDisk = report.isOnDisk
                 group.isHotSpot = report.isHotSpot
                 group.load = report.load.limited
                 group.isDivisible = report.isDivisible && record.part != nil

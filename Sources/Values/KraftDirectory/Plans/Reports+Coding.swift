@@ -98,7 +98,9 @@ extension GroupReport {
         writer.write(compact: configuration.rawValue)
         writer.write(compact: UInt64(leader.rawValue))
         writer.write(list: members) { $1.encode(into: &$0) }
-        for flag in [isChanging, isJoint, isSplitting, isDivisible] { writer.write(flag: flag) }
+        for flag in [isChanging, isJoint, isSplitting] { writer.write(flag: flag) }
+        // Releases without machines on disk refuse the second bit.
+        writer.write(UInt8(isDivisible ? 1 : 0) | (isOnDisk ? 2 : 0))
         writer.write(epoch)
         writer.write(optional: owned) { $0.write($1) }
         writer.write(optional: givesTo) { $0.write($1) }
@@ -119,7 +121,9 @@ extension GroupReport {
         isChanging = try reader.readBit()
         isJoint = try reader.readBit()
         isSplitting = try reader.readBit()
-        isDivisible = try reader.readBit()
+        let traits = try reader.read(UInt8.self)
+        guard traits < 4 else { throw ByteReader.Malformed() }
+        (isDivisible, isOnDisk) = (traits & 1 != 0, traits & 2 != 0)
         epoch = try reader.readEpoch()
         owned = try reader.readOptional { reader throws(ByteReader.Malformed) in
             try reader.readPart()

@@ -166,6 +166,7 @@ public struct GroupReport: Hashable, Sendable {
     public var givesTo: GroupName?
 
     public var sizeBytes: UInt64 = 0
+    package var isOnDisk = false
     public var load = ClusterView.Load()
     /// Whether the group has enough keys to be split.
     public var isDivisible = true
