@@ -39,13 +39,14 @@ extension Engine {
             commit = min(commit, lastForWorker(slot, from: first))
         }
         guard first <= commit, let place = groups[slot].index.place(of: first) else { return nil }
-        let run = groups[slot].index.run(at: place)
-        guard let payload = log.payload(at: run.position, count: Int(run.payloadCount)) else {
+        var run = groups[slot].index.run(at: place)
+        guard var payload = log.payload(at: run.position, count: Int(run.payloadCount)) else {
             requestEntries(slot, at: first)
             return nil
         }
         let most = first + (Engine.applyLimit - 1)
-        var end = min(min(run.last, commit), most).next
+        let isDetached = groups[slot].machine != .onLoop
+        var end = min(isDetached ? commit : min(run.last, commit), most).next
         var mark: LogIndex?
         if comparisons.hasMarks {
             mark = comparisons.mark(of: slot, groups[slot].serial, from: first)
@@ -58,6 +59,11 @@ extension Engine {
         var offset = EntryRun.size(payload, count: first - run.first)
         var index = first
         while index < end {
+            if index > run.last {
+                guard let next = continuation(of: slot, at: index) else { break }
+                (run, payload) = next
+                offset = EntryRun.size(payload, count: index - run.first)
+            }
             let count = EntryRun.payloadCount(payload, at: offset)
             let start = offset + LogFormat.entryHeaderSize
             let bytes = UnsafeRawBufferPointer(rebasing: payload[start..<(start + count)])

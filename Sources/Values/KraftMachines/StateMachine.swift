@@ -6,7 +6,7 @@ import RaftCore
 /// group's, no random numbers, no unordered iteration), never blocks unless it `appliesOffLoop`, and gives the same replies on
 /// every replica. In return, only one thread at a time uses a group's machine. Commands arrive in
 /// log order, each exactly once in the life of the machine. After a restart the machine is rebuilt
-/// from the log.
+/// from the log, unless it is a `DiskStateMachine`.
 ///
 /// ```swift
 /// struct Counter: StateMachine, Codable, BinaryCodable {

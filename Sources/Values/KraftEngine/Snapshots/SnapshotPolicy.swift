@@ -32,6 +32,13 @@ extension Engine {
     /// Sets a group's own policy on this node. Nil: use the configuration's.
     public mutating func setSnapshotPolicy(_ slot: GroupSlot, _ policy: SnapshotPolicy?) {
         guard groups.isLive(slot.rawValue) else { return }
+        var policy = policy
+        if policy == nil, groups[slot.rawValue].machine == .onDisk {
+            // Persisting costs only what has changed, and a restart must apply the rest again.
+            var own = SnapshotPolicy(configuration.snapshots)
+            own.sizeLimitBytes = min(own.sizeLimitBytes, 16 << 20)
+            policy = own
+        }
         groups[slot.rawValue].snapshotPolicy = policy
         considerCapture(slot.rawValue)
         touch(slot.rawValue)

@@ -21,6 +21,19 @@ extension Engine {
         return groups[slot].machine == .onDisk ? min(last, groups[slot].raft.durableIndex) : last
     }
 
+    /// The next run, if it can join the work that is being collected: that has one term, and is in memory.
+    @inline(never)
+    mutating func continuation(
+        of slot: Int, at index: LogIndex
+    ) -> (EntryIndex.Run, UnsafeRawBufferPointer)? {
+        guard
+            groups[slot].raft.log.term(at: index) == groups[slot].raft.log.term(at: index.previous),
+            let place = groups[slot].index.place(of: index)
+        else { return nil }
+        let run = groups[slot].index.run(at: place)
+        return log.payload(at: run.position, count: Int(run.payloadCount)).map { (run, $0) }
+    }
+
     /// Comes after the turn's captures, so that a machine that always has work gets its snapshots.
     mutating func startWorkers() {
         while let slot = schedule.nextForWorker() {
