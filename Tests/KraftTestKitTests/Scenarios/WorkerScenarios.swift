@@ -101,8 +101,9 @@ struct WorkerScenarios {
         }
         stage.wait(electionTimeouts: 10)
         #expect(stage.term(leader) == term)
-        let refused = requests.count { stage.simulation.outcome(of: $0).refusal == .overloaded }
+        let refused = requests.count { stage.simulation.outcome(of: $0).isRefused }
         #expect((104...106).contains(refused))
+        stage.reached(.overloaded, atLeast: 104)
         stage.simulation.options.machines.delay = 100_000...100_000
         stage.expectSoon(stage.acknowledgedCount() == 4_200 - refused, within: .seconds(30))
         stage.curtain()
