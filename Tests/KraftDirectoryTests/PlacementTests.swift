@@ -53,7 +53,7 @@ import Testing
     @Test func `groups on disk need no memory where they go, and free none`() {
         var view = ClusterView.even(nodes: 5, groups: 10)
         for place in view.groups.indices {
-            (view.groups[place].sizeBytes, view.groups[place].isOnDisk) = (100 << 20, true)
+            (view.groups[place].sizeBytes, view.groups[place].isOnDisk) = (20 << 20, true)
         }
         for place in view.nodes.indices { view.nodes[place].spareMemoryBytes = 15 << 20 }
         (view.nodes[0].spareMemoryBytes, view.nodes[3].spareMemoryBytes) = (-1, 1 << 30)

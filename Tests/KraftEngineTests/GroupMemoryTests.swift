@@ -217,6 +217,12 @@ private struct ColdField {
                 { $0.divergence }, { $0.divergence = $1 }),
             .init("division", "why", default: nil, { $0.division }, { $0.division = $1 }),
             .init(
+                "isSnapshotUnreadable", true, default: false, { $0.isSnapshotUnreadable },
+                { $0.isSnapshotUnreadable = $1 }),
+            .init(
+                "worker", true, default: false, { $0.worker.hasFolder },
+                { $0.worker.hasFolder = $1 }),
+            .init(
                 "isStateAwaited", true, default: false, { $0.isStateAwaited },
                 { $0.isStateAwaited = $1 }),
             .init(

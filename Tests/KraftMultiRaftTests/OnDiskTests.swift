@@ -111,6 +111,19 @@ struct OnDiskTests {
         }
     }
 
+    @Test func `a machine persists with its first entries, so it can tell a changed program`()
+        async throws
+    {
+        try await TestCluster.with(nodes: 1) { cluster in
+            let kraft = try await cluster.start(1)
+            try await fill(open(kraft), 1)
+            try await eventually("it has persisted") {
+                try await kraft.status(of: "g").snapshot != nil
+            }
+            #expect(exists("\(cluster.folder)/1/state/g/state"))
+        }
+    }
+
     @Test func `a group in memory goes on with a machine on disk`() async throws {
         try await TestCluster.with(nodes: 1) { cluster in
             var kraft = try await cluster.start(1)

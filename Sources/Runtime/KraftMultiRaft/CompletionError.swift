@@ -47,7 +47,7 @@ extension Completion.Refusal {
         case .staleRoute: "the route is not up to date; look the key up again"
         case .groupNotFound: "no such group on the node that was asked"
         case .groupStopped: "the group is stopped on this node"
-        case .malformed: "the state machine could not decode the command"
+        case .malformed: "the state machine could not decode the command, or refused it"
         case .nodeStopped: "the node has stopped serving"
         case .sessionExpired: "the session is unknown or has expired"
         case .sessionTaken: "a session with this id is open with another time to live"

@@ -109,7 +109,7 @@ final class MachineWorker: @unchecked Sendable {
             if isOnDisk, let error = box.diskFailure { throw error }
             return .success(value)
         } catch {
-            let failure = KraftError(.unavailable, "the state machine's disk has failed: \(error)")
+            let failure = KraftError(.unavailable, "the state machine has failed: \(error)")
             self.failure = failure
             whenFailed(self, failure)
             return .failure(failure)

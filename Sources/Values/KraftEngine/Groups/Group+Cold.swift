@@ -24,6 +24,7 @@ struct ColdState {
     var halt: Halt?
     var isHaltNameless = false
     var isStateAwaited = false
+    var isSnapshotUnreadable = false
     var offer: SnapshotOffer?
     var unusable: SnapshotName?
     var snapshot: SnapshotReference?
@@ -250,6 +251,23 @@ extension Group {
         set {
             guard newValue || hasCold else { return }
             cold.made().pointee.isStateAwaited = newValue
+        }
+    }
+    /// The newest snapshot can't be used, but the machine has the state, so another one must be taken.
+    var isSnapshotUnreadable: Bool {
+        @inline(__always)
+        get { cold.state?.pointee.isSnapshotUnreadable ?? false }
+        set {
+            guard newValue || hasCold else { return }
+            cold.made().pointee.isSnapshotUnreadable = newValue
+        }
+    }
+    /// Only for machines off the loop.
+    var worker: WorkerState {
+        get { cold.state?.pointee.worker ?? WorkerState() }
+        set {
+            guard newValue != WorkerState() || hasCold else { return }
+            cold.made().pointee.worker = newValue
         }
     }
     /// The newest snapshot that is durable here.

@@ -32,8 +32,6 @@ struct Group: ~Copyable {
     /// This replica may have lost something it acknowledged. It doesn't vote, acknowledge or lead
     /// until another replica takes its place.
     var isDamaged = false
-    /// The snapshot file can't be read, but the state is in memory, so a new one must be taken.
-    var isSnapshotUnreadable = false
     /// The group uses a log segment that should be freed. Take a snapshot soon, and keep no entries
     /// before it for other replicas.
     var isSnapshotWanted = false

@@ -15,6 +15,8 @@ extension Group {
         let applied = isWitness ? raft.commitIndex : appliedIndex
         let held = raft.snapshot.index
         guard applied > held else { return false }
+        // Until it has persisted, a restart gives it an empty folder, so it can't notice that the program has changed.
+        if machine == .onDisk, !isWitness, snapshot == nil { return true }
         return isSnapshotWanted || applied - held >= policy.entryLimit
             || bytesSinceCapture >= policy.sizeLimitBytes
             || bytesSinceCapture >= policy.sizeFloorBytes && hasOutgrownSnapshot

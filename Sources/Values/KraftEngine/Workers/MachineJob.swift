@@ -60,7 +60,7 @@ package final class DetachedWork: @unchecked Sendable {
 }
 
 /// What the engine knows of a group's worker.
-struct WorkerState {
+struct WorkerState: Equatable {
     /// The end of the work under way.
     var lastIndex = LogIndex.zero
     /// The machine may persist once this batch of the log is durable.
@@ -84,12 +84,6 @@ struct WorkerState {
 }
 
 extension Group {
-    /// Only for machines off the loop.
-    var worker: WorkerState {
-        get { cold.state?.pointee.worker ?? WorkerState() }
-        set { cold.made().pointee.worker = newValue }
-    }
-
     /// The last entry that the state reflects when the machine has done what it was given.
     var givenIndex: LogIndex {
         isApplying && machine != .onLoop ? worker.lastIndex : appliedIndex
