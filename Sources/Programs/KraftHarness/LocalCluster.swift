@@ -182,7 +182,8 @@ package final class LocalCluster: Sendable {
 
     /// The Redis port of one of these nodes by its place, or of the next one that is alive.
     package func redisPort(from place: Int, among ids: [Int]) -> UInt16? {
-        ids.indices.lazy.map { ids[(place + $0) % ids.count] }
+        // Not lazy: that would ask twice, and a node may die in between.
+        ids.indices.map { ids[(place + $0) % ids.count] }
             .compactMap { self.isAlive($0) ? try? self.port("redis", of: $0) : nil }.first
     }
 
