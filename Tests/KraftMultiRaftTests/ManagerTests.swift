@@ -24,7 +24,7 @@ struct ManagerTests {
         let long = String(repeating: "x", count: 129)
         #expect(message { $0.clusterID = long }.hasPrefix("clusterID:"))
         #expect(message { $0.listen = "nonsense" }.hasPrefix("listen:"))
-        #expect(message { $0.listen = "some.name:1" }.hasPrefix("listen:"))
+        #expect(message { $0.listen = "some.name:1" } == "fine")
         #expect(message { $0.advertise = "nonsense" }.hasPrefix("advertise:"))
         #expect(message { $0.peers[2] = "nonsense" }.hasPrefix("peers:"))
         #expect(message { $0.peers[2] = "h:1" }.hasPrefix("peers:"))

@@ -12,7 +12,8 @@ import Testing
     /// These work with a token for the prefix `in`.
     private static let limited: [AccessRole: [String]] = [
         .read: [
-            "GET /metrics", "GET /v1/health", "GET /v1/cluster/info", "GET /v1/cluster/members",
+            "GET /metrics", "GET /metrics/summary", "GET /v1/health", "GET /v1/cluster/info",
+            "GET /v1/cluster/members",
             "GET /v1/cluster/policy", "GET /v1/kv/in", "GET /v1/kv?prefix=in", "GET /v1/kv/a/b/c",
             "GET /v1/kv?start=ina&end=io", "GET /v1/kv/%69n", "GET /v1/queues", "GET /v1/queues/",
             "GET /collections", "PATCH /collections/out", "POST /collections/out/facet",
@@ -32,7 +33,8 @@ import Testing
             "GET /v1/kv?start=in",
             "GET /v1/kv?start=in&end=ioa", "GET /v1/kv?prefix=in00&encoding=base64",
             "GET /v1/cluster/sharding", "GET /v1/groups", "GET /v1/groups/none", "GET /v1/plans",
-            "GET /v1/plans/7", "GET /v1/cluster/migrations",
+            "GET /v1/plans/7", "GET /v1/cluster/migrations", "GET /v1/overview",
+            "GET /v1/overview/groups", "GET /v1/groups/none/explain", "GET /v1/cluster/explain",
         ] + services("out", .read),
         .write: [
             "PUT /v1/kv/out 1", "DELETE /v1/kv/out", "POST /v1/kv/out/append 1",

@@ -77,8 +77,11 @@ struct BackupManifestTests {
     @Test("nodes are named by their HTTP ports, or by URLs")
     func nodes() {
         #expect(NodeList(argument: "h:1,http://i:2/")?.urls == ["http://h:1", "http://i:2"])
-        #expect(NodeList(argument: "") == nil)
-        #expect(NodeList(argument: "h:1,") == nil)
+        // An empty variable counts as not set.
+        #expect(NodeList(argument: "")?.urls == [])
+        #expect(NodeList(argument: "h:1,")?.urls == ["http://h:1"])
+        #expect(NodeList(argument: "h:0") == nil)
+        #expect(NodeList(argument: "ftp://h:1") == nil)
     }
 
     @Test(

@@ -82,16 +82,6 @@ struct EndpointTests {
     }
 
     @Test(
-        "the contract's other paths are not implemented",
-        arguments: [
-            "GET /",
-            "GET /v1/groups/a/explain",
-        ])
-    func notImplemented(request: String) async {
-        #expect(await status(request) == 501)
-    }
-
-    @Test(
         "unknown paths are not found",
         arguments: [
             "GET /v1", "GET /v2/kv/a", "GET /favicon.ico", "GET /v1/cluster", "GET /v1/cluster/x",
