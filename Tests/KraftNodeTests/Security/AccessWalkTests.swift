@@ -89,6 +89,13 @@ import Testing
             }
             let table = node.server.dispatcher.table
             var unvisited = table.routes
+            // The vector service answers `/` in the server's place, and hands browsers the same page.
+            let roots = unvisited.filter { route in
+                route.method == "GET"
+                    && Array("/".utf8).withUnsafeBytes { route.pattern.matches($0) }
+            }
+            #expect(roots.count == 2)
+            unvisited.removeAll { $0 === roots.last }
             func visit(_ line: String) throws -> HTTPRoute {
                 let words = line.split(separator: " ")
                 let route = try table.route(String(words[0]), words[1].prefix { $0 != "?" })
