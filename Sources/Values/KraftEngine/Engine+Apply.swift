@@ -39,7 +39,7 @@ extension Engine {
             commit = min(commit, lastForWorker(slot, from: first))
         }
         guard first <= commit, let place = groups[slot].index.place(of: first) else { return nil }
-        var run = groups[slot].index.run(at: place)
+        let run = groups[slot].index.run(at: place)
         guard var payload = log.payload(at: run.position, count: Int(run.payloadCount)) else {
             requestEntries(slot, at: first)
             return nil
@@ -58,12 +58,8 @@ extension Engine {
         var advance: ApplyContext?
         var offset = EntryRun.size(payload, count: first - run.first)
         var index = first
-        while index < end {
-            if index > run.last {
-                guard let next = continuation(of: slot, at: index) else { break }
-                (run, payload) = next
-                offset = EntryRun.size(payload, count: index - run.first)
-            }
+        var runEnd = min(run.last.next, end)
+        while index < runEnd {
             let count = EntryRun.payloadCount(payload, at: offset)
             let start = offset + LogFormat.entryHeaderSize
             let bytes = UnsafeRawBufferPointer(rebasing: payload[start..<(start + count)])
@@ -82,6 +78,10 @@ extension Engine {
             }
             offset = start + count
             index = index.next
+            if index == runEnd, index < end, let (next, bytes) = continuation(of: slot, at: index) {
+                (payload, runEnd) = (bytes, min(next.last.next, end))
+                offset = EntryRun.size(bytes, count: index - next.first)
+            }
         }
         stampsApplied(slot, now: turnTime)
         let isCompared = mark == index.previous
@@ -134,6 +134,7 @@ extension Engine {
         applyScratch.append(.init(context: context, bytes: command))
     }
 
+    @inline(__always)
     private mutating func takeEntry(
         _ slot: Int, _ index: LogIndex, _ kind: EntryKind?, _ bytes: UnsafeRawBufferPointer,
         hasShape: Bool
