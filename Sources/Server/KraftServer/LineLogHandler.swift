@@ -6,6 +6,8 @@ import Logging
 /// Writes each log message as one line on standard error, whatever its texts contain.
 ///
 /// ```swift
+/// import Logging
+///
 /// var configuration = KraftConfiguration(node: 1, dataDirectory: "data", listen: "127.0.0.1:7001")
 /// configuration.logger = Logger(label: "shop") { LineLogHandler(label: $0, format: .json) }
 /// ```
