@@ -233,7 +233,8 @@ extension ProcessTests {
                     #expect(try await cluster.get("k\(number)", from: 2).text == "v")
                 }
                 let again = try await order("/v1/groups/kv-0/merge", merge, cluster, 2)
-                #expect(again.status == 409 && again.text.contains("moved already"))
+                #expect(
+                    again.status == 409 && again.text.contains("moved already"), "\(again.text)")
                 let unknown = try await order(
                     "/v1/groups/kv-0/merge", #"{"with":"nope"}"#, cluster, 2)
                 #expect(unknown.status == 404, "\(unknown.text)")

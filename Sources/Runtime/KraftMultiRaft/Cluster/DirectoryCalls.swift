@@ -58,14 +58,16 @@ struct DirectoryCalls {
     func give(
         _ part: KeyPart?, _ giver: GroupName, _ receiver: GroupName
     ) async throws(KraftError) -> ClusterPlan.Begun {
-        let known = try await read().table
-        // Somebody repeats a merge.
-        if known.group(giver) == nil, known.wasRemoved(giver),
-            await !cluster.exists(giver, deadline)
-        {
+        let table: DirectoryTable
+        do throws(KraftError) {
+            table = try await directory(listing: [giver, receiver]).table
+        } catch {
+            // Somebody repeats a merge.
+            guard error.code == .notFound, error.group == giver,
+                try await read().table.wasRemoved(giver)
+            else { throw error }
             throw KeyMove.ownsNone(giver)
         }
-        let table = try await directory(listing: [giver, receiver]).table
         guard let owned = table.group(giver)?.part, table.group(receiver)?.part != nil else {
             throw KraftError(
                 .conflict, "only groups of a keyspace give and take keys", group: giver)
