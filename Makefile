@@ -34,7 +34,7 @@ OPERATIONS ?= 100000
 SECONDS_OF_CHAOS ?= 900
 CHAOS_ARGS ?=
 UPGRADE_FROM ?= 2546421e
-TEST_SECONDS ?= 1200
+TEST_SECONDS ?= 1500
 BENCH_SECONDS ?= 300
 # The first build of the example takes minutes, because it has packages of its own.
 EXAMPLE_SECONDS ?= 1500

@@ -144,9 +144,11 @@ extension ProcessTests {
                 #expect(
                     try await call("member maintenance 2 on --wait --timeout 60000").status == 0)
                 #expect(try await call("status").output.contains(/alive, maintenance +0\s/))
-                #expect(
+                // Metrics come from the node's own copy of the table, which follows the directory.
+                try await waitFor("the metric of the maintenance") {
                     try await cluster.send(.get, "/metrics/summary", to: 1).text.contains(
-                        #"kraft_peer_maintenance{peer="2"} 1"#))
+                        #"kraft_peer_maintenance{peer="2"} 1"#)
+                }
                 #expect(try await call("member maintenance 2 off").status == 0)
                 #expect(
                     try await call("member drain 3 --wait --timeout 1m") == (0, "node 3 has left\n")

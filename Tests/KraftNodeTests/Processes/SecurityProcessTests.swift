@@ -133,16 +133,17 @@ extension ProcessTests {
                 ).status == 0
             }
             #expect(try await connects(as: files["node-2"]))
-            for name in [nil, other["node-2"], files["old"], files["client"]] {
-                #expect(try await !connects(as: name), "\(name ?? "none")")
-            }
-            #expect(try await !connects(as: files["node-2"], "-tls1_1 -cipher DEFAULT@SECLEVEL=0"))
-            for reason in [
-                "did not return a certificate", "local issuer", "has expired",
-                "isn't that of a node", "unsupported protocol",
+            for (name, version, reason) in [
+                (nil, "-tls1_2", "did not return a certificate"),
+                (other["node-2"], "-tls1_2", "local issuer"),
+                (files["old"], "-tls1_2", "has expired"),
+                (files["client"], "-tls1_2", "isn't that of a node"),
+                (files["node-2"], "-tls1_1 -cipher DEFAULT@SECLEVEL=0", "unsupported protocol"),
             ] {
+                // The log takes five reasons in ten seconds, and the nodes' own start may have used one.
                 try await waitFor("a log line with '\(reason)'") {
-                    try cluster.process(1).errors.contains(reason)
+                    #expect(try await !connects(as: name, version), "\(reason)")
+                    return try cluster.process(1).errors.contains(reason)
                 }
             }
         }
