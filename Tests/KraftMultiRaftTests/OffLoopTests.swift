@@ -41,6 +41,9 @@ struct OffLoopTests {
                 try await slow.read(.total, .local, timeout: .milliseconds(50))
             }
             #expect(late?.message.contains("waited too long") == true)
+            let digest = Task { try await kraft.digest(of: "slow") }
+            digest.cancel()
+            await #expect(throws: KraftError.self) { try await digest.value }
             SlowAccounts.isOpen.set()
             #expect(try await blocked == 7)
             #expect(try await seen == 7)

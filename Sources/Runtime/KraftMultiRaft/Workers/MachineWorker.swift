@@ -158,12 +158,22 @@ final class Later<Value: Sendable>: @unchecked Sendable {
         return result
     }
 
-    func value() async throws(KraftError) -> Value {
-        if done.wait(timeout: .now()) == .timedOut {
-            await withUnsafeContinuation { continuation in
-                done.notify(queue: .global()) { continuation.resume() }
+    private var isDone: Bool { done.wait(timeout: .now()) == .success }
+
+    /// The time is long, because the worker may have to read a whole state.
+    func value(within time: Duration = .seconds(600)) async throws(KraftError) -> Value {
+        if !isDone {
+            // Cancelling the task ends the stream too.
+            let (stream, waiting) = AsyncStream.makeStream(of: Void.self)
+            done.notify(queue: .global()) { waiting.finish() }
+            let timer = Task {
+                try await Task.sleep(for: time)
+                waiting.finish()
             }
+            for await _ in stream {}
+            timer.cancel()
         }
+        guard isDone else { throw .lateQuery(nil) }
         return try wait().get()
     }
 }
