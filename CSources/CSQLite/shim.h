@@ -1,4 +1,5 @@
 #include <sqlite3.h>
+#include <string.h>
 
 #if SQLITE_VERSION_NUMBER < 3037000
 #error "KraftSQLite needs SQLite 3.37 or later"

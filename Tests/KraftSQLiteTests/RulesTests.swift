@@ -52,6 +52,12 @@ struct RulesTests {
         #expect(machine.failure == nil && machine.stateSize?.keyCount == 0)
     }
 
+    @Test func `statements that differ only in how a letter is composed are kept apart`() throws {
+        let machine = SQLiteMachine(Console())
+        #expect(try machine.execute(["SELECT hex('\u{e9}')"]) == #"text("C3A9")"#)
+        #expect(try machine.execute(["SELECT hex('e\u{301}')"]) == #"text("65CC81")"#)
+    }
+
     @Test("Rows have types, and a statement may run inside itself")
     func typedRows() throws {
         enum Color: String, DatabaseValueConvertible { case red }

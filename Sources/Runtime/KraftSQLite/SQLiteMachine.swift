@@ -28,7 +28,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
 
     /// - `cacheSizeBytes`: the memory for pages of this group's database, at least 64 KiB. The operating system caches
     ///   the file too.
-    public init(_ model: Model, cacheSizeBytes: Int = 2 << 20) {
+    public init(_ model: Model, cacheSizeBytes: Int = 4 << 20) {
         (self.model, self.cacheSizeBytes) = (model, max(cacheSizeBytes, 64 << 10))
     }
 

@@ -2,16 +2,17 @@ import CSQLite
 
 /// One connection to SQLite, used by one thread at a time. Dropping it rolls its transaction back.
 final class Connection {
-    /// At the limit, a cache is emptied.
+    /// At the limit, the statement that was used least recently is dropped.
     private static let cachedStatementLimit = 256
 
     let handle: OpaquePointer
     let restrictions = Restrictions()
     /// The first error of the disk or of memory. No statement runs after it.
-    private(set) var failure: DatabaseError?
-    /// Statements that aren't in use. They are kept apart because `restrictions` apply when one is prepared.
-    private var ownStatements: [String: Statement] = [:]
-    private var modelStatements: [String: Statement] = [:]
+    @exclusivity(unchecked) private(set) var failure: DatabaseError?
+    /// Statements that aren't in use, the latest at the end. A search is quicker than a hash of the text.
+    ///
+    /// Unchecked, like `failure`: no access calls out, and each command makes many.
+    @exclusivity(unchecked) private var statements: [Statement] = []
 
     /// An empty path is a temporary database, which goes to a file only when it outgrows its cache.
     init(path: String, isReadOnly: Bool = false) throws {
@@ -28,7 +29,7 @@ final class Connection {
     }
 
     deinit {
-        (ownStatements, modelStatements) = ([:], [:])
+        statements = []
         sqlite3_close_v2(handle)
     }
 
@@ -64,7 +65,10 @@ final class Connection {
             try check(sqlite3_prepare_v2(handle, text, -1, &prepared, &rest))
             return rest.map { SQLTokens.of(String(cString: $0)).contains { $0 != ";" } } ?? false
         }
-        guard let statement = prepared.map(Statement.init), !hasMore else {
+        let statement = prepared.map {
+            Statement($0, of: sql, isOwn: restrictions.caller == .kraft)
+        }
+        guard let statement, !hasMore else {
             throw DatabaseError("a call takes exactly one statement: \(sql)")
         }
         return statement
@@ -76,24 +80,27 @@ final class Connection {
         _ body: (Statement) throws -> Result
     ) throws -> Result {
         if let failure { throw failure }
-        let isOwn = restrictions.caller == .kraft
-        let cached =
-            isOwn
-            ? ownStatements.removeValue(forKey: sql) : modelStatements.removeValue(forKey: sql)
-        let statement = try cached ?? prepare(sql)
+        let statement = try takeCached(sql) ?? prepare(sql)
         defer {
             statement.reset()
-            func keep(in cache: inout [String: Statement]) {
-                if cache.count >= Connection.cachedStatementLimit { cache.removeAll() }
-                cache[sql] = statement
-            }
-            if isOwn { keep(in: &ownStatements) } else { keep(in: &modelStatements) }
+            if statements.count >= Connection.cachedStatementLimit { statements.removeFirst() }
+            statements.append(statement)
         }
         if restrictions.caller == .query, !statement.isReadOnly {
             throw DatabaseError("a query can't write: \(sql)")
         }
         if let arguments { try bind(arguments, to: statement, sql) }
         return try body(statement)
+    }
+
+    /// Compares bytes, because texts that Swift calls equal may mean different rows to SQLite.
+    private func takeCached(_ sql: String) -> Statement? {
+        var sql = sql
+        let isOwn = restrictions.caller == .kraft
+        let place = sql.withUTF8 { text in
+            statements.lastIndex { $0.isOwn == isOwn && $0.has(text) }
+        }
+        return place.map { statements.remove(at: $0) }
     }
 
     private func bind(

@@ -19,8 +19,8 @@ final class Restrictions {
     ]
     private static let hiddenPrefixes = ["kraft_", "sqlite_", "pragma_", "dbstat"]
 
-    /// Whose statement is running.
-    var caller = Caller.kraft
+    /// Whose statement is running. Unchecked: it is only read and set, many times for each command.
+    @exclusivity(unchecked) var caller = Caller.kraft
     /// The keys for which the SQL function `kraft_is_in_part` is true.
     var part = KeyPart(noneOf: .key)
     private var denial: String?

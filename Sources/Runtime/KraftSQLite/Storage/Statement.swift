@@ -8,9 +8,20 @@ final class Statement {
     }
 
     let handle: OpaquePointer
+    /// Kraft's statements aren't lent to a model, because `Restrictions` apply when one is prepared.
+    let isOwn: Bool
+    private let text: [UInt8]
 
-    init(_ handle: OpaquePointer) { self.handle = handle }
+    init(_ handle: OpaquePointer, of sql: String, isOwn: Bool) {
+        (self.handle, text, self.isOwn) = (handle, Array(sql.utf8), isOwn)
+    }
+
     deinit { sqlite3_finalize(handle) }
+
+    func has(_ other: UnsafeBufferPointer<UInt8>) -> Bool {
+        guard other.count == text.count, let start = other.baseAddress else { return false }
+        return memcmp(start, text, other.count) == 0
+    }
 
     var isReadOnly: Bool { sqlite3_stmt_readonly(handle) != 0 }
     var columnCount: Int32 { sqlite3_column_count(handle) }

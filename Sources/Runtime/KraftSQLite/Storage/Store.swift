@@ -22,6 +22,9 @@ final class Store {
     /// What the file held when it was opened.
     let checkpoint: DiskCheckpoint?
     private let schema: Schema
+    /// Even an empty database has a page for the schema, and one for each table and index.
+    private let fixedPages: Int
+    private let pageSizeBytes: Int
     private var changesAtCommit: Int64?
     private var areEntriesSynced = false
 
@@ -50,6 +53,12 @@ final class Store {
                 """)
         checkpoint = try Store.readOrCreate(schema, in: connection, path: path)
         tables = try Layout(db: connection.database, keyColumns: schema.keyColumns).tables()
+        (fixedPages, pageSizeBytes) =
+            try connection.database.row(
+                """
+                SELECT 1 + count(*), (SELECT page_size FROM pragma_page_size)
+                FROM sqlite_schema WHERE rootpage > 0
+                """, as: (Int, Int).self) ?? (0, 0)
         // The first use of these declares a table, which a model isn't allowed to do. Some builds lack them.
         _ = try? connection.prepare("SELECT 1 FROM json_each('1'), json_tree('1')")
         if checkpoint != nil { changesAtCommit = sqlite3_total_changes64(connection.handle) }
@@ -222,10 +231,8 @@ final class Store {
         func number(_ sql: String) throws -> Int { try db.row(sql, as: Int.self) ?? 0 }
         guard try tables.contains(where: { try number("SELECT 1 FROM \($0.name) LIMIT 1") == 1 })
         else { return StateSize(keyCount: 0, byteCount: 0) }
-        // Even an empty database has a page for the schema, and one for each table and index.
-        let fixed = try 1 + number("SELECT count(*) FROM sqlite_schema WHERE rootpage > 0")
-        let pages = try number("PRAGMA page_count") - number("PRAGMA freelist_count") - fixed
-        let byteCount = try max(pages * number("PRAGMA page_size"), Store.assumedRowSizeBytes)
+        let pages = try number("PRAGMA page_count") - number("PRAGMA freelist_count") - fixedPages
+        let byteCount = max(pages * pageSizeBytes, Store.assumedRowSizeBytes)
         return StateSize(keyCount: byteCount / Store.assumedRowSizeBytes, byteCount: byteCount)
     }
 }
