@@ -49,6 +49,26 @@ struct WorkerScenarios {
         stage.curtain()
     }
 
+    @Test("What checkpoints cover leaves the log before its budget", arguments: [false, true])
+    func shortLog(isOnDisk: Bool) {
+        let stage = Stage(seed: 1) { options in
+            options.machines.place = isOnDisk ? .onDisk : .offLoop
+            (options.snapshots.entryLimit, options.snapshots.tailEntries) = (10, 2)
+            (options.log.segmentSizeBytes, options.log.budgetSizeBytes) = (64 << 10, 64 << 20)
+        }
+        let leader = stage.elect()
+        for _ in 0..<400 { stage.write(on: leader) }
+        stage.expectSoon(stage.simulation.isInStep("g"))
+        let segments = stage.simulation.logStatus(on: leader)?.segmentCount ?? 0
+        #expect(isOnDisk ? (1...4).contains(segments) : segments > 4, "\(segments)")
+        let node = stage.others(than: leader)[0]
+        stage.simulation.crash(node)
+        stage.simulation.restart(node)
+        stage.expectSoon(stage.count(on: node) == 400)
+        #expect(stage.simulation.workerCounts.copies == 0)
+        stage.curtain()
+    }
+
     @Test("A copy is made when a follower needs one", arguments: 1...4)
     func copy(seed: UInt64) {
         let stage = onDisk(seed: seed)

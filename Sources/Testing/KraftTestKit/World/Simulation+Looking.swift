@@ -41,6 +41,10 @@ extension Simulation {
         nodes[position(of: node)].box?.engine.nodeMetrics
     }
 
+    package func logStatus(on node: NodeID) -> LogStatus? {
+        nodes[position(of: node)].box?.engine.logStatus
+    }
+
     /// A group's current state machine on a running node.
     public func machine(of group: String, on node: NodeID) -> Machine? {
         nodes[position(of: node)].replica(of: position(of: group))?.machine

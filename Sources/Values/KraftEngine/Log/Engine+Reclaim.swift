@@ -1,6 +1,6 @@
 import RaftCore
 
-/// Frees the shared log's oldest segment when the log exceeds its budget.
+/// Frees the shared log's oldest segment when the log exceeds its budget, or when machines on disk no longer need it.
 ///
 /// First, everything that is still needed from the segment is written again: a checkpoint of each
 /// group, its entries if there are few (`rewritten`), and what the log says about the node. A group
@@ -38,7 +38,8 @@ extension Engine {
     private mutating func reclaimStep(_ bytesLeft: inout Int) -> Bool {
         switch reclaim.stage {
         case .idle:
-            guard log.usedSegments > reclaimBudget, log.isAtRest(log.firstSegment)
+            guard log.usedSegments > reclaimBudget || log.usedSegments > 2 && isOldestSpent(),
+                log.isAtRest(log.firstSegment)
             else { return false }
             reclaim.begin(log.firstSegment, logLoad)
             return true
@@ -60,6 +61,24 @@ extension Engine {
             reclaim.released()
             return true
         }
+    }
+
+    /// Whether the oldest segment is freed before the budget is reached. A restart reads the whole log, and that is
+    /// most of what it takes with machines on disk. No group must lose its tail or take a snapshot for this.
+    @inline(never)
+    private mutating func isOldestSpent() -> Bool {
+        let victim = log.firstSegment
+        guard log.isAtRest(victim), reclaim.isNews(first: victim, count: log.usedSegments), hasStubs
+        else { return false }
+        var bytesLeft = configuration.log.segmentSizeBytes / 32
+        for slot in groups.indices where groups.isLive(slot) && groups[slot].oldestSegment <= victim
+        {
+            groups[slot].index.drop(upTo: groups[slot].raft.log.base.index)
+            let held = groups[slot].index.byteCount(in: victim)
+            bytesLeft -= held + Reclaim.checkpointBytes
+            guard held <= reclaim.groupLimit, bytesLeft >= 0 else { return false }
+        }
+        return true
     }
 
     // MARK: Looking

@@ -39,6 +39,8 @@ struct Reclaim {
 
     /// How many groups are checked per turn.
     static let looksPerTurn = 4_096
+    /// About what the records of a group without entries take.
+    static let checkpointBytes = 256
     private static let bytesPerTurn = 256 << 10
     private static let runLimit = 4_096
 
@@ -46,7 +48,7 @@ struct Reclaim {
     /// With more segments than this, everything is rewritten at any cost.
     private let urgentSegments: Int
     /// The most that is rewritten for one group and segment. A group with more takes a snapshot.
-    private let groupLimit: Int
+    let groupLimit: Int
     /// How much of one segment may be rewritten, for all groups together.
     private let segmentLimit: Int
     /// How much may be rewritten before rewrites are capped: see `isUrgent(in:)`.
@@ -70,6 +72,8 @@ struct Reclaim {
     private var isLookWorthwhile = false
     /// All records about the node itself are in this segment or later ones.
     private var listsSegment: UInt64
+    /// The segments that the log had when `isNews` was last asked.
+    private var seen: (first: UInt64, count: Int) = (0, 0)
     /// Another turn is needed, and nothing else will trigger it.
     private(set) var wantsTurn = false
 
@@ -95,6 +99,12 @@ struct Reclaim {
 
     /// A group needs less of the log than before.
     mutating func groupReleased() { isLookWorthwhile = true }
+
+    /// True once for each set of segments.
+    mutating func isNews(first: UInt64, count: Int) -> Bool {
+        defer { seen = (first, count) }
+        return seen != (first, count)
+    }
 
     // MARK: Looking
 
