@@ -50,6 +50,10 @@ uv_tcp_t *kraft_uv_tcp_new(uv_loop_t *loop, void *context, int *status) {
     KRAFT_NEW_HANDLE(uv_tcp_t, uv_tcp_init(loop, handle))
 }
 
+uv_poll_t *kraft_uv_poll_new(uv_loop_t *loop, int file, void *context, int *status) {
+    KRAFT_NEW_HANDLE(uv_poll_t, uv_poll_init(loop, handle, file))
+}
+
 void kraft_uv_handle_free(uv_handle_t *handle) { free(handle); }
 
 void kraft_uv_stop_listening(uv_tcp_t *tcp) {

@@ -8,13 +8,16 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/aio_abi.h>
 #include <pthread.h>
 #include <stdarg.h>
 #include <stdatomic.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/types.h>
 #include <sys/uio.h>
@@ -56,6 +59,7 @@ static ssize_t (*real_pwrite)(int, const void *, size_t, off_t);
 static ssize_t (*real_writev)(int, const struct iovec *, int);
 static ssize_t (*real_pwritev)(int, const struct iovec *, int, off_t);
 static int (*real_clock_gettime)(clockid_t, struct timespec *);
+static long (*real_syscall)(long, ...);
 
 #define FIND(name) (*(void **)&real_##name = dlsym(RTLD_NEXT, #name))
 
@@ -166,8 +170,8 @@ static void note(int file, const char *path, int flags) {
     atomic_store(&kinds[file], is_ours ? (is_synced ? 2 : 1) : 0);
 }
 
-// Whether a write may go on: 0, or the error that it ends with.
-static int write_error(int kind) {
+// Whether a write may go on: 0, or the error that it ends with. It must wait for `*delay_ms` first.
+static int judge_write(int kind, long *delay_ms) {
     pthread_mutex_lock(&lock);
     read_orders();
     int error = 0;
@@ -190,6 +194,13 @@ static int write_error(int kind) {
     }
     pthread_mutex_unlock(&lock);
     if (what) tell(what);
+    *delay_ms = delay;
+    return error;
+}
+
+static int write_error(int kind) {
+    long delay;
+    int error = judge_write(kind, &delay);
     if (delay > 0) usleep((useconds_t)delay * 1000);
     return error;
 }
@@ -384,4 +395,87 @@ ssize_t pwritev(int file, const struct iovec *pieces, int count, off_t offset) {
 
 ssize_t pwritev64(int file, const struct iovec *pieces, int count, off_t offset) {
     return pwritev(file, pieces, count, offset);
+}
+
+// MARK: Writes that the kernel carries out
+
+// A copy of a request, which outlives its caller's.
+struct submission {
+    aio_context_t context;
+    long delay_ms;
+    struct iocb request;
+    struct iovec pieces[];
+};
+
+// A request that is to fail writes nothing, and has its error in `aio_data`.
+static long submit(struct submission *copy) {
+    struct iocb *request = &copy->request;
+    if (request->aio_data) {
+        request->aio_nbytes = 0;
+        request->aio_rw_flags = 0;
+    }
+    return real_syscall(SYS_io_submit, copy->context, 1L, &request);
+}
+
+static void *submit_late(void *argument) {
+    struct submission *copy = argument;
+    usleep((useconds_t)copy->delay_ms * 1000);
+    // Otherwise the process would write again, and be delayed twice.
+    copy->request.aio_rw_flags = 0;
+    if (submit(copy) != 1) {
+        copy->request.aio_data = EAGAIN;
+        submit(copy);
+    }
+    free(copy);
+    return NULL;
+}
+
+static long submit_spoilt(aio_context_t context, const struct iocb *request) {
+    static atomic_flag is_told = ATOMIC_FLAG_INIT;
+    if (!atomic_flag_test_and_set(&is_told)) tell("kernel-write");
+    const struct iovec *pieces = (const struct iovec *)(uintptr_t)request->aio_buf;
+    size_t size = request->aio_nbytes * sizeof *pieces;
+    struct submission *copy = malloc(sizeof *copy + size);
+    if (!copy) abort();
+    copy->context = context;
+    copy->request = *request;
+    copy->request.aio_buf = (uintptr_t)memcpy(copy->pieces, pieces, size);
+    int error = judge_write(kind_of((int)request->aio_fildes), &copy->delay_ms);
+    copy->request.aio_data = (unsigned)error;
+    if (!error && cut_pieces(pieces, (int)request->aio_nbytes, copy->pieces))
+        copy->request.aio_nbytes = 1;
+    if (copy->delay_ms > 0) {
+        pthread_t thread;
+        if (pthread_create(&thread, NULL, submit_late, copy) != 0) abort();
+        pthread_detach(thread);
+        return 1;
+    }
+    long taken = submit(copy);
+    free(copy);
+    return taken;
+}
+
+long syscall(long number, ...) {
+    if (!real_syscall) FIND(syscall);
+    long words[6];
+    va_list arguments;
+    va_start(arguments, number);
+    for (int place = 0; place < 6; place++) words[place] = va_arg(arguments, long);
+    va_end(arguments);
+    if (number == SYS_io_setup && getenv("FAULT_NO_AIO")) {
+        tell("no-aio");
+        errno = EPERM;
+        return -1;
+    }
+    if (number == SYS_io_submit) {
+        const struct iocb *request = *(struct iocb **)words[2];
+        if (kind_of((int)request->aio_fildes)) return submit_spoilt((aio_context_t)words[0], request);
+    }
+    long result = real_syscall(number, words[0], words[1], words[2], words[3], words[4], words[5]);
+    if (number == SYS_io_setup && result != 0) tell("no-aio");
+    if (number == SYS_io_getevents && result == 1) {
+        struct io_event *event = (struct io_event *)words[3];
+        if (event->data) event->res = -(long)event->data;
+    }
+    return result;
 }

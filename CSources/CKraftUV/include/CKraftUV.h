@@ -4,6 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/socket.h>
+#include <sys/uio.h>
 #include <uv.h>
 
 // A thread's id is a number on Linux and a pointer on macOS. In a struct, Swift can start with zero
@@ -33,6 +34,7 @@ uv_timer_t *_Nullable kraft_uv_timer_new(uv_loop_t *loop, void *context, int *st
 uv_prepare_t *_Nullable kraft_uv_prepare_new(uv_loop_t *loop, void *context, int *status);
 uv_check_t *_Nullable kraft_uv_check_new(uv_loop_t *loop, void *context, int *status);
 uv_tcp_t *_Nullable kraft_uv_tcp_new(uv_loop_t *loop, void *context, int *status);
+uv_poll_t *_Nullable kraft_uv_poll_new(uv_loop_t *loop, int file, void *context, int *status);
 void kraft_uv_handle_free(uv_handle_t *handle);
 // Frees a listener's port. Closing the handle isn't enough: a process that is being started has a
 // copy of the socket until it runs its own program.
@@ -94,6 +96,25 @@ int kraft_lock(int file);
 // Ends the lock. Closing the file isn't enough: a process that is being started has a copy of it
 // until it runs its own program.
 void kraft_unlock(int file);
+
+// Writes that the kernel carries out by itself, one at a time.
+
+struct kraft_aio {
+    unsigned long context;
+    // Readable when a write has ended.
+    int events;
+};
+
+// Returns 0 or a negative errno.
+int kraft_aio_open(struct kraft_aio *aio);
+void kraft_aio_close(struct kraft_aio aio);
+// Returns 0, or a negative errno if the write hasn't begun.
+int kraft_aio_write(
+    struct kraft_aio aio, int file, const struct iovec *_Nullable pieces, int count,
+    int64_t offset);
+// Returns 1 if a write has ended, with the number of bytes or a negative errno. That is -EAGAIN if
+// the kernel would have had to make the caller wait.
+int kraft_aio_take(struct kraft_aio aio, int64_t *result);
 
 // Traps: an invalid instruction, a bad address, a failed assertion.
 

@@ -29,6 +29,9 @@ package final class DurableFile: Sendable {
 
     deinit { if direct >= 0 { OpenFiles.close(direct) } }
 
+    /// Each write to it is durable by itself. Nil if the file system doesn't support that.
+    var directDescriptor: Int32? { isDirect.load(ordering: .relaxed) ? direct : nil }
+
     /// Writes all pieces one after the other. After an error the content of that part of the file
     /// is unknown: don't write there again.
     package func write(_ pieces: [UnsafeRawBufferPointer], at offset: Int) throws(LoopError) {

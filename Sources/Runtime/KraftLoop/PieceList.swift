@@ -1,3 +1,5 @@
+import CKraftUV
+
 #if canImport(Glibc)
     import Glibc
 #elseif canImport(Musl)
@@ -36,6 +38,15 @@ struct PieceList {
             }
             if count >= 0 { return count }
             if errno != EINTR { return -Int(errno) }
+        }
+    }
+
+    /// Like `write`, but only begins. Returns 0 or a negative errno.
+    func submit(to aio: kraft_aio, _ descriptor: Int32, at offset: Int) -> Int32 {
+        rest.withUnsafeBufferPointer { pieces in
+            kraft_aio_write(
+                aio, descriptor, pieces.baseAddress,
+                Int32(min(pieces.count, PieceList.pieceLimit)), Int64(offset))
         }
     }
 

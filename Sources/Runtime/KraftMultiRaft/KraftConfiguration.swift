@@ -68,6 +68,8 @@ public struct KraftConfiguration: Sendable {
     public var logger = Logger(label: "kraft")
     public var timing = EngineConfiguration.Timing()
     public var log = EngineConfiguration.LogLimits()
+    /// Who writes the log.
+    public var diskIO: DiskIO = .automatic
     public var limits = EngineConfiguration.Limits()
     /// When groups replace their logs with snapshots, and how snapshots move between nodes.
     public var snapshots = EngineConfiguration.Snapshots()
@@ -113,6 +115,16 @@ public struct KraftConfiguration: Sendable {
     ) {
         self.init(node: node, dataDirectory: dataDirectory, listen: listen, peers: peers)
         (self.join, self.placement) = (join, placement)
+    }
+
+    /// A way to the disk. All are equally durable.
+    public struct DiskIO: Hashable, Sendable {
+        private let name: String
+
+        /// The loop hands writes to the kernel, where the system allows that. Otherwise like `threads`.
+        public static let automatic = DiskIO(name: "automatic")
+        /// The thread pool. That costs more CPU, but the loop goes on even while the file system is frozen.
+        public static let threads = DiskIO(name: "threads")
     }
 
     /// Who decides which nodes hold and lead groups.

@@ -1,6 +1,7 @@
 import KraftLoop
 
-/// Carries out the engine's log effects on the loop's thread pool. Loop-confined.
+/// Carries out the engine's log effects: writes through the kernel if it can, the rest on the loop's thread pool.
+/// Loop-confined.
 ///
 /// An operation that finds no file descriptor waits for one, and doesn't fail. To the engine the disk
 /// then hangs, so other nodes lead meanwhile.
@@ -12,6 +13,9 @@ final class LogFiles {
 
     private let loop: EventLoop
     private let directory: FileLogDirectory
+    private let io: KraftConfiguration.DiskIO
+    /// Made at the first write, because a loop that never starts can't close it.
+    private lazy var kernel: KernelWriter? = io == .automatic ? KernelWriter(loop) : nil
     /// The most recently used segments, the latest at the end.
     private var open: [(number: UInt64, file: DurableFile)] = []
     /// The number of operations in flight.
@@ -34,8 +38,10 @@ final class LogFiles {
         var isResting = false
     }
 
-    init(_ loop: EventLoop, _ directory: FileLogDirectory) {
-        (self.loop, self.directory) = (loop, directory)
+    init(
+        _ loop: EventLoop, _ directory: FileLogDirectory, io: KraftConfiguration.DiskIO = .automatic
+    ) {
+        (self.loop, self.directory, self.io) = (loop, directory, io)
     }
 
     /// Writes the pieces and syncs them.
@@ -45,6 +51,23 @@ final class LogFiles {
             pieces: write.pieces.map { $0.block.bytes($0.range) },
             owners: write.pieces.map(\.block))
         loggedBytes += write.byteCount
+        guard let file = open.last(where: { $0.number == write.segment })?.file, let kernel else {
+            return writeOnPool(memory, write, then: then)
+        }
+        let hasBegun = kernel.write(memory.pieces, to: file, at: write.offset) { [self] outcome in
+            pendingCount -= 1
+            switch outcome {
+            case .durable: then(nil)
+            case .failed(let error): then(error)
+            case .unfinished: writeOnPool(memory, write, then: then)
+            }
+        }
+        if hasBegun { pendingCount += 1 } else { writeOnPool(memory, write, then: then) }
+    }
+
+    private func writeOnPool(
+        _ memory: SharedMemory, _ write: LogWrite, then: @escaping (LoopError?) -> Void
+    ) {
         run(on: write.segment) { (file) throws(LoopError) in
             try file.write(memory.pieces, at: write.offset)
         } then: { result in

@@ -105,7 +105,8 @@ final class NodeRuntime: Sendable {
             sizeLimitBytes: configuration.submissionSizeLimitBytes)
         let states = try StateFolders(dataFolder: folder, for: engine)
         let driver = NodeDriver(
-            engine: engine, loop: loop, transport: transport, files: LogFiles(loop, directory),
+            engine: engine, loop: loop, transport: transport,
+            files: LogFiles(loop, directory, io: configuration.diskIO),
             snapshots: FileSnapshots(
                 loop, directory.snapshots,
                 bytesPerSecond: configuration.snapshotWriteBytesPerSecond),

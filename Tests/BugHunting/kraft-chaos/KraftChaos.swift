@@ -24,6 +24,8 @@ struct KraftChaos: AsyncParsableCommand {
         name: .customLong("nodes"),
         help: "Nodes, 3 to 7; with --placement, 4 or 5. (default: 3; with --placement 5)")
     var nodeCount: Int?
+    @Option(name: .customLong("disk-io"), help: "The nodes' way to the disk: auto or threads.")
+    var diskIO: String?
     @Option(help: "Groups.") var groups = 4
     @Option(help: "Clients. Each sends one request at a time.") var clients = 16
     @Option(help: "Keys.") var keys = 48
@@ -96,7 +98,7 @@ struct KraftChaos: AsyncParsableCommand {
                 + (upgradeFrom.map { "beginning with \($0)" } ?? load))
         let cluster = try ChaosCluster(
             nodes: nodes, founders: placement ? KraftChaos.placementFounders : nil, groups: groups,
-            leaseMilliseconds: leaseMs, flags: flags)
+            leaseMilliseconds: leaseMs, flags: flags + (diskIO.map { ["--disk-io", $0] } ?? []))
         defer { cluster.destroy() }
         if let upgradeFrom {
             return try await UpgradeRun(

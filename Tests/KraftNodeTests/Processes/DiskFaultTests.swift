@@ -7,9 +7,13 @@ import Testing
 extension ProcessTests {
     @Suite("Real nodes on disks that fail")
     struct DiskFaultTests {
-        @Test("the first sync that fails ends the node with 74; others lead on, nothing is lost")
-        func failedSync() async throws {
-            try await TestCluster.withFaultyDisks { cluster, disk in
+        private static let paths = ["auto", "threads"]
+
+        @Test(
+            "the first sync that fails ends the node with 74; others lead on, nothing is lost",
+            arguments: paths)
+        func failedSync(io: String) async throws {
+            try await TestCluster.withFaultyDisks(flags: ["--disk-io", io]) { cluster, disk in
                 let victim = try await cluster.busiest()
                 let load = try await Load.with(cluster, writers: 6) { _ in
                     try await Task.sleep(for: .milliseconds(700))
@@ -20,6 +24,9 @@ extension ProcessTests {
                     #expect(disk.count("fail-sync", on: victim) == 1)
                     #expect(process.errors.contains("node fenced"), "\(process.errors.suffix(500))")
                     #expect(process.errors.contains("i/o error"))
+                    let tries =
+                        disk.count("kernel-write", on: victim) + disk.count("no-aio", on: victim)
+                    #expect(tries == (io == "auto" ? 1 : 0))
                     try cluster.kill9(victim)
                     for group in 0..<cluster.groups {
                         let other = victim % 3 + 1
@@ -63,6 +70,17 @@ extension ProcessTests {
                     #expect(status == 74, "sync \(sync): \(process.errors.suffix(500))")
                 }
                 #expect(fences > 0)
+            }
+        }
+
+        @Test func `a node that may not hand writes to the kernel uses threads`() async throws {
+            try await TestCluster.with(nodes: 1, groups: 1, started: []) { cluster in
+                let disk = try FaultyDisk(for: cluster)
+                let environment = disk.environment(1).merging(["FAULT_NO_AIO": "1"]) { $1 }
+                try await cluster.start(1, environment: environment)
+                try await cluster.waitUntilReady()
+                #expect(try await cluster.put("k", "v", to: 1).status == 200)
+                #expect(disk.count("no-aio", on: 1) == 1 && disk.count("kernel-write", on: 1) == 0)
             }
         }
 
@@ -126,9 +144,11 @@ extension ProcessTests {
             }
         }
 
-        @Test("writes that are cut short by the system are finished, and nobody notices")
-        func shortWrites() async throws {
-            try await TestCluster.withFaultyDisks { cluster, disk in
+        @Test(
+            "writes that are cut short by the system are finished, and nobody notices",
+            arguments: paths)
+        func shortWrites(io: String) async throws {
+            try await TestCluster.withFaultyDisks(flags: ["--disk-io", io]) { cluster, disk in
                 for id in 1...3 { try disk.order(id, "short-write 2") }
                 let load = try await Load.with(cluster, writers: 6) { load in
                     try await Task.sleep(for: .seconds(2))
@@ -182,9 +202,11 @@ extension ProcessTests {
             }
         }
 
-        @Test("a node whose disk is full lets others lead, and comes back by itself")
-        func oneFullDisk() async throws {
-            try await TestCluster.withFaultyDisks { cluster, disk in
+        @Test(
+            "a node whose disk is full lets others lead, and comes back by itself", arguments: paths
+        )
+        func oneFullDisk(io: String) async throws {
+            try await TestCluster.withFaultyDisks(flags: ["--disk-io", io]) { cluster, disk in
                 let victim = try await cluster.busiest()
                 let load = try await Load.with(cluster, writers: 4) { _ in
                     try disk.order(victim, "no-space")

@@ -51,13 +51,14 @@ struct SettingsTests {
         let told = try settings(
             minimum + [
                 (.snapshotEntries, "7"), (.logSegmentBytes, "8388608"),
-                (.logBudgetBytes, "99999999"),
+                (.logBudgetBytes, "99999999"), (.diskIO, "threads"),
             ],
             environment: ["KRAFT_SNAPSHOT_BYTES": "1024", "KRAFT_SNAPSHOT_RATE_BYTES": "100000"],
             yaml: "snapshot-interval-ms: 60000\n"
         ).storage
         var configuration = KraftConfiguration(node: 1, dataDirectory: "d", listen: "127.0.0.1:0")
         told.apply(to: &configuration)
+        #expect(plain.diskIO == .automatic && configuration.diskIO == .threads)
         #expect(configuration.snapshots.entryLimit == 7)
         #expect(configuration.snapshots.tailEntries == 0)
         #expect(configuration.snapshots.sizeLimitBytes == 1_024)

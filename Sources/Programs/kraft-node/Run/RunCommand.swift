@@ -53,6 +53,7 @@ struct RunCommand: AsyncParsableCommand {
     @Option(help: SettingsField.snapshotRate.help) var snapshotRateBytes: String?
     @Option(help: SettingsField.logSegmentBytes.help) var logSegmentBytes: String?
     @Option(help: SettingsField.logBudgetBytes.help) var logBudgetBytes: String?
+    @Option(name: .customLong("disk-io"), help: SettingsField.diskIO.help) var diskIO: String?
     @Option(help: SettingsField.maxMemory.help) var maxMemory: String?
     @Option(help: SettingsField.whenFull.help) var whenFull: String?
     @Option(help: SettingsField.logLevel.help) var logLevel: String?
@@ -92,7 +93,8 @@ struct RunCommand: AsyncParsableCommand {
                 (.catchUpMilliseconds, catchUpMs), (.snapshotEntries, snapshotEntries),
                 (.snapshotBytes, snapshotBytes), (.snapshotMilliseconds, snapshotIntervalMs),
                 (.snapshotRate, snapshotRateBytes), (.logSegmentBytes, logSegmentBytes),
-                (.logBudgetBytes, logBudgetBytes), (.maxMemory, maxMemory), (.whenFull, whenFull),
+                (.logBudgetBytes, logBudgetBytes), (.diskIO, diskIO), (.maxMemory, maxMemory),
+                (.whenFull, whenFull),
                 (.heartbeatMilliseconds, heartbeatIntervalMs),
                 (.electionMilliseconds, electionTimeoutMs),
                 (.logLevel, logLevel), (.logFormat, logFormat), (.tlsCertificate, tlsCert),

@@ -26,6 +26,7 @@ enum SettingsField: String, CaseIterable, Sendable {
     case snapshotRate = "snapshot-rate-bytes"
     case logSegmentBytes = "log-segment-bytes"
     case logBudgetBytes = "log-budget-bytes"
+    case diskIO = "disk-io"
     case maxMemory = "max-memory"
     case whenFull = "when-full"
     case logLevel = "log-level"
@@ -124,6 +125,7 @@ enum SettingsField: String, CaseIterable, Sendable {
             ("16777216", "Snapshot bytes sent per second; four times as many are written.")
         case .logSegmentBytes: ("33554432", "The size of the log's files, at least 8MiB.")
         case .logBudgetBytes: ("536870912", "Above this size, the log frees its oldest files.")
+        case .diskIO: ("auto", "Who writes the log: auto for the kernel where it can, or threads.")
         case .maxMemory:
             ("auto", "How much memory the node may use: a size, off, or auto for a safe share.")
         case .whenFull: ("refuse", "What happens near that limit: refuse writes, or evict keys.")

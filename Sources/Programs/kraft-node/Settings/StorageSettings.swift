@@ -14,6 +14,7 @@ struct StorageSettings: Equatable {
     var logSegmentBytes: Int
     /// If the log grows larger, its oldest segments are freed.
     var logBudgetBytes: Int
+    var diskIO: KraftConfiguration.DiskIO
 
     init(_ reader: SettingsReader) {
         let most = 1 << 50
@@ -24,6 +25,7 @@ struct StorageSettings: Equatable {
         snapshotRate = reader.bytes(.snapshotRate, (64 << 10)...most)
         logSegmentBytes = reader.bytes(.logSegmentBytes, (8 << 20)...(1 << 30))
         logBudgetBytes = reader.bytes(.logBudgetBytes, (32 << 20)...most)
+        diskIO = reader.choice(.diskIO, ["auto": .automatic, "threads": .threads])
     }
 
     func apply(to configuration: inout KraftConfiguration) {
@@ -42,5 +44,6 @@ struct StorageSettings: Equatable {
         // Segments consist of whole blocks.
         configuration.log.segmentSizeBytes = logSegmentBytes & ~4_095
         configuration.log.budgetSizeBytes = logBudgetBytes
+        configuration.diskIO = diskIO
     }
 }

@@ -1,0 +1,91 @@
+import CKraftUV
+
+/// Hands the writes of a `DurableFile` to the kernel, which spares waking a thread and being woken by it.
+/// One write at a time. Loop-confined.
+///
+/// See docs/decisions/0053-writes-from-the-loop.md.
+package final class KernelWriter: LoopResource {
+    package enum Outcome {
+        case durable
+        case failed(LoopError)
+        /// No error has occurred, but not everything is written. Call `DurableFile.write` with the same pieces.
+        case unfinished
+    }
+
+    private let loop: EventLoop
+    private var aio = kraft_aio()
+    private var poll: UnsafeMutablePointer<uv_poll_t>?
+    /// Keeps the file open.
+    private var underWay: (file: DurableFile, byteCount: Int, then: (Outcome) -> Void)?
+    /// The loop is ending, or the file system takes no such writes.
+    private var isRetired = false
+
+    /// Nil if the system doesn't allow it, as in some containers.
+    package init?(_ loop: EventLoop) {
+        loop.preconditionOnLoop()
+        self.loop = loop
+        guard !loop.isStopped, kraft_aio_open(&aio) == 0 else { return nil }
+        var status: Int32 = 0
+        let context = Unmanaged.passUnretained(self).toOpaque()
+        guard let poll = kraft_uv_poll_new(loop.uv, aio.events, context, &status) else {
+            kraft_aio_close(aio)
+            return nil
+        }
+        self.poll = poll
+        loop.adopt(self)
+        uv_poll_start(poll, Int32(UV_READABLE.rawValue), writeEnded)
+    }
+
+    /// Returns false if it hasn't begun, and then never calls `then`. The pieces must stay as they are until then.
+    package func write(
+        _ pieces: [UnsafeRawBufferPointer], to file: DurableFile, at offset: Int,
+        then: @escaping (Outcome) -> Void
+    ) -> Bool {
+        let list = PieceList(pieces)
+        guard !isRetired, underWay == nil, !list.isEmpty, list.isAligned(at: offset),
+            let descriptor = file.directDescriptor
+        else { return false }
+        let status = list.submit(to: aio, descriptor, at: offset)
+        guard status == 0 else {
+            if status != LoopError.again { closeNow() }
+            return false
+        }
+        underWay = (file, pieces.reduce(0) { $0 + $1.count }, then)
+        return true
+    }
+
+    fileprivate func ended() {
+        var result: Int64 = 0
+        guard kraft_aio_take(aio, &result) != 0, let write = underWay.take() else { return }
+        let code = Int32(clamping: min(result, 0))
+        let isRefused = code == LoopError.invalid || code == UV_ENOTSUP.rawValue
+        if isRetired || isRefused { closeNow() }
+        loop.openTurn()
+        if result == write.byteCount {
+            write.then(.durable)
+        } else if result >= 0 || code == LoopError.again || isRefused {
+            write.then(.unfinished)
+        } else {
+            write.then(.failed(LoopError(code, "write \(write.file.file.path)")))
+        }
+    }
+
+    /// A write that is under way still ends, like work on the pool.
+    func closeNow() {
+        isRetired = true
+        guard underWay == nil, let poll = poll.take() else { return }
+        uv_close(kraft_uv_handle(poll), freeHandle)
+        // This takes some ten milliseconds, which a loop that goes on can't spare.
+        loop.work { [aio] in
+            kraft_aio_close(aio)
+        } then: { _ in
+        }
+        loop.release(self)
+    }
+}
+
+private func writeEnded(_ poll: UnsafeMutablePointer<uv_poll_t>?, _: Int32, _: Int32) {
+    guard let context = poll?.pointee.data else { return }
+    let writer = Unmanaged<KernelWriter>.fromOpaque(context).takeUnretainedValue()
+    withExtendedLifetime(writer) { writer.ended() }
+}
