@@ -243,7 +243,7 @@ public struct Engine: ~Copyable {
         while let slot = schedule.nextTouched() { endTurn(of: slot, now: now) }
         if !batching.holdsAny { stage.removeAll() }
         if schedule.hasLeaving { removeFormerReplicas(now: now) }
-        if log.usedSegments > reclaimBudget || !reclaim.isIdle {
+        if log.usedSegments > reclaimBudget || !reclaim.isIdle || hasUnseenSegments {
             reclaimSpace()
             guard !isFenced else { return }
         }

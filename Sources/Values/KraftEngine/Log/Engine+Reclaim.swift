@@ -38,7 +38,7 @@ extension Engine {
     private mutating func reclaimStep(_ bytesLeft: inout Int) -> Bool {
         switch reclaim.stage {
         case .idle:
-            guard log.usedSegments > reclaimBudget || log.usedSegments > 2 && isOldestSpent(),
+            guard log.usedSegments > reclaimBudget || hasUnseenSegments && isOldestSpent(),
                 log.isAtRest(log.firstSegment)
             else { return false }
             reclaim.begin(log.firstSegment, logLoad)
@@ -63,13 +63,20 @@ extension Engine {
         }
     }
 
+    /// `isOldestSpent` goes through all groups, so it is asked once for each set of segments.
+    var hasUnseenSegments: Bool {
+        log.usedSegments > 2 && reclaim.seen != (log.firstSegment, log.usedSegments)
+    }
+
     /// Whether the oldest segment is freed before the budget is reached. A restart reads the whole log, and that is
     /// most of what it takes with machines on disk. No group must lose its tail or take a snapshot for this.
     @inline(never)
     private mutating func isOldestSpent() -> Bool {
         let victim = log.firstSegment
-        guard log.isAtRest(victim), reclaim.isNews(first: victim, count: log.usedSegments), hasStubs
-        else { return false }
+        // A tight disk limits what may be rewritten.
+        guard log.isAtRest(victim), !disk.isTight || log.isSegmentAhead else { return false }
+        reclaim.seen = (victim, log.usedSegments)
+        guard hasStubs else { return false }
         var bytesLeft = configuration.log.segmentSizeBytes / 32
         for slot in groups.indices where groups.isLive(slot) && groups[slot].oldestSegment <= victim
         {

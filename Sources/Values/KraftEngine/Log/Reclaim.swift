@@ -72,8 +72,8 @@ struct Reclaim {
     private var isLookWorthwhile = false
     /// All records about the node itself are in this segment or later ones.
     private var listsSegment: UInt64
-    /// The segments that the log had when `isNews` was last asked.
-    private var seen: (first: UInt64, count: Int) = (0, 0)
+    /// The segments that the log had when the engine last looked for one to free early.
+    var seen: (first: UInt64, count: Int) = (0, 0)
     /// Another turn is needed, and nothing else will trigger it.
     private(set) var wantsTurn = false
 
@@ -99,12 +99,6 @@ struct Reclaim {
 
     /// A group needs less of the log than before.
     mutating func groupReleased() { isLookWorthwhile = true }
-
-    /// True once for each set of segments.
-    mutating func isNews(first: UInt64, count: Int) -> Bool {
-        defer { seen = (first, count) }
-        return seen != (first, count)
-    }
 
     // MARK: Looking
 
