@@ -115,17 +115,17 @@ package final class BackupService: Sendable {
         _ keyspaces: Keyspaces, _ node: RunningNode, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
         var wait = GrowingPause()
-        var open = await spanningTransactions(keyspaces, node)
+        var open = try await spanningTransactions(keyspaces, node, deadline)
         while !open.isEmpty {
             let failure = KraftError(.unavailable, "a transaction waits for another keyspace")
             try await wait.wait(after: failure, deadline: deadline)
-            open.formIntersection(await spanningTransactions(keyspaces, node))
+            open.formIntersection(try await spanningTransactions(keyspaces, node, deadline))
         }
     }
 
     private func spanningTransactions(
-        _ keyspaces: Keyspaces, _ node: RunningNode
-    ) async -> Set<TransactionID> {
+        _ keyspaces: Keyspaces, _ node: RunningNode, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> Set<TransactionID> {
         let found = await node.all { [self] driver in
             var ids: [Later<[TransactionID]>] = []
             for slot in slots(driver) {
@@ -146,7 +146,9 @@ package final class BackupService: Sendable {
             return ids
         }
         var all: Set<TransactionID> = []
-        for ids in (found ?? []).joined() { all.formUnion((try? await ids.value()) ?? []) }
+        for ids in (found ?? []).joined() {
+            all.formUnion(try await ids.value(within: deadline.timeLeft))
+        }
         return all
     }
 
