@@ -63,7 +63,7 @@ package final class KernelWriter: LoopResource {
         loop.openTurn()
         if result == write.byteCount {
             write.then(.durable)
-        } else if result >= 0 || code == LoopError.again || isRefused {
+        } else if result >= 0 || code == LoopError.again || code == UV_EINTR.rawValue || isRefused {
             write.then(.unfinished)
         } else {
             write.then(.failed(LoopError(code, "write \(write.file.file.path)")))
