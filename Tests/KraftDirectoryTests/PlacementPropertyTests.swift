@@ -32,6 +32,20 @@ import Testing
         }
     }
 
+    @Test(arguments: [(10_000, 0, 4_800...5_136), (10_000, 5, 16...16), (900, 0, 16...16)])
+    func `thousands of idle groups are handed over at once`(
+        count: Int, load: UInt64, expected: ClosedRange<Int>
+    ) throws {
+        let groups = try (0..<count).map { number in
+            let name = try #require(GroupName("g\(100_000 + number)"))
+            var group = ClusterView.Group(name, on: [1, 2, 3], leader: 1)
+            group.load = .init(steady: load)
+            return group
+        }
+        let view = ClusterView(nodes: [.init(1), .init(2), .init(3)], groups: groups)
+        #expect(expected.contains(Placement.actions(for: view, policy: PlacementPolicy()).count))
+    }
+
     private func check(_ action: Action, in view: ClusterView, _ hint: Comment) {
         let group = view.groups[action.place]
         #expect(!group.isBusy && action.description.contains(group.name.string), hint)

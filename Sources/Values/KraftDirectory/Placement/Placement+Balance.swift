@@ -159,7 +159,7 @@ extension Placement {
 
     mutating func transfer(_ group: Int, to heir: Int, because reason: Action.Reason) {
         let leader = groups[group].leader
-        nodes[leader].freeTransfers -= 1
+        nodes[leader].freeTransfers -= view.groups[group].load.now == 0 ? 1 : idlePerTransfer
         nodes[leader].burden -= groups[group].burden
         nodes[heir].burden += groups[group].burden
         let (from, to) = (view.nodes[leader].id, view.nodes[heir].id)

@@ -59,8 +59,9 @@ public struct Placement {
         var weight = 0
         /// The sum of the burdens of the groups that it leads.
         var burden = 0
-        /// In how many more migrations and transfers it may take part.
+        /// In how many more migrations it may take part.
         var freeMigrations: Int
+        /// How many more idle groups it may hand over.
         var freeTransfers: Int
 
         var canLead: Bool { isAlive && mode == .active }
@@ -135,10 +136,16 @@ public struct Placement {
         meanWeight = max(1, total / max(1, holders))
         tolerance = meanWeight * policy.tolerancePercent / 100
         targets = Targets(nodes, datacenterCount: datacenters.count)
+        let share = idlePerTransfer
+        for node in nodes.indices { nodes[node].freeTransfers *= share }
         for group in groups.indices where !groups[group].isTaken && !canChange(group) {
             groups[group].isTaken = true
         }
     }
+
+    /// How many idle groups count as one of `transfersAtOnce`. Nobody waits while they are handed over, and nodes
+    /// with thousands of groups have few rounds.
+    var idlePerTransfer: Int { 1 + 32 * (members.count / max(1, nodes.count) / 1_000) }
 
     func range(of group: Int) -> Range<Int> {
         groups[group].start..<(group + 1 < groups.count ? groups[group + 1].start : members.count)

@@ -23,7 +23,8 @@ public struct PlacementPolicy: Hashable, Sendable {
     public static let leastMigrationBytesPerSecond: UInt64 = 1 << 20
     /// The message for a rate that may not be set.
     public static let migrationRateFault = "migration_bytes_per_second: 1 MiB to 1 PiB"
-    /// How many leaderships a node hands over at once.
+    /// How many leaderships a node hands over at once. Where nodes have a thousand replicas or more, idle groups count
+    /// only as a fraction.
     public var transfersAtOnce = 16
 
     /// Whether replicas and leaders move although nothing is wrong, to spread the load.

@@ -36,7 +36,7 @@ public struct Steward: Sendable {
     private var wrongCopies: [GroupName: Instant] = [:]
     /// When the directory has changed last, or something was ordered.
     private var lastNews: (version: Epoch, time: Instant)
-    /// Whether plans are under way and get on, so that somebody may be waiting for what nodes report.
+    /// Whether plans or many orders are under way and get on, so that somebody may be waiting for what nodes report.
     public private(set) var isInHaste = false
     private var turn = 0
     /// For all nodes. Changes with each `next`.
@@ -73,6 +73,8 @@ public struct Steward: Sendable {
     static let newsTime = Nanoseconds.seconds(10)
     /// How many splits and merges run by themselves at once.
     static let divisionLimit = 4
+    /// With more orders than this, nodes report sooner, and not all reasons are told.
+    static let manyOrders = 256
 
     public init(now: Instant) {
         began = now
@@ -192,7 +194,12 @@ public struct Steward: Sendable {
             lastNews = (directory.table.version, now)
         }
         isInHaste =
-            now - lastNews.time < Steward.hasteTime && directory.plans.contains { $0.isRunning }
+            now - lastNews.time < Steward.hasteTime
+            && (pending.count > Steward.manyOrders || directory.plans.contains { $0.isRunning })
+        if errands.reasons.count > Steward.manyOrders {
+            errands.reasons =
+                errands.reasons.prefix(16) + ["and \(errands.reasons.count - 16) more"]
+        }
         return errands
     }
 
