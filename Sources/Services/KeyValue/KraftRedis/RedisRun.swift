@@ -25,22 +25,22 @@ public struct RedisRun: Sendable {
         /// In place of `edits` and `reads`: steps that take effect together, in any groups.
         public internal(set) var transaction: Transaction?
         /// For reads: what to read, the length of the key, and the key.
-        fileprivate var reads = ByteWriter()
-        fileprivate var progress = RedisCallProgress()
+        var reads = ByteWriter()
+        var progress = RedisCallProgress()
         /// A sequence of `EditReply`.
-        fileprivate(set) var replies = ByteWriter()
-        fileprivate var position = 0
+        var replies = ByteWriter()
+        var position = 0
         /// Errors of single commands, each with the place in `replies` where it belongs.
-        fileprivate var failures: [(position: Int, error: String)] = []
+        var failures: [(position: Int, error: String)] = []
         /// All replies from the end of `replies` on are missing, because they would be too long.
-        fileprivate var isCut = false
+        var isCut = false
         /// How many of its answers were written.
-        fileprivate var writtenCount = 0
+        var writtenCount = 0
         /// The error of all commands that have no replies.
-        fileprivate(set) var error: String?
+        var error: String?
         /// A condition of the transaction doesn't hold, so nothing took effect.
-        fileprivate(set) var isRefused = false
-        fileprivate var hasEnded = false
+        var isRefused = false
+        var hasEnded = false
     }
 
     /// What is read from a key, or from all keys.
@@ -518,111 +518,5 @@ public struct RedisRun: Sendable {
         self.version = version
         (kind, sizeBytes, replySizeBytes) = (nil, 0, 0)
         (isClosed, hasWrites, mayOmit) = (false, false, false)
-    }
-}
-
-extension RedisRun.Call {
-    /// The commands that are under way, encoded: a command of the store, or the input of `replies`.
-    public var payload: [UInt8] {
-        let isRead = reads.count > 0
-        let all = isRead ? reads.bytes : edits.bytes
-        guard progress.open.count < progress.count else { return all }
-        // Edits begin with a mark.
-        let place = progress.place(of: progress.open, in: (isRead ? 0 : 1)..<all.count)
-        return isRead ? Array(all[place]) : [all[0]] + all[place]
-    }
-
-    /// Whether only one command is under way.
-    public var isSingle: Bool { progress.open.count == 1 }
-
-    fileprivate var sizeBytes: Int { reads.count > 0 ? reads.count : edits.bytes.count }
-
-    /// Whether a value of the next command that wasn't written yet was omitted.
-    fileprivate func isOmitted(_ shape: RedisRun.Shape) -> Bool {
-        guard failures.first?.position != position else { return false }
-        if position == replies.count { return isCut }
-        return replies.bytes.withUnsafeBytes { bytes in
-            var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[position...]))
-            for _ in 0..<shape.replyCount {
-                if let reply = try? EditReply(from: &reader), reply == .omitted { return true }
-            }
-            return false
-        }
-    }
-
-    /// Looks at the next replies.
-    fileprivate func countHits(among count: Int, _ counts: inout RedisCounts) {
-        guard failures.isEmpty else { return }
-        replies.bytes.withUnsafeBytes { bytes in
-            var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[position...]))
-            guard count > 1 else {
-                if position < bytes.count { counts.note(isHit: bytes[position] != 0) }
-                return
-            }
-            for _ in 0..<count {
-                if let reply = try? EditReply(from: &reader) { counts.note(isHit: reply != .none) }
-            }
-        }
-    }
-
-    /// The next command that wasn't written yet, encoded. It won't be written.
-    fileprivate mutating func takeUnwritten() -> [UInt8] {
-        writtenCount += 1
-        let command = (writtenCount - 1)..<writtenCount
-        return Array(reads.bytes[progress.place(of: command, in: 0..<reads.count)])
-    }
-
-    /// See `RedisServerStream.group(ofCall:route:)`.
-    func group(_ route: (UnsafeRawBufferPointer) -> Int?) -> Int? {
-        var groups: [Int?] = []
-        edits.forEachKey { groups.append($0.isEmpty ? nil : route($0)) }
-        reads.bytes.withUnsafeBytes { bytes in
-            var reader = ByteReader(bytes)
-            while let (part, key) = RedisRun.Call.nextRead(&reader) {
-                groups.append(part.isOfKey ? route(key) : nil)
-            }
-        }
-        guard let first = groups.first, groups.allSatisfy({ $0 == first }) else { return nil }
-        return first
-    }
-
-    fileprivate var isEmpty: Bool {
-        edits.isEmpty && reads.count == 0 && transaction?.isEmpty ?? true
-    }
-
-    mutating func read(_ part: RedisRun.Part, _ key: UnsafeRawBufferPointer) {
-        reads.write(part.rawValue)
-        reads.write(UInt16(key.count))
-        reads.write(raw: key)
-    }
-
-    fileprivate mutating func write(_ shape: RedisRun.Shape, _ out: inout RedisWriter) {
-        writtenCount += 1
-        if let failure = failures.first, failure.position == position {
-            failures.removeFirst()
-            return out.error(failure.error)
-        }
-        if let error, position == replies.count { return out.error(error) }
-        // `EXEC` doesn't get here then.
-        if isRefused { return out.number(0) }
-        let isRead = takeReplies { reader throws(ByteReader.Malformed) in
-            try RedisRun.Call.write(shape, &reader, &out)
-        }
-        if !isRead { out.error(RedisProblem.malformedReply.text) }
-    }
-
-    /// Passes on the replies that haven't been used yet. They are read in place, not copied.
-    /// Returns false if they are malformed.
-    mutating func takeReplies(
-        _ body: (inout ByteReader) throws(ByteReader.Malformed) -> Void
-    ) -> Bool {
-        let start = position
-        var isRead = true
-        position = replies.bytes.withUnsafeBytes { bytes in
-            var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[start...]))
-            do throws(ByteReader.Malformed) { try body(&reader) } catch { isRead = false }
-            return bytes.count - reader.remaining
-        }
-        return isRead
     }
 }
