@@ -1,4 +1,4 @@
-"""Servers that are loaded over their ports: three of our nodes, and one redis-server."""
+"""Servers that are loaded over their ports: three of our nodes, and redis-server."""
 
 import http.client
 import json
@@ -103,29 +103,37 @@ def _leaders(port, headers):
 
 
 class Redis:
-    """One redis-server that has each write on its disk before it answers."""
+    """A redis-server that has each write on its disk before it answers. Its replicas sync each
+    write too, but it doesn't wait for them."""
 
-    name = "redis, appendfsync always"
-
-    def __init__(self):
+    def __init__(self, replicas=0):
+        self.name = f"redis, {replicas} replicas" if replicas else "redis, appendfsync always"
+        self.replicas = replicas
         self.executable = shutil.which("redis-server")
 
     def missing(self):
         return None if self.executable else "redis-server isn't installed"
 
     def start(self, place, settings):
-        port, = free_ports(1)
-        process = place.start("redis", [
-            self.executable, "--port", str(port), "--bind", "127.0.0.1", "--dir", place.folder,
-            "--save", "", "--appendonly", "yes", "--appendfsync", "always",
-        ], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
-        wait_until("redis-server", settings.limit, lambda: _listens(port))
-        return Servers([process], redis=[port])
+        ports, processes = free_ports(1 + self.replicas), []
+        for number, port in enumerate(ports):
+            folder = os.path.join(place.folder, str(number))
+            os.mkdir(folder)
+            processes.append(place.start(f"redis {number}", [
+                self.executable, "--port", str(port), "--bind", "127.0.0.1", "--dir", folder,
+                "--save", "", "--appendonly", "yes", "--appendfsync", "always",
+                "--repl-diskless-sync-delay", "0",
+                *(["--replicaof", "127.0.0.1", str(ports[0])] if number else []),
+            ], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL))
+        wait_until("redis-server", settings.limit, lambda: _replicas(ports[0]) == self.replicas)
+        return Servers(processes, redis=ports[:1])
 
 
-def _listens(port):
+def _replicas(port):
+    """How many are in step with a redis-server; None while it doesn't answer."""
     try:
-        socket.create_connection(("127.0.0.1", port), timeout=5).close()
+        with socket.create_connection(("127.0.0.1", port), timeout=5) as connection:
+            connection.sendall(b"INFO replication\r\nQUIT\r\n")
+            return connection.makefile("rb").read().count(b"state=online")
     except OSError:
-        return False
-    return True
+        return None

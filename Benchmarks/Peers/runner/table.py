@@ -53,7 +53,9 @@ def table(lines, what="write"):
 def requests_table(lines):
     """Of requests: how many more ours answers, and how many it should."""
     def judge(our, line):
-        found, target = ratio(our, line, "per_second"), line.work.target
+        found, target = ratio(our, line, "per_second"), line.target or line.work.target
+        if not target:
+            return [times(found), ""]
         verdict = "" if found is None else ", met" if found >= target else ", NOT met"
         return [times(found), f"≥ {target:g} ×{verdict}"]
 

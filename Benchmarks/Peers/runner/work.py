@@ -53,6 +53,8 @@ class Line:
     missing: str | None = None
     # Ours is compared with it.
     is_peer: bool = True
+    # In place of the load's.
+    target: float | None = None
 
     def values(self, name):
         return [getattr(result, name) for result in self.results if result]
