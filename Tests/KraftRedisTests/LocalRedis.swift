@@ -21,6 +21,8 @@ struct LocalRedis: ~Copyable {
     private(set) var longestAnswersBytes = 0
     /// The error of the next transaction, which has no effect then.
     var failure: String?
+    /// The same for the next call that writes.
+    var writeFailure: String?
     /// Called before each run, with the stores: something may happen between the steps of a command.
     var beforeRun: ((inout [KeyValueStore]) -> Void)?
     /// Called once, before the next transaction.
@@ -125,6 +127,7 @@ struct LocalRedis: ~Copyable {
                 hasMore = stream.answer(call: call, from: stores[group], at: time)
                 continue
             }
+            if let error = writeFailure.take() { return stream.fail(call: call, error) }
             let command = stream.calls[call].payload
             longestCommandBytes = max(longestCommandBytes, command.count)
             entryCount += 1

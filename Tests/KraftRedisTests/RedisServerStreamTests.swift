@@ -80,8 +80,8 @@ struct RedisServerStreamTests {
             answers
                 == "+OK\r\n+OK\r\n:2\r\n$1\r\n2\r\n$1\r\n2\r\n+PONG\r\n+OK\r\n$1\r\n9\r\n:1\r\n$-1\r\n"
         )
-        // Writes, reads, and so on: six runs, not ten.
-        #expect(server.runCount == 6)
+        // Writes, reads, and so on: four runs, not ten.
+        #expect(server.runCount == 4)
     }
 
     @Test("writes with options are carried out together, unless their answers may be long")

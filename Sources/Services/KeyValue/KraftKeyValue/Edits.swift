@@ -40,6 +40,22 @@ public struct EditWriter: Sendable {
         }
     }
 
+    /// Calls `body` if the edit that was added when there were so many bytes is a `set` without conditions or expiry.
+    package func withPlainSet<Value>(
+        at start: Int,
+        _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Value
+    ) -> Value? {
+        writer.bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(
+                UnsafeRawBufferPointer(rebasing: bytes.dropFirst(max(1, start))))
+            guard let edit = try? EditView(from: &reader), edit.operation == .set,
+                edit.flags.isEmpty,
+                case .never = edit.expiry
+            else { return nil }
+            return body(edit.key, edit.value)
+        }
+    }
+
     /// - `key`: 1 to `keySizeLimitBytes` bytes.
     /// - `number`: what an increment adds, or where an overwrite begins.
     /// - `expiry`: for `set` and `expire`.

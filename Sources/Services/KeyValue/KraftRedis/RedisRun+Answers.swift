@@ -59,6 +59,7 @@ extension RedisRun.Call {
             case .value(let value): out.number(Int64(value.count + overhead))
             case let other: out.write(other, isNumber: false)
             }
+        case .setAndGet: preconditionFailure("these are two answers")
         case .keyCount, .allRemoved, .someKey, .information, .exec:
             preconditionFailure("these are made of the replies of all calls")
         case .range(let first, let last):

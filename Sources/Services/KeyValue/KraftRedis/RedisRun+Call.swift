@@ -93,6 +93,29 @@ extension RedisRun.Call {
         if !isRead { out.error(RedisProblem.malformedReply.text) }
     }
 
+    /// Writes the answers of a `SET` and of the `GET` behind it. If the `SET` was refused with all that follows it, as
+    /// when the memory is full, returns the read that the `GET` needs instead.
+    mutating func writeSetAndGet(
+        at start: Int, _ out: inout RedisWriter, _ counts: inout RedisCounts
+    ) -> [UInt8]? {
+        let isRefused =
+            failures.isEmpty && position == replies.count
+            && error?.hasPrefix("UNKNOWNOUTCOME") == false
+        let answerStart = out.bytes.count
+        write(.set, &out)
+        if isRefused {
+            return edits.withPlainSet(at: start) { key, _ in Self.payload(reading: Array(key)) }
+        }
+        if out.bytes[answerStart] == UInt8(ascii: "+") {
+            edits.withPlainSet(at: start) { _, value in out.bulk(value) }
+            counts.note(isHit: true)
+        } else {
+            // A read might see what later commands have written.
+            out.error("ERR unavailable the SET of this key just before has failed")
+        }
+        return nil
+    }
+
     /// Passes on the replies that haven't been used yet. They are read in place, not copied.
     /// Returns false if they are malformed.
     mutating func takeReplies(

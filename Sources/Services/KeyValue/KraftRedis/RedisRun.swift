@@ -3,7 +3,7 @@ import KraftKeyValue
 
 /// Commands of one connection that are carried out together: all of them are reads, writes, or parts
 /// of a transaction. A client that sends many commands at once therefore gets the same answers as if
-/// it had sent them one by one.
+/// it had sent them one by one. The only read among writes is a `GET` of what has just been set.
 ///
 /// All commands on keys of one group form one call: one entry in the log, or one read of the
 /// group's state. If a lock is in the way of some, `divide` makes several of it, one after the other.
@@ -73,6 +73,8 @@ public struct RedisRun: Sendable {
         /// Already written, in `texts`.
         case text
         case set, value, number, type
+        /// A `SET`, and a `GET` of its key right behind it.
+        case setAndGet
         /// The number of edits that took effect, or of keys that exist.
         case count(Int)
         case allSet(Int)
@@ -201,6 +203,7 @@ public struct RedisRun: Sendable {
         _ command: RedisCommand, _ reader: borrowing RedisReader,
         route: (UnsafeRawBufferPointer) -> Int?
     ) -> Bool {
+        if command == .get, kind == .writes, joinLastSet(reader) { return true }
         let group: Int?
         switch RedisRun.group(command, reader, route) {
         case .success(let found): group = found
@@ -235,6 +238,17 @@ public struct RedisRun: Sendable {
         sizeBytes += weight
         let call = if let group, !isLong { place(of: group) } else { placeOfTransaction() }
         append(command, reader, to: call)
+        return true
+    }
+
+    /// A `GET` of the key that the last command sets takes effect together with it, and so needs no call.
+    private mutating func joinLastSet(_ reader: borrowing RedisReader) -> Bool {
+        guard let last = items.last, case .set = last.shape else { return false }
+        let isSame = calls[last.place].edits.withPlainSet(at: Int(last.start)) { key, _ in
+            reader.withArgument(1) { $0.elementsEqual(key) }
+        }
+        guard isSame == true else { return false }
+        items[items.count - 1].shape = .setAndGet
         return true
     }
 
@@ -429,6 +443,7 @@ public struct RedisRun: Sendable {
         precondition(isComplete, "a call is under way")
         var answeredCount = items.count
         var textStart = 0
+        var missingReads: [(position: Int, bytes: [UInt8])] = []
         answers: for (number, item) in items.enumerated() {
             if mayOmit, kind == .reads, items.count > 1, isOmitted(item) {
                 answeredCount = number
@@ -442,11 +457,20 @@ public struct RedisRun: Sendable {
                 textStart = item.place
             case .keyCount, .allRemoved, .someKey: writeOfAll(item.shape, &out)
             case .information: writeInformation(&out)
+            case .setAndGet:
+                let read = calls[item.place].writeSetAndGet(at: Int(item.start), &out, &counts)
+                if let read { missingReads.append((out.bytes.count, read)) }
             case .value where kind == .reads, .array where kind == .reads:
                 calls[item.place].countHits(among: item.shape.replyCount, &counts)
                 calls[item.place].write(item.shape, &out)
             default: calls[item.place].write(item.shape, &out)
             }
+        }
+        // The answers behind such a read wait for it.
+        for (position, read) in missingReads.reversed() {
+            let later = Postponed(shape: .text, bytes: Array(out.bytes[position...]))
+            postponed.insert(contentsOf: [Postponed(shape: .value, bytes: read), later], at: 0)
+            out.bytes.removeSubrange(position...)
         }
         if kind == .reads {
             let fitting = RedisRun.answerSizeGoalBytes * answeredCount / max(1, replySizeBytes)
