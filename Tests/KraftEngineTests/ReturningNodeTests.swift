@@ -33,6 +33,23 @@ struct ReturningNodeTests {
         #expect(net.completed.contains(request))
     }
 
+    @Test(arguments: [FormatVersion(3), .newest])
+    func `a restarted node calls at once, unless the others would refuse that`(
+        format: FormatVersion
+    ) throws {
+        var net = EngineNet()
+        try net.start(1, peers: [2], newest: format)
+        try net.start(2, peers: [1])
+        try open(&net, on: [1, 2], voters: [1, 2])
+        net.run(for: .seconds(5))
+        net.stop(2)
+        net.run(for: .seconds(10))
+        try net.start(2, peers: [1])
+        try net.act(2) { engine, now in engine.callPeers(now: now) }
+        net.run(for: .milliseconds(20))
+        #expect(net.connected(to: 2) == (format == .newest ? [1] : []))
+    }
+
     private func mayHaveForgotten(_ net: inout EngineNet, _ node: NodeID) throws -> Bool {
         var answer = false
         try net.act(node) { engine, _ throws(KraftError) in answer = engine.mayHaveForgotten }

@@ -118,6 +118,7 @@ final class NodeRuntime: Sendable {
         driver.claimRecovered()
         let address = try transport.start(
             listen: configuration.listen, loop: loop, delegate: driver)
+        driver.engine.callPeers(now: driver.now)
         loop.delegate = driver
         loop.requestTurn()
         logger.info(

@@ -58,6 +58,16 @@ extension Engine {
     /// How long a node waits to be dialled before it calls another one that it has met before.
     static let callPause = Nanoseconds.seconds(5)
 
+    /// For a node that has restarted, because the others dial it only about once a second by now. Nodes of format 3
+    /// would refuse the call.
+    package mutating func callPeers(now: Instant) {
+        guard formats.inUse >= FormatVersion(4), !slots.isEmpty, !roster.hasLeft else { return }
+        for place in peers.indices where isCall(place) {
+            peers[place].link.postponeDial(until: now)
+        }
+        updateNodeDeadline()
+    }
+
     mutating func updateNodeDeadline() {
         var deadline = isIntroduced ? joining.deadline : .never
         deadline = min(deadline, min(disk.deadline, lives.promiseDeadline))
