@@ -118,7 +118,10 @@ final class NodeRuntime: Sendable {
         driver.claimRecovered()
         let address = try transport.start(
             listen: configuration.listen, loop: loop, delegate: driver)
-        driver.engine.callPeers(now: driver.now)
+        // A node with seeds asks them at once instead, and must hear their answer first.
+        if configuration.join.isEmpty, configuration.seeds.isEmpty {
+            driver.engine.callPeers(now: driver.now)
+        }
         loop.delegate = driver
         loop.requestTurn()
         logger.info(
