@@ -8,11 +8,11 @@ protocol DirectDecodable: Decodable {
     init(decoding value: ValueDecoder) throws
 }
 
-/// Bytes are written as they are, other arrays element by element.
+/// Bytes are written as they are, other arrays element by element. A checked cast would look at each byte.
 extension Array: DirectEncodable where Element: Encodable {
     func write(to writer: ValueWriter) throws {
-        if Element.self == UInt8.self, let bytes = self as? [UInt8] {
-            writer.write(bytes: bytes)
+        if Element.self == UInt8.self {
+            writer.write(bytes: unsafeBitCast(self, to: [UInt8].self))
         } else {
             try writer.writeElements { for element in self { try writer.write(element) } }
         }
@@ -21,10 +21,8 @@ extension Array: DirectEncodable where Element: Encodable {
 
 extension Array: DirectDecodable where Element: Decodable {
     init(decoding value: ValueDecoder) throws {
-        if Element.self == UInt8.self, case .bytes(let bytes) = value.item,
-            let bytes = bytes as? [Element]
-        {
-            self = bytes
+        if Element.self == UInt8.self, case .bytes(let bytes) = value.item {
+            self = unsafeBitCast(bytes, to: [Element].self)
         } else {
             self = []
             try value.readElements { append(try $0.decode(Element.self)) }
