@@ -227,6 +227,31 @@ struct LeaseScenarios {
         stage.curtain()
     }
 
+    @Test("A follower's lease read is answered from the leader's lease, as long as that lasts")
+    func throughFollower() {
+        let stage = Stage(nodes: 5) { $0.timing.leaseDuration = .milliseconds(600) }
+        let leader = stage.elect()
+        let follower = stage.others(than: leader)[0]
+        #expect(stage.write(on: leader).isDone)
+        stage.wait(electionTimeouts: 1)
+        let strict = stage.simulation.read(on: follower, group: "g", .content)
+        _ = stage.simulation.run(atMost: .seconds(5)) { stage.simulation.isEnded(strict) }
+        #expect(stage.simulation.answer(of: strict).isDone)
+        #expect(stage.simulation.coverage[.leaseReads] == 0)
+        #expect(read(stage, on: follower))
+        stage.reached(.leaseReads)
+        // The old leader wakes up beside a follower that knows no better.
+        stage.simulation.pause(leader, for: Nanoseconds(stage.electionTimeout.rawValue * 6))
+        stage.simulation.partition([leader, follower])
+        let late = stage.simulation.read(
+            on: follower, group: "g", .content, freshness: .lease, timeout: .seconds(5))
+        let next = stage.elect(of: stage.others(than: leader, follower))
+        #expect(stage.write(on: next).isDone)
+        _ = stage.simulation.run(atMost: .seconds(10)) { stage.simulation.isEnded(late) }
+        #expect(!stage.simulation.answer(of: late).isDone)
+        stage.curtain()
+    }
+
     @Test("Clocks apart by a fifth: a leader cut off is followed when its lease is over")
     func skewed() {
         let stage = stage(skew: 10)

@@ -9,7 +9,8 @@ extension Engine {
     /// the read began. Otherwise a completion says why not, shortly after `deadline` at the latest.
     ///
     /// A `lease` read asks nobody while this node holds the group's lease, and a `bounded` one
-    /// while the last confirmation is recent enough. Otherwise both work like `linearizable` reads.
+    /// while the last confirmation is recent enough. Otherwise both work like `linearizable` reads, but
+    /// a leader that is asked for `lease` reads answers from its lease.
     ///
     /// `route`: the epoch by which the caller chose this group, checked when the read is answered.
     public mutating func read(
@@ -45,7 +46,9 @@ extension Engine {
             rare.boundedReads += 1
             return endRead(slot, token, route: route)
         }
-        addRead(slot, .new, origin: .local(token), route: route, deadline: deadline)
+        addRead(
+            slot, .new, origin: .local(token), route: route, deadline: deadline,
+            trustsLease: freshness == .lease && configuration.timing.leaseDuration > .zero)
     }
 
     /// False on a witness, whose state machine stays empty.
@@ -73,7 +76,7 @@ extension Engine {
 
     private mutating func addRead(
         _ slot: Int, _ stage: WaitingRead.Stage, origin: Origin, route: UInt64 = 0,
-        deadline: Instant
+        deadline: Instant, trustsLease: Bool = false
     ) {
         guard groups[slot].isAccepting(configuration.limits.pendingProposalsPerGroup),
             !requests.isFull
@@ -85,7 +88,9 @@ extension Engine {
         }
         requests.admit()
         groups[slot].reads.add(
-            WaitingRead(origin: origin, stage: stage, deadline: deadline, route: route))
+            WaitingRead(
+                origin: origin, stage: stage, deadline: deadline, route: route,
+                trustsLease: trustsLease))
         noteDeadline(deadline, slot)
         touch(slot)
     }
@@ -119,7 +124,9 @@ extension Engine {
             return
         }
         rare.readsForwarded += 1
-        let request = peers[peer].nextReadRequest()
+        let request =
+            peers[peer].nextReadRequest()
+            | (groups[slot].reads.trustLease ? WaitingRead.leaseBit : 0)
         var out = FieldWriter(
             reserve(NodeMessage.ReadIndexRequest.size, to: peer), .readIndexRequest)
         out.put(request)
@@ -137,6 +144,15 @@ extension Engine {
                 .zero, request.group, peers[place].node, peers[place].connection,
                 request.request)
             return
+        }
+        // The other node must not wait for an entry that may never be committed.
+        if request.request & WaitingRead.leaseBit != 0, holdsLease(slot, now: now),
+            let advance = advanceForRead(slot, now: now), advance <= groups[slot].raft.commitIndex
+        {
+            rare.leaseReads += 1
+            return sendReadIndex(
+                groups[slot].raft.commitIndex, request.group, peers[place].node,
+                peers[place].connection, request.request)
         }
         // If this node gives up first, it tells the other node, which then asks again.
         addRead(

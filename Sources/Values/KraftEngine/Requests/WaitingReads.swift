@@ -11,6 +11,8 @@ struct WaitingReads {
     var isEmpty: Bool { reads.isEmpty }
     var count: Int { reads.count }
     var hasNew: Bool { newCount > 0 }
+    /// Whether the leader's lease is enough for all new reads.
+    var trustLease: Bool { reads.suffix(newCount).allSatisfy(\.trustsLease) }
 
     mutating func add(_ read: WaitingRead) {
         if case .new = read.stage {
@@ -40,7 +42,10 @@ struct WaitingReads {
             guard case .asked(node, request: request, let since) = reads[place].stage else {
                 continue
             }
-            if index > .zero { freshness.confirm(index, since: since) }
+            // Bounded reads don't rely on other nodes' clocks.
+            if index > .zero, request & WaitingRead.leaseBit == 0 {
+                freshness.confirm(index, since: since)
+            }
             reads[place].stage = index == .zero ? .new : .confirmed(index)
         }
         if index == .zero { moveNewBack() }
@@ -177,11 +182,15 @@ struct WaitingRead {
         case confirmed(LogIndex)
     }
 
+    /// In the number of a request for a read index: the leader may answer from its lease. Earlier versions only echo it.
+    static var leaseBit: UInt64 { 1 << 63 }
+
     var origin: Origin
     var stage: Stage
     var deadline: Instant
     /// The epoch by which the group was chosen; 0 for none.
     var route: UInt64 = 0
+    var trustsLease = false
 }
 
 /// How fresh a replica is known to be: everything committed by `since` is at or before `index`.
