@@ -33,10 +33,11 @@ void kraft_aio_close(struct kraft_aio aio) {
 }
 
 int kraft_aio_write(
-    struct kraft_aio aio, int file, const struct iovec *pieces, int count, int64_t offset) {
+    struct kraft_aio aio, int file, const struct iovec *pieces, int count, int64_t offset,
+    int may_wait) {
     struct iocb request = {
         .aio_lio_opcode = IOCB_CMD_PWRITEV,
-        .aio_rw_flags = RWF_NOWAIT,
+        .aio_rw_flags = may_wait ? 0 : RWF_NOWAIT,
         .aio_fildes = (uint32_t)file,
         .aio_buf = (uintptr_t)pieces,
         .aio_nbytes = (uint64_t)count,
@@ -68,7 +69,8 @@ int kraft_aio_open(struct kraft_aio *aio) { return -ENOSYS; }
 void kraft_aio_close(struct kraft_aio aio) {}
 int kraft_aio_take(struct kraft_aio aio, int64_t *result) { return 0; }
 int kraft_aio_write(
-    struct kraft_aio aio, int file, const struct iovec *pieces, int count, int64_t offset) {
+    struct kraft_aio aio, int file, const struct iovec *pieces, int count, int64_t offset,
+    int may_wait) {
     return -ENOSYS;
 }
 #endif

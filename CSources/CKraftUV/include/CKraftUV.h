@@ -77,6 +77,7 @@ void kraft_block_sigpipe(void);
 // Gives the heap's free pages back to the system. Meanwhile other threads may wait to allocate.
 void kraft_release_memory(void);
 void kraft_limit_heaps(int count);
+void kraft_limit_free_memory(int kept_bytes, int mapped_bytes);
 
 // Files. All return 0 or a negative errno.
 
@@ -111,7 +112,7 @@ void kraft_aio_close(struct kraft_aio aio);
 // Returns 0, or a negative errno if the write hasn't begun.
 int kraft_aio_write(
     struct kraft_aio aio, int file, const struct iovec *_Nullable pieces, int count,
-    int64_t offset);
+    int64_t offset, int may_wait);
 // Returns 1 if a write has ended, with the number of bytes or a negative errno. That is -EAGAIN if
 // the kernel would have had to make the caller wait.
 int kraft_aio_take(struct kraft_aio aio, int64_t *result);

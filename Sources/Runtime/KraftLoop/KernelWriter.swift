@@ -19,6 +19,7 @@ package final class KernelWriter: LoopResource {
     private var underWay: (file: DurableFile, byteCount: Int, then: (Outcome) -> Void)?
     /// The loop is ending, or the file system takes no such writes.
     private var isRetired = false
+    private var trust = DiskTrust()
 
     /// Nil if the system doesn't allow it, as in some containers.
     package init?(_ loop: EventLoop) {
@@ -45,13 +46,21 @@ package final class KernelWriter: LoopResource {
         guard !isRetired, underWay == nil, !list.isEmpty, list.isAligned(at: offset),
             let descriptor = file.directDescriptor
         else { return false }
-        let status = list.submit(to: aio, descriptor, at: offset)
+        let start = EventLoop.clock
+        let mayWait = trust.allowsWaiting(at: start)
+        let status = list.submit(to: aio, descriptor, at: offset, mayWait: mayWait)
+        if mayWait { trust.noteBegun(calledAt: start, now: EventLoop.clock) }
         guard status == 0 else {
             if status != LoopError.again { closeNow() }
             return false
         }
         underWay = (file, pieces.reduce(0) { $0 + $1.count }, then)
         return true
+    }
+
+    /// A write to the same disk is durable, whoever has made it.
+    package func noteDurable(begunAt start: UInt64) {
+        trust.noteDurable(begunAt: start, now: loop.now)
     }
 
     fileprivate func ended() {

@@ -42,11 +42,11 @@ struct PieceList {
     }
 
     /// Like `write`, but only begins. Returns 0 or a negative errno.
-    func submit(to aio: kraft_aio, _ descriptor: Int32, at offset: Int) -> Int32 {
+    func submit(to aio: kraft_aio, _ descriptor: Int32, at offset: Int, mayWait: Bool) -> Int32 {
         rest.withUnsafeBufferPointer { pieces in
             kraft_aio_write(
                 aio, descriptor, pieces.baseAddress,
-                Int32(min(pieces.count, PieceList.pieceLimit)), Int64(offset))
+                Int32(min(pieces.count, PieceList.pieceLimit)), Int64(offset), mayWait ? 1 : 0)
         }
     }
 

@@ -51,6 +51,10 @@ final class LogFiles {
             pieces: write.pieces.map { $0.block.bytes($0.range) },
             owners: write.pieces.map(\.block))
         loggedBytes += write.byteCount
+        let then = { [self, start = loop.now] (error: LoopError?) in
+            if error == nil { kernel?.noteDurable(begunAt: start) }
+            then(error)
+        }
         guard let file = open.last(where: { $0.number == write.segment })?.file, let kernel else {
             return writeOnPool(memory, write, then: then)
         }

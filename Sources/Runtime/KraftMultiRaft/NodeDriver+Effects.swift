@@ -5,10 +5,12 @@ extension NodeDriver {
     /// back into the engine, and are part of the next round.
     func carryOutEffects() {
         swap(&engine.effects, &effects)
+        carryOutConnections()
+        // Beginning a write takes as long as a message does, and the peers have the longer way.
+        if !effects.logWrites.isEmpty, !effects.sends.isEmpty { transport.flush() }
         carryOutLog()
         if !effects.machineJobs.isEmpty { carryOutMachineJobs() }
         carryOutSnapshots()
-        carryOutConnections()
         complete()
         for ready in effects.readsReady { answer(ready.token, ready.slot) }
         if !effects.serverMessages.isEmpty { passServerMessages() }
