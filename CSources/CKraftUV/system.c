@@ -23,6 +23,16 @@ void kraft_limit_heaps(int count) {
 #endif
 }
 
+void kraft_limit_free_memory(int kept_bytes, int mapped_bytes) {
+#ifdef __GLIBC__
+    mallopt(M_TRIM_THRESHOLD, kept_bytes);
+    mallopt(M_MMAP_THRESHOLD, mapped_bytes);
+#else
+    (void)kept_bytes;
+    (void)mapped_bytes;
+#endif
+}
+
 void kraft_release_memory(void) {
 #ifdef __GLIBC__
     malloc_trim(0);

@@ -20,6 +20,10 @@ package enum ProcessMemory {
     /// Lets threads share two heaps, because each one reserves 64 MiB of addresses.
     package static func saveAddresses() { kraft_limit_heaps(2) }
 
+    /// Lets each heap keep little free memory at its end, which `release` doesn't reach. By itself, the C library raises that
+    /// limit with each large allocation that is freed, up to 64 MiB.
+    package static func keepLittle() { kraft_limit_free_memory(2 << 20, 2 << 20) }
+
     /// Gives freed memory back to the system. Takes milliseconds for each hundred megabytes.
     package static func release() { kraft_release_memory() }
 }

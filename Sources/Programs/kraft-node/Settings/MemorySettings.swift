@@ -35,6 +35,7 @@ struct MemorySettings: Equatable {
     func apply(to configuration: inout KraftConfiguration) {
         configuration.evicts = evicts
         let read = { (path: String) in try? String(contentsOfFile: path, encoding: .utf8) }
+        ProcessMemory.keepLittle()
         if MemorySettings.addressLimit(read) != nil { ProcessMemory.saveAddresses() }
         switch limit {
         case .none: break

@@ -128,6 +128,8 @@ extension ByteReader {
     ) throws(Fault) -> [Element] {
         let count = try readCompact(upTo: min(limit, remaining))
         var list: [Element] = []
+        // Tables keep thousands of short lists. A damaged count must not reserve much.
+        list.reserveCapacity(min(count, 64))
         for _ in 0..<count { list.append(try body(&self)) }
         return list
     }

@@ -71,6 +71,8 @@ struct RecordTable: Sendable {
     private static let pageBits = 7
     private static let pageMask = 1 << pageBits - 1
     private static let initialSlotCount = 16
+    /// All empty tables share these.
+    private static let emptySlots = [UInt64](repeating: 0, count: initialSlotCount)
     /// A table with fewer records, free ones included, is never made smaller.
     private static let smallRecordCount = 4_096
 
@@ -83,7 +85,7 @@ struct RecordTable: Sendable {
 
     private init(seed: UInt64, layout: UInt32) {
         (self.seed, self.layout) = (seed, layout)
-        slots = Array(repeating: 0, count: RecordTable.initialSlotCount)
+        slots = RecordTable.emptySlots
     }
 
     var digest: UInt64 { sums.digest }
