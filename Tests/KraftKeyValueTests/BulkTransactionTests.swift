@@ -50,7 +50,7 @@ private struct World: KeyOwners {
             case .answer(let answer): outcome = answer
             case .settle(let head):
                 _ = apply(.settle([head.id], isOver: true), route(head.home.bytes))
-            case .pause: break
+            case .pause, .withdraw: break
             }
         }
         return (outcome, count)

@@ -82,6 +82,29 @@ struct TransactionPartTests {
         return error.code
     }
 
+    @Test("an attempt that finds its own outcome in the session unlocks at once, another asks home")
+    func receipt() throws {
+        var own = coordinator(of: ["a", "b"])
+        _ = own.take(.reply(.done([[1]])), for: 1, router, hasTime: true)
+        let end = own.take(.reply(.done([[2]])), for: 2, router, hasTime: true)
+        guard case .send(_, let home, .conclude(let head, _, .done(var replies)))? = end.first
+        else {
+            Issue.record("no conclusion: \(end)")
+            return
+        }
+        var second = own
+        let answer = TransactionCoordinator.Order.answer(.committed(replies: [[1], [2]]))
+        let unlocks = own.take(.reply(.done(replies)), for: 0, router, hasTime: true)
+        #expect(
+            unlocks == [
+                answer, .send(1, to: home, .finish(head.id, isCommitted: true, ["a"])),
+                .send(2, to: other, .finish(head.id, isCommitted: true, ["b"])),
+            ])
+        replies[2][31] ^= 1
+        let asks = second.take(.reply(.done(replies)), for: 0, router, hasTime: true)
+        #expect(asks == [answer, .send(0, to: home, .refuse(head))])
+    }
+
     @Test("that a repeated transaction fails doesn't say what became of it before")
     func repeated() {
         for isRepeated in [false, true] {

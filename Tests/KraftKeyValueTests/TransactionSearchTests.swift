@@ -41,6 +41,26 @@ import Testing
         #expect(search.run() == nil)
         #expect(search.committedCount > 0 && search.abortedCount > 0)
     }
+
+    @Test func `an attempt that waits in line keeps the same promises, also if it withdraws`() {
+        var search = TransactionSearch<KeyValueStore>(
+            keys: ["a", "b"], attempts: 1, losses: 1, canMove: false, waitsInLine: true)
+        #expect(search.run() == nil)
+        #expect(search.committedCount > 0 && search.abortedCount > 0 && search.lateCount > 0)
+    }
+
+    @Test(
+        arguments: [
+            [["a", "b"], ["a", "b"], ["a", "b"]], [["a", "b"], ["b", "c"], ["a", "c"]],
+            [["a1", "b"], ["a1", "a2", "c"], ["a2", "b"]],
+        ] as [[[KeyBytes]]])
+    func `attempts that wait for each other never deadlock`(keys: [[KeyBytes]]) {
+        var search = LineSearch(keys)
+        #expect(search.run() == nil)
+        // Only an older attempt can come too late.
+        #expect(search.ends.allSatisfy { $0.contains(2) })
+        #expect(search.ends.contains([0, 1, 2]) && search.ends.count > 1)
+    }
 }
 
 /// A state machine that counts by key.
@@ -133,6 +153,8 @@ struct TransactionSearch<Machine: CountingMachine> {
         var cleaner: TransactionCleaner?
         /// What home's session remembers.
         var remembered: TransactionReply?
+        /// Home has committed an attempt whose share it had locked.
+        var isDecided = false
         /// Answers that didn't arrive in time.
         var losses = 0
     }
@@ -142,6 +164,7 @@ struct TransactionSearch<Machine: CountingMachine> {
     private let canMove: Bool
     private let lossLimit: Int
     private let callerCount: Int
+    private let waitsInLine: Bool
     /// Before and after home's key has moved.
     private let routers: [Router]
     private var search = StateSearch<State>()
@@ -150,10 +173,13 @@ struct TransactionSearch<Machine: CountingMachine> {
     private(set) var lateCount = 0
 
     /// - `callers`: if there are several, all of them send the same transaction of a session.
-    init(keys: [String], attempts: Int, losses: Int, canMove: Bool, callers: Int = 1) {
+    init(
+        keys: [String], attempts: Int, losses: Int, canMove: Bool, callers: Int = 1,
+        waitsInLine: Bool = false
+    ) {
         self.keys = keys.map { KeyBytes($0)! }
         (attemptLimit, lossLimit, self.canMove) = (attempts, losses, canMove)
-        callerCount = callers
+        (callerCount, self.waitsInLine) = (callers, waitsInLine)
         let names = ["home", "second", "third", "new"].map { GroupName($0)! }
         routers = [names[0], names[3]].map { home in
             try! Router.range([
@@ -208,7 +234,7 @@ struct TransactionSearch<Machine: CountingMachine> {
     private func problem(in state: State) -> String? {
         let values = keys.map { value(of: $0, in: state) }
         if values.contains(where: { $0 > 1 }) { return "it took effect twice" }
-        var isCommitted = values[0] == 1
+        var isCommitted = waitsInLine ? state.isDecided : values[0] == 1
         if isInSession { isCommitted = if case .done? = state.remembered { true } else { false } }
         for (key, value) in zip(keys, values) {
             if value == 1, !isCommitted { return "half of it took effect, without home's" }
@@ -271,6 +297,7 @@ struct TransactionSearch<Machine: CountingMachine> {
             index: LogIndex(UInt64(attempts)), time: GroupTime(milliseconds: time))
         let reply = state.groups[place].machine.apply(call.command, at: context)
         if isOfSession { state.remembered = reply }
+        if waitsInLine, case .decide = call.command, case .done = reply { state.isDecided = true }
         return .reply(reply)
     }
 
@@ -284,7 +311,8 @@ struct TransactionSearch<Machine: CountingMachine> {
                 next.callers[number].attempts += 1
                 let id = TransactionID(
                     process: UInt64(number), number: UInt64(caller.attempts + 1))
-                orders = coordinator.begin(id, at: .zero, router(in: state))
+                orders = coordinator.begin(
+                    waitsInLine ? id.inLine(since: .zero) : id, at: .zero, router(in: state))
             } else {
                 orders = coordinator.giveUp()
             }
@@ -396,6 +424,8 @@ struct TransactionSearch<Machine: CountingMachine> {
                     Call(
                         sender: .coordinator(caller), number: number, route: route,
                         command: command))
+            case .withdraw(let route, let command):
+                state.calls.insert(Call(sender: .none, number: 0, route: route, command: command))
             case .answer(.committed): state.callers[caller].told = .committed
             // In a session, an error of the first call says nothing about later ones.
             case .answer(.failed(let error))

@@ -1,5 +1,6 @@
 import KraftMachines
 import KraftRouting
+import KraftTestKit
 import RaftCore
 import Testing
 
@@ -52,6 +53,39 @@ private func head(_ number: UInt64 = 1, home: Store.Key = "home") -> Transaction
 @Suite("Transactions in the store")
 struct TransactionTests {
     // MARK: One group
+
+    /// Replicas of an earlier release always work on a copy.
+    @Test func `a transaction that needs no copy of its keys has the same effect as with one`() {
+        var dice = SeededGenerator(state: 1)
+        var (direct, copying, certainCount) = (Store(), Store(), 0)
+        for index in 1...2_000 as ClosedRange<UInt64> {
+            let commands = (0..<Int.random(in: 0...3, using: &dice)).map { _ -> Store.Command in
+                let key = (["a", "b", "c"] as [Store.Key]).randomElement(using: &dice)!
+                let value = [UInt8](text: "\(index)")
+                let choices: [Store.Command] = [
+                    .put(key, value: value), .put(key, value: value), .delete(key),
+                    .put(key, value: value, expiry: .after(milliseconds: 2)),
+                    .put(key, value: value, ifVersion: .zero), .increment(key, by: 1),
+                ]
+                return choices.randomElement(using: &dice)!
+            }
+            let one = transaction(commands, require: index % 5 == 0 ? [("a", 0)] : [])
+            let context = ApplyContext(index: LogIndex(index), time: GroupTime(milliseconds: index))
+            copying.time = context.time
+            var trial = copying
+            if trial.carryOutIfCertain(one, at: context) != nil { certainCount += 1 }
+            let expected: TransactionReply
+            switch copying.attempt(one, at: context) {
+            case .failure(let refusal): expected = refusal
+            case .success(let result):
+                copying.carryOut(result.changes)
+                expected = .done(result.replies)
+            }
+            let reply = direct.apply(.atomic(one), at: context)
+            #expect(reply == expected && direct.digest() == copying.digest(), "\(one)")
+        }
+        #expect((500...1_500).contains(certainCount))
+    }
 
     @Test func `commands of one entry take effect together, and see one another`() {
         var store = Store()

@@ -82,6 +82,46 @@ struct TransactionTests {
         }
     }
 
+    @Test(
+        "writes and queries of every node get their turn at keys for which transactions wait in line"
+    )
+    func hotKeys() async throws {
+        try await TestCluster.with(nodes: 3) { cluster in
+            var accounts: [Keyspace<Accounts>] = []
+            for node in try await cluster.startAll() { accounts.append(try await open(node)) }
+            let (end, patience) = (Flag(), TransactionTests.patience)
+            let counts = try await withThrowingTaskGroup(of: [Int].self) { tasks in
+                for accounts in accounts + accounts + accounts + accounts {
+                    tasks.addTask {
+                        var seen: [Int] = []
+                        while !end.isSet {
+                            let balances = try await accounts.transaction(
+                                ["a", "k", "z"].map { .init(account: $0) }, timeout: patience)
+                            #expect(balances[0] == balances[1])
+                            seen.append(balances[0])
+                        }
+                        return seen
+                    }
+                }
+                defer { end.set() }
+                for accounts in accounts {
+                    let first = try await accounts.read(.balance("a"), timeout: patience)
+                    try await eventually("the transactions are under way") {
+                        try await accounts.read(.balance("a"), timeout: patience) > first + 10
+                    }
+                    _ = try await accounts.propose(
+                        .init(account: "z", amount: 1_000), timeout: patience)
+                    _ = try await accounts.readAll(.total, timeout: patience)
+                }
+                end.set()
+                return try await tasks.reduce([], +)
+            }
+            #expect(counts.sorted() == Array(1...counts.count))
+            let totals = try await accounts[0].readAll(.total, timeout: patience)
+            #expect(totals == [counts.count, counts.count, counts.count + 3_000])
+        }
+    }
+
     @Test("a refused command is named, and the others have no effect")
     func refusal() async throws {
         try await TestCluster.with(nodes: 1) { cluster in

@@ -35,6 +35,8 @@ extension NodeDriver {
             let id = engine.id(of: slot)
             // A group that was on disk may have heard of its leader before it was opened.
             let leader = engine.leader(of: slot)
+            while isUnswept.count < groups.count { isUnswept.append(true) }
+            isUnswept[slot.rawValue] = true
             groups[slot.rawValue] = DrivenGroup(
                 id: id, name: name, box: box, leader: leader.node, term: leader.term)
             // Until its state is restored. A new group's may come from another group's log.

@@ -143,6 +143,7 @@ extension NodeDriver {
         noteLeader(leader, term, of: slot)
         groups[slot.rawValue]?.leader = leader
         groups[slot.rawValue]?.term = term
+        isUnswept[slot.rawValue] = true
         hub.publish(.leaderChanged(group: name, leader: leader, term: term))
     }
 
@@ -174,10 +175,10 @@ extension NodeDriver {
         let now = now
         if meter.due == .never { meter.due = now + .seconds(1) }
         guard now >= meter.due else { return }
-        watch()
+        watch(isRoutine: true)
         tellStory()
         meter.publish(
-            nodeMetrics, log: engine.logStatus, groups: engine.slots.count,
+            nodeMetrics, log: engine.logStatus, groups: engine.groupCount,
             groupsLed: engine.groupsLed, peersConnected: peersSeen.values.count { $0.isConnected })
     }
 }

@@ -34,6 +34,9 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
 
     /// The groups that have a state machine, by slot.
     @exclusivity(unchecked) var groups: [DrivenGroup?] = []
+    /// By slot: whether the group's state or leader may have changed since `TransactionSweeper` found it without
+    /// transactions.
+    @exclusivity(unchecked) var isUnswept: [Bool] = []
     /// The groups that are being opened.
     var opening: [GroupName: OpenCall] = [:]
     @exclusivity(unchecked) var calls = CallTable()
@@ -203,6 +206,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
             preconditionFailure("the engine applies only to groups that were opened")
         }
         precondition(box.readiness == .ready, "applies to a machine that is being restored")
+        isUnswept[slot] = true
         let deadline = traps.apply(work, of: id) { work in
             guard let division = work.division else { return box.apply(work, &replies) }
             return divide(box, division, &replies)

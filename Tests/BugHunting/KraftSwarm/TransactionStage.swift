@@ -151,7 +151,9 @@ class TransactionStage<Machine: StagedMachine> {
             let id = TransactionID(process: 1, number: UInt64(lastAttempt))
             let home = call.coordinator.home.map { router.route($0.bytes).group.string }
             let machine = home.flatMap { simulation.machine(of: $0, on: call.node) }
-            orders = call.coordinator.begin(id, at: machine?.latestTime ?? .zero, router)
+            orders = call.coordinator.begin(
+                call.tries > 1 ? id.inLine(since: GroupTime(milliseconds: id.number)) : id,
+                at: machine?.latestTime ?? .zero, router)
         }
         calls[number] = call
         carry(out: orders, number)
@@ -168,6 +170,7 @@ class TransactionStage<Machine: StagedMachine> {
                         answer, for: place, router, hasTime: random.chance(900))
                     carry(out: orders ?? [], number)
                 }
+            case .withdraw(let route, let command): send(command, to: route, on: node) { _ in }
             case .answer(let outcome): answer(outcome, to: number)
             case .pause: after(1...60) { [self] in attempt(number) }
             case .settle(let head):

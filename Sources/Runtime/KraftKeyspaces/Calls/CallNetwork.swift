@@ -27,6 +27,9 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// The node that probably leads a group.
     func leader(of group: GroupContact) -> NodeID?
 
+    /// The other node on which commands for a group that is here can wait for locks: see `LockLine`.
+    func line(of group: GroupContact) -> NodeID?
+
     /// Calls `then` once. The answer is `notFound` if the node hasn't seen the request.
     ///
     /// - `node`: `none` is this one.
@@ -46,6 +49,9 @@ package protocol CallNetwork: AnyObject, Sendable {
 
     /// Roughly what the group's clock shows; zero if that isn't known here.
     func time(of group: GroupContact) -> GroupTime
+
+    /// The same for the cluster's clock, which some groups' are ahead of. Nil outside the cluster.
+    var clusterTime: GroupTime? { get }
 
     /// Whether a command that finds the memory full may soon find room.
     var evicts: Bool { get }
@@ -75,11 +81,13 @@ package enum SessionStart {
 extension CallNetwork {
     package func randomNumber() -> UInt64 { .random(in: 1...(.max)) }
     package func leader(of group: GroupContact) -> NodeID? { nil }
+    package func line(of group: GroupContact) -> NodeID? { nil }
     package func replica(of group: GroupContact) -> ReplicaRole { .absent }
     package func serve(_ call: GroupCall) { preconditionFailure("there is no replica here") }
     package func claims(in table: KeyspaceTable) -> [Claim] { [] }
     package func sessionStart(in group: GroupContact) -> SessionStart { .unknown }
     package func time(of group: GroupContact) -> GroupTime { .zero }
+    package var clusterTime: GroupTime? { nil }
     package var evicts: Bool { false }
     package var isMemoryShort: Bool { false }
     package func evictionPerMille(of group: GroupContact) -> Int { 0 }

@@ -5,12 +5,19 @@ extension Caller {
         // The group has said what became of all attempts.
         call.progress.setbacks?.doubt = nil
         leaveSession(call, nil)
-        if call.waitsForLocks, call.attempt.tag == nil, let lane = call.progress.lane,
-            reply.count == lane.table.lockedReply.count,
+        if let lane = call.progress.lane, reply.count == lane.table.lockedReply.count,
             reply.elementsEqual(lane.table.lockedReply)
         {
-            // Each try is an entry in the group's log, and a lock stays as long as its home has no majority.
-            return pause(call, or: .lockedForTooLong(call.group))
+            // Each try of a write is an entry in the group's log, and a lock stays as long as its home has no majority.
+            // So their pauses grow. A query must not miss the moment that is left for it.
+            if call.attempt.hasEffect {
+                call.attempt.contact?.noteLock(at: network.now)
+            } else {
+                call.progress.setbacks?.pause = GrowingPause()
+            }
+            if call.waitsForLocks, call.attempt.tag == nil {
+                return pause(call, or: .lockedForTooLong(call.group))
+            }
         }
         end(call)
         call.succeeded(reply, at: index)

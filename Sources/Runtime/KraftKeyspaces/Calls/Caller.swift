@@ -130,9 +130,25 @@ package final class Caller: @unchecked Sendable {
             guard enterSession(call, contact) else { return }
         }
         guard canServe(call, replica) else { return askNext(call, contact) }
+        guard replica != .leader, waitsInLine(call, contact), let leader = network.line(of: contact)
+        else { return serve(call) }
+        ask(leader, call, mayServe: true)
+    }
+
+    private func serve(_ call: GroupCall) {
         call.progress.isInFlight = true
         (call.attempt.node, call.attempt.deadline) = (.none, call.progress.deadline)
         network.serve(call)
+    }
+
+    /// The replica here would put the command into the leader's log at once.
+    private func waitsInLine(_ call: GroupCall, _ contact: GroupContact) -> Bool {
+        switch call.attempt.work {
+        case .write: guard contact.isContended(at: network.now) else { return false }
+        case .transact: guard call.progress.waitsInLine else { return false }
+        case .read, .other: return false
+        }
+        return !call.staysHere && !call.progress.isInDoubt
     }
 
     func obstacle(to call: GroupCall) -> KraftError? {
@@ -192,7 +208,8 @@ package final class Caller: @unchecked Sendable {
                 .unavailable, reason ?? "no reachable node has the group", group: contact.name))
     }
 
-    private func ask(_ node: NodeID, _ call: GroupCall) {
+    /// - `mayServe`: the replica here takes the call if that node doesn't.
+    private func ask(_ node: NodeID, _ call: GroupCall, mayServe: Bool = false) {
         guard let contact = call.attempt.contact else { preconditionFailure("a call has a group") }
         var time = Duration(call.progress.deadline - network.now)
         // A node that has lost the others keeps requests until their time is up.
@@ -213,6 +230,11 @@ package final class Caller: @unchecked Sendable {
                 if !node.isNone { contact.wasServed(by: answer.leader ?? node) }
                 reply.withUnsafeBytes { take($0, at: answer.index, for: call) }
             } catch {
+                if mayServe, [.notFound, .overloaded, .unavailable].contains(error.code),
+                    obstacle(to: call) == nil, canServe(call, network.replica(of: contact))
+                {
+                    return serve(call)
+                }
                 let isOfNode = [.unavailable, .outcomeUnknown, .notFound].contains(error.code)
                 if isOfNode, !node.isNone { contact.wasNotServed(by: node) }
                 take(error.byItsMeaning, for: call)

@@ -109,6 +109,8 @@ struct CallProgress {
     var isRepeated = false
     var isInFlight = false
     var isCancelled = false
+    /// Whether the group's leader should see the command before it is in the log: see `LockLine`.
+    var waitsInLine = false
     /// Nil until an attempt has failed.
     var setbacks: Setbacks?
 

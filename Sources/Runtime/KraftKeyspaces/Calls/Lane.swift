@@ -18,6 +18,9 @@ package final class GroupContact {
     private(set) var holder: (node: NodeID, isServing: Bool)?
     /// What the group's clock has shown, and when. Some may be days ahead of others.
     private var clock: (time: GroupTime, seen: Instant)?
+    private var lastLockMet: Instant?
+    /// Of the transactions whose home it is.
+    @exclusivity(unchecked) var losses = FirstAttempts()
 
     package init(_ name: GroupName, in table: KeyspaceTable?) {
         (self.name, self.table) = (name, table)
@@ -30,6 +33,14 @@ package final class GroupContact {
         // Another call may have found a better one meanwhile.
         if let holder, holder.isServing, holder.node != node { return }
         holder = (node, false)
+    }
+
+    /// A lock has refused a write.
+    func noteLock(at now: Instant) { lastLockMet = now }
+
+    /// Whether writes may well meet locks. Keys for which transactions wait in line are never free in between.
+    func isContended(at now: Instant) -> Bool {
+        lastLockMet.map { now < $0 + .seconds(1) } ?? false
     }
 
     /// Zero as long as that isn't known: the first attempt at a transaction finds out.

@@ -7,6 +7,25 @@ struct TransactionsUnderWay {
     fileprivate var settled: [(head: TransactionHead, span: KeyspaceSpan)] = []
 }
 
+/// Whether it is worth trying a transaction without waiting in line.
+struct FirstAttempts {
+    private static let lossLimit = 8
+    /// One transaction in so many finds out whether things have changed.
+    private static let probePeriod = 16
+
+    /// In a row.
+    private var lossCount = 0
+    private var skipCount = 0
+
+    mutating func note(hasMetLock: Bool) { lossCount = hasMetLock ? lossCount + 1 : 0 }
+
+    mutating func skipsFirstAttempt() -> Bool {
+        guard lossCount >= FirstAttempts.lossLimit else { return false }
+        skipCount += 1
+        return !skipCount.isMultiple(of: FirstAttempts.probePeriod)
+    }
+}
+
 extension Caller {
     /// For commands that nobody waits for.
     static let endTimeout = Nanoseconds.seconds(2)
@@ -45,7 +64,7 @@ extension Caller {
     func send(
         _ command: TransactionCommand, in session: GroupCall.Session = .none, to route: Route,
         of span: KeyspaceSpan, timeout: Nanoseconds = Caller.endTimeout, isRepeated: Bool = false,
-        then: @escaping (TransactionCoordinator.Answer) -> Void
+        waitsInLine: Bool = false, then: @escaping (TransactionCoordinator.Answer) -> Void
     ) {
         var isStarting = true
         defer { isStarting = false }
@@ -59,7 +78,7 @@ extension Caller {
         var writer = ByteWriter(capacity: 256)
         span.command(command, for: lane).encode(into: &writer)
         (call.attempt.work, call.attempt.payload) = (.transact, writer.bytes)
-        call.waitsForLocks = false
+        (call.waitsForLocks, call.progress.waitsInLine) = (false, waitsInLine)
         start(
             call, to: .route(route), in: lane.table, session: session, timeout: timeout,
             isRepeated: isRepeated)

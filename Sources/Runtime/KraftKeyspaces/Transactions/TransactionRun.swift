@@ -14,6 +14,9 @@ final class TransactionRun {
     private var isPatient = false
     /// Doubles with each attempt that others were in the way of.
     private var pauseMilliseconds: UInt64 = 2
+    /// Most transactions meet no lock, and waiting in line costs two more entries. So the first attempt usually doesn't.
+    private var waitsInLine = false
+    private var firstHome: GroupContact?
     /// Why a group couldn't take a command of this attempt.
     private var obstacle: KraftError?
     private var then: (Transaction.Outcome) -> Void = { _ in }
@@ -43,6 +46,8 @@ final class TransactionRun {
         }
         (deadline, self.isPatient, self.then) = (caller.network.now + timeout, isPatient, then)
         caller.transactions.count += 1
+        firstHome = home
+        waitsInLine = firstHome?.losses.skipsFirstAttempt() == true
         begin()
     }
 
@@ -60,10 +65,14 @@ final class TransactionRun {
     private func begin() {
         guard let home else { return }
         let network = caller.network
-        let id = TransactionID(process: network.randomNumber(), number: network.randomNumber())
         obstacle = nil
         let time = max(network.time(of: home), home.time(at: network.now))
-        carryOut(coordinator.begin(id, at: time, span))
+        let birth = waitsInLine ? network.clusterTime ?? time : nil
+        func id() -> TransactionID {
+            let id = TransactionID(process: network.randomNumber(), number: network.randomNumber())
+            return birth.map(id.inLine) ?? id
+        }
+        carryOut(coordinator.begin(id(), at: time, span))
     }
 
     private func carryOut(_ orders: [TransactionCoordinator.Order]) {
@@ -72,11 +81,15 @@ final class TransactionRun {
             case .send(let number, let route, let command):
                 caller.send(
                     command, in: session(of: command), to: route, of: span,
-                    timeout: timeout(of: command), isRepeated: isPatient
+                    timeout: timeout(of: command), isRepeated: isPatient, waitsInLine: waitsInLine
                 ) { [self] answer in take(answer, for: number) }
+            case .withdraw(let route, let command):
+                caller.send(command, to: route, of: span, waitsInLine: true) { _ in }
             case .answer(.failed(let error)) where error.code == .unavailable:
                 then(.failed(obstacle ?? error))
-            case .answer(let outcome): then(outcome)
+            case .answer(let outcome):
+                if !waitsInLine { firstHome?.losses.note(hasMetLock: false) }
+                then(outcome)
             case .pause: pause()
             case .settle(let head): caller.settle(head, in: span)
             }
@@ -111,6 +124,10 @@ final class TransactionRun {
 
     private func take(_ answer: TransactionCoordinator.Answer, for number: Int) {
         var answer = answer
+        if case .reply(.locked) = answer, !waitsInLine {
+            waitsInLine = true
+            firstHome?.losses.note(hasMetLock: true)
+        }
         if case .failed(let error) = answer, isPatient, hasTime,
             error.code == .unavailable || error.code == .overloaded
         {

@@ -33,6 +33,8 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         case begin
         /// Whether such a keyspace is in use.
         case hasBegun
+        /// A query waits for a moment without locks: see `LockLine.makeRoom`.
+        case makeRoom
     }
 
     package enum Freshness: Codable, BinaryCodable {

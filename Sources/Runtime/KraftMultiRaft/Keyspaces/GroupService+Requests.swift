@@ -58,6 +58,9 @@ extension GroupService {
             }
             (call.attempt.work, call.attempt.consistency) = (.read, ReadConsistency(freshness))
             (call.attempt.payload, call.attempt.epoch) = (query, Epoch(epoch))
+        case .makeRoom:
+            gate.makeRoom(in: group.name)
+            return call.succeeded(UnsafeRawBufferPointer(start: nil, count: 0), at: .zero)
         default:
             guard let change = SessionChange(work) else { throw .cannotServe }
             call.attempt.work = .other(work)

@@ -21,6 +21,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) private var freeTokens: [Int] = []
     @exclusivity(unchecked) private var waiting = WaitingQueries()
     private var waitTimer: LoopTimer?
+    private(set) lazy var gate = LockGate(self)
+    /// The groups whose leaders are being asked for a moment without locks.
+    private var crowded = Set<GroupName>()
 
     init(_ driver: NodeDriver, node: NodeID, _ keyspaces: Keyspaces) {
         (self.driver, self.node, self.keyspaces) = (driver, node, keyspaces)
@@ -73,25 +76,48 @@ final class GroupService: LoopServer, @unchecked Sendable {
         guard let group = call.attempt.contact else { preconditionFailure("a call has a group") }
         let slot = GroupSlot(rawValue: group.slot)
         switch call.attempt.work {
-        case .write: propose(call.attempt.payload, call, slot)
-        case .transact:
-            if driver.working(slot)?.worker.isOnDisk == true,
-                ByteReader.value(TransactionCommand.self, of: call.attempt.payload, as: .command)?
-                    .touchesKeys == true
-            {
-                let reason = "transactions need a state machine in memory, and this one is on disk"
-                return call.refused(KraftError(.notImplemented, reason, group: group.name))
+        case .write, .transact:
+            guard gate.concerns(call, group), driver.groups[group.slot]?.leader == node else {
+                return propose(call, group, slot)
             }
-            let isMarked = host(of: group)?.isAdopted == false
-            var mark = ByteWriter()
-            if isMarked { TransactionMark.write(to: &mark) }
-            propose(mark.bytes + call.attempt.payload, call, slot)
+            gate.take(call, group)
         case .read:
             call.attempt.mayWait = true
             call.attempt.lastLock = call.attempt.consistency == .local ? .zero : LogIndex(.max)
             read(call, slot)
         case .other: preconditionFailure("only commands and queries are served like this")
         }
+    }
+
+    /// For a command that may have waited.
+    func propose(_ call: GroupCall) {
+        guard let group = call.attempt.contact, driver.acceptsRequests,
+            replica(of: group) != .absent
+        else {
+            // Its failure lets the next one in line go, and there may be thousands.
+            return delays.add(0) { [self] in fail(call, .refused(.groupNotFound, leader: .none)) }
+        }
+        propose(call, group, GroupSlot(rawValue: group.slot))
+    }
+
+    private func propose(_ call: GroupCall, _ group: GroupContact, _ slot: GroupSlot) {
+        guard case .transact = call.attempt.work else {
+            return propose(call.attempt.payload, call, slot)
+        }
+        if driver.working(slot)?.worker.isOnDisk == true,
+            ByteReader.value(TransactionCommand.self, of: call.attempt.payload, as: .command)?
+                .touchesKeys == true
+        {
+            let reason = "transactions need a state machine in memory, and this one is on disk"
+            return call.refused(KraftError(.notImplemented, reason, group: group.name))
+        }
+        guard host(of: group)?.isAdopted == false else {
+            return propose(call.attempt.payload, call, slot)
+        }
+        var marked = ByteWriter(capacity: TransactionMark.byteCount + call.attempt.payload.count)
+        TransactionMark.write(to: &marked)
+        marked.write(raw: call.attempt.payload)
+        propose(marked.bytes, call, slot)
     }
 
     private func propose(_ command: [UInt8], _ call: GroupCall, _ slot: GroupSlot) {
@@ -162,11 +188,14 @@ final class GroupService: LoopServer, @unchecked Sendable {
         waitingUntil end: Instant? = nil
     ) {
         switch answer {
-        case .bytes(let bytes): bytes.withUnsafeBytes { call.answered($0, at: index) }
+        case .bytes(let bytes):
+            if !bytes.isEmpty, bytes == group.table?.lockedReply { makeRoom(in: group) }
+            bytes.withUnsafeBytes { call.answered($0, at: index) }
         case .slow(let work): run(work, for: call, at: index)
         case .failed(let error): call.refused(error)
         case .locked(let lock):
             call.attempt.lastLock = lock
+            if lock == LogIndex(.max) { makeRoom(in: group) }
             delays.add(GroupService.lockPauseMilliseconds) { [self] in readAgain(call, group) }
         case .waiting(let span):
             // The answer needs some of the time.
@@ -174,6 +203,16 @@ final class GroupService: LoopServer, @unchecked Sendable {
             wait(
                 .init(call: call, end: end ?? driver.now + Nanoseconds(min(span, rest))), group,
                 GroupSlot(rawValue: group.slot))
+        }
+    }
+
+    /// A query can't pass any lock, and those who wait in line leave no gap by themselves.
+    private func makeRoom(in group: GroupContact) {
+        guard let calls = keyspaces.calls(at: driver.place), let leader = calls.line(of: group)
+        else { return gate.makeRoom(in: group.name) }
+        guard crowded.insert(group.name).inserted else { return }
+        calls.ask(leader, KeyspaceRequest(group.name, .makeRoom, timeout: .milliseconds(100))) {
+            [self] _ in crowded.remove(group.name)
         }
     }
 
@@ -269,8 +308,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     private func fail(_ call: GroupCall, _ outcome: Completion.Outcome) {
         if case .forgotten = outcome, case .transact = call.attempt.work {
             // Unlike other unknown outcomes, this one stays unknown.
-            let reply = ByteWriter.bytes(of: TransactionReply.forgotten) ?? []
-            return reply.withUnsafeBytes { call.answered($0, at: .zero) }
+            return call.answered(.forgotten)
         }
         let reason =
             outcome.mayBeHindered ? call.group.flatMap { driver.cause(of: outcome, in: $0) } : nil
@@ -303,6 +341,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     }
 
     func abandoned() {
+        for call in gate.removeAll() { call.refused(.notRunning(call.group)) }
         let open = calls.compactMap { $0 } + waiting.takeEnded(at: .never).map(\.call)
         (calls, freeTokens) = ([], [])
         for call in open {

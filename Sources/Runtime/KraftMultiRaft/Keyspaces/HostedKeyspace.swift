@@ -10,6 +10,14 @@ public protocol LockingStateMachine: StateMachine, Sendable {
     mutating func answer(
         encoded query: UnsafeRawBufferPointer, at now: GroupTime, lastLock: LogIndex
     ) -> EncodedAnswer
+
+    /// The keys whose locks would refuse a command, each once. Then it can wait in line for them. Nil, as by default,
+    /// if they aren't known.
+    static func keys(ofEncoded command: UnsafeRawBufferPointer) -> [KeyBytes]?
+}
+
+extension LockingStateMachine {
+    public static func keys(ofEncoded command: UnsafeRawBufferPointer) -> [KeyBytes]? { nil }
 }
 
 public enum EncodedAnswer: Sendable {
@@ -58,6 +66,10 @@ class HostedKeyspace: @unchecked Sendable {
 
     /// The key of a command from another node or a client; nil if it can't be decoded.
     func key(ofCommand bytes: [UInt8]) -> [UInt8]? { nil }
+    /// The keys whose locks would refuse a command, each once; nil if they aren't known.
+    func keys(of command: [UInt8]) -> [KeyBytes]? {
+        key(ofCommand: command).flatMap { KeyBytes($0) }.map { [$0] }
+    }
     /// Also nil if the query is about all keys.
     func key(ofQuery bytes: [UInt8]) -> [UInt8]? { nil }
 
@@ -166,6 +178,10 @@ final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspace, @unch
         .visit
 
     init(_ table: KeyspaceTable) { super.init(table, place: 0, boxType: Box.self) }
+
+    override func keys(of command: [UInt8]) -> [KeyBytes]? {
+        command.withUnsafeBytes { Machine.keys(ofEncoded: $0) }
+    }
 
     override func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime)
         -> EncodedAnswer

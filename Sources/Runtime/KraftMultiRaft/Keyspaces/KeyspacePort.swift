@@ -6,10 +6,13 @@ import KraftLoop
 /// A message consists of the byte 4 for a request or 5 for its answer, the request's number (8 bytes, little-endian),
 /// and a `KeyspaceRequest` or `KeyspaceAnswer`. Since format 4, an answer goes on with the group's leader (4 bytes) and
 /// an index (8 bytes).
+///
+/// In format 4, a command has the byte 6 and its brief form. If it succeeds, its answer has the byte 7, the number, the
+/// leader, the index and the reply.
 final class KeyspacePort: LoopServer, @unchecked Sendable {
     private enum Mark: UInt8 {
         case request = 4
-        case answer
+        case answer, briefRequest, briefAnswer
     }
 
     private struct Asked {
@@ -85,8 +88,11 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         {
             return false
         }
-        var writer = head(.request, number)
-        request.encode(into: &writer)
+        var writer = head(.briefRequest, number)
+        if driver.speaksEarlierCalls || !request.writeBrief(to: &writer) {
+            writer = head(.request, number)
+            request.encode(into: &writer)
+        }
         return driver.sendToServer(of: node, writer.bytes)
     }
 
@@ -132,6 +138,16 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
             switch mark {
             case Mark.request.rawValue:
                 serve(try? KeyspaceRequest(from: &reader), number, for: node)
+            case Mark.briefRequest.rawValue:
+                serve(try? KeyspaceRequest(brief: &reader), number, for: node, isBrief: true)
+            case Mark.briefAnswer.rawValue where asked[number]?.node == node:
+                guard let leader = try? NodeID(reader.read(UInt32.self)),
+                    let index = try? reader.read(UInt64.self),
+                    let reply = try? reader.read(count: reader.remaining)
+                else { return }
+                var answer = NodeAnswer(.done([UInt8](reply)), leader: leader.isNone ? nil : leader)
+                answer.index = LogIndex(index)
+                settle(number, answer)
             case EarlierCalls.requestMark:
                 guard let request = try? EarlierCalls.request(from: &reader) else { return }
                 serveEarlier(request, number, for: node)
@@ -152,12 +168,17 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
     }
 
     /// - `request`: nil if a newer version has sent it.
-    private func serve(_ request: KeyspaceRequest?, _ number: UInt64, for node: NodeID) {
+    private func serve(
+        _ request: KeyspaceRequest?, _ number: UInt64, for node: NodeID, isBrief: Bool = false
+    ) {
         func reply(_ answer: NodeAnswer) -> Bool {
-            var writer = head(.answer, number)
-            answer.content.encode(into: &writer)
+            var brief: [UInt8]?
+            if isBrief, case .done(let reply) = answer.content { brief = reply }
+            var writer = head(brief == nil ? .answer : .briefAnswer, number)
+            if brief == nil { answer.content.encode(into: &writer) }
             writer.write((answer.leader ?? .none).rawValue)
             writer.write(answer.index.rawValue)
+            writer.write(raw: brief ?? [])
             return driver.sendToServer(of: node, writer.bytes)
         }
         guard let request, driver.acceptsRequests else {

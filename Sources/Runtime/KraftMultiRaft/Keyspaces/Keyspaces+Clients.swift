@@ -36,7 +36,7 @@ extension KeyspaceRequest.Work {
         // It would be applied as a transaction's command, which nobody has checked.
         case .propose(let command, _, _, _):
             command.withUnsafeBytes { TransactionMark.begins($0) } ? nil : .write
-        case .backup, .cluster, .openFor, .touch, .close, .begin, .hasBegun: nil
+        case .backup, .cluster, .openFor, .touch, .close, .begin, .hasBegun, .makeRoom: nil
         }
     }
 
@@ -60,7 +60,8 @@ extension KeyspaceRequest.Work {
             let named = command.namedKeys
             return named.isEmpty ? [(nil, .none)] : named.map { ($0.keyspace, .one($0.key)) }
         case .claims, .track, .division, .clientAddress, .nodes, .open: return [(nil, .none)]
-        case .backup, .cluster, .openFor, .touch, .close, .begin, .hasBegun: return [(nil, .all)]
+        case .backup, .cluster, .openFor, .touch, .close, .begin, .hasBegun, .makeRoom:
+            return [(nil, .all)]
         }
     }
 }

@@ -46,6 +46,13 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
         return leader.flatMap { driver.isAlive($0) ? $0 : nil }
     }
 
+    func line(of group: GroupContact) -> NodeID? {
+        guard !driver.speaksEarlierCalls, let leader = driver.leader(of: group.name),
+            leader != port.node, driver.isAlive(leader)
+        else { return nil }
+        return leader
+    }
+
     func ask(_ node: NodeID, _ request: KeyspaceRequest, then: @escaping (NodeAnswer) -> Void) {
         port.ask(node.isNone ? port.node : node, request, then: then)
     }
@@ -70,6 +77,8 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
         guard replica(of: group) == .leader else { return 0 }
         return driver.engine.evictionPerMille(of: GroupSlot(rawValue: group.slot))
     }
+
+    var clusterTime: GroupTime? { driver.clusterTime }
 
     func time(of group: GroupContact) -> GroupTime {
         guard replica(of: group) != .absent else { return driver.clusterTime }

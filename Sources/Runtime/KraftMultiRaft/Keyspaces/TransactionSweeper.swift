@@ -7,9 +7,12 @@ import KraftLoop
 final class TransactionSweeper: @unchecked Sendable {
     private static let intervalMilliseconds: UInt64 = 250
     /// How old a lock, or an unfinished decision, gets before others than its coordinator take care of it.
-    private static let age = Duration.milliseconds(500)
+    private static let age = Duration(LockLine.lockAge)
     /// The limit of what one sweep takes care of in a group.
     private static let limit = 64
+
+    /// Every so many sweeps look at all groups, so that no lock can stay for good.
+    private static let wholePeriod = 240
 
     /// An attempt that is being cleaned up in a group.
     private struct Cleaning: Hashable {
@@ -23,6 +26,7 @@ final class TransactionSweeper: @unchecked Sendable {
     private let keyspaces: Keyspaces
     private var underWay = Set<Cleaning>()
     private var timer: LoopTimer?
+    private var sweepCount = 0
 
     init(_ driver: NodeDriver, node: NodeID, _ caller: Caller, _ keyspaces: Keyspaces) {
         (self.driver, self.node, self.caller, self.keyspaces) = (driver, node, caller, keyspaces)
@@ -39,8 +43,14 @@ final class TransactionSweeper: @unchecked Sendable {
     private func sweep() {
         guard driver.acceptsRequests else { return }
         let hosts = keyspaces.hosts
-        for slot in driver.groups.indices where driver.groups[slot]?.leader == node {
-            guard let group = driver.groups[slot], group.box.readiness == .ready,
+        sweepCount += 1
+        let isWhole = sweepCount.isMultiple(of: TransactionSweeper.wholePeriod)
+        for (slot, isUnswept) in driver.isUnswept.enumerated() where isUnswept || isWhole {
+            guard let group = driver.groups[slot], group.leader == node else {
+                driver.isUnswept[slot] = false
+                continue
+            }
+            guard group.box.readiness == .ready,
                 let host = hosts.first(where: {
                     $0.holds(group.box) && ($0.isAdopted || $0.table.contains(group.name))
                 })
@@ -48,12 +58,14 @@ final class TransactionSweeper: @unchecked Sendable {
             let (box, name) = (group.box, group.name)
             let time = driver.time(of: GroupSlot(rawValue: slot))
             guard let worker = box.worker else {
-                for one in Self.leftovers(in: box, host, at: time) { clean(one, name, host.table) }
+                let leftovers = Self.leftovers(in: box, host, at: time)
+                driver.isUnswept[slot] = leftovers != nil
+                for one in leftovers ?? [] { clean(one, name, host.table) }
                 continue
             }
             if worker.isOnDisk { continue }
             worker.read(box) {
-                Self.leftovers(in: box, host, at: time)
+                Self.leftovers(in: box, host, at: time) ?? []
             } then: { [self] result in
                 guard let leftovers = try? result.get(), !leftovers.isEmpty else { return }
                 driver.loop.execute { [self] in
@@ -64,10 +76,11 @@ final class TransactionSweeper: @unchecked Sendable {
         }
     }
 
+    /// Nil if the group has no locks or decisions at all.
     private static func leftovers(
         in box: MachineBox, _ host: HostedKeyspace, at time: GroupTime
-    ) -> [TransactionLeftover] {
-        var leftovers: [TransactionLeftover] = []
+    ) -> [TransactionLeftover]? {
+        var leftovers: [TransactionLeftover]?
         host.withTransactions(in: box) { state in
             leftovers = state.leftovers(
                 at: time, olderThan: age, from: .random(in: 0...Int.max), limit: limit)

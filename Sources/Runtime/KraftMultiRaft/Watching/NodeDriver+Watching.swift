@@ -41,8 +41,11 @@ extension NodeDriver {
     }
 
     /// Call this about once a second, and before what it keeps is read.
-    func watch() {
-        watching.troubles.look(at: engine, now: now)
+    /// - `isRoutine`: nobody has asked.
+    func watch(isRoutine: Bool = false) {
+        if !isRoutine || watching.quorum.isStale || watching.troubles.isDue(at: now) {
+            watching.troubles.look(at: engine, now: now)
+        }
         let (meters, syncs, elections) = (watching.meters, watching.syncs, watching.elections)
         watching.history.look(unixMilliseconds: EventLoop.wallClockMilliseconds) {
             var totals = History.Totals(elections: elections, syncs: syncs)

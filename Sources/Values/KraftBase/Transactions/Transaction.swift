@@ -98,6 +98,8 @@ extension Transaction {
     }
 
     package static func distinct(_ keys: [KeyBytes]) -> [KeyBytes] {
+        // Most shares have one key.
+        if let first = keys.first, keys.dropFirst().allSatisfy({ $0 == first }) { return [first] }
         var distinct: [KeyBytes] = []
         for key in keys.sorted(by: { $0.bytes.lexicographicallyPrecedes($1.bytes) })
         where distinct.last != key {

@@ -4,7 +4,7 @@ import RaftCore
 
 /// Names one attempt at a transaction. No two attempts have the same.
 package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// Random, and the same for all attempts of a process.
+    /// Random.
     package var process: UInt64
     package var number: UInt64
 
@@ -19,6 +19,20 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
     /// The attempt reaches its groups in many pieces, so it takes longer and locks more keys than others may.
     package var isBulk: Bool { number >> 32 == UInt32.max }
     var bulk: TransactionID { TransactionID(process: process, number: number | 0xFFFF_FFFF << 32) }
+
+    /// The attempt waits for keys that are locked: see `LockLine`.
+    package var waitsInLine: Bool { number >> 48 == 0xFFFE }
+
+    /// When such an attempt began, in milliseconds on the cluster's clock.
+    var birth: UInt64 { number & TransactionID.birthMask }
+
+    /// An id that says both. A random one does now and then, which does no harm.
+    package func inLine(since time: GroupTime) -> TransactionID {
+        let birth = min(time.milliseconds, TransactionID.birthMask)
+        return TransactionID(process: process, number: 0xFFFE << 48 | birth)
+    }
+
+    private static let birthMask: UInt64 = 1 << 48 - 1
 
     /// 32 hex digits.
     package var description: String {
@@ -250,6 +264,15 @@ extension TransactionCommand: BinaryCodable {
         }
     }
 
+    /// Whether these bytes begin like the `prepare` of an attempt that waits for its keys.
+    package static func waitsInLine(_ bytes: [UInt8]) -> Bool {
+        guard bytes.first == Mark.prepare.rawValue else { return false }
+        return bytes.dropFirst().withUnsafeBytes { rest in
+            var reader = ByteReader(rest)
+            return (try? reader.readTransactionID())?.waitsInLine ?? false
+        }
+    }
+
     /// Nil for bytes that aren't exactly one command.
     package init?(_ bytes: UnsafeRawBufferPointer) {
         var reader = ByteReader(bytes)
@@ -265,6 +288,10 @@ extension TransactionReply: BinaryCodable {
         case done = 1
         case condition, step, locked, full, aborted, late, finished, tooLarge, forgotten,
             otherRecord
+    }
+
+    package static func isDone(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        bytes.first == Mark.done.rawValue
     }
 
     package func encode(into writer: inout ByteWriter) {

@@ -8,6 +8,9 @@ import RaftCore
 /// the home group lock their keys and vote. Then home decides, and the caller gets the outcome. After that
 /// the others carry out their share and unlock.
 ///
+/// An attempt may wait for locks instead of failing: see `LockLine`. Then home locks its keys like the others, so that the
+/// attempt has its place in all lines from the start.
+///
 /// If this value is lost at any moment, others finish what it has begun: see `TransactionCleaner`.
 ///
 /// A transaction may belong to a session, so that it takes effect once, however often its client sends it. Then
@@ -19,6 +22,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         /// must not be sent twice, unless they certainly had no effect. If the transaction belongs to a session,
         /// a command that `endsTransaction` does, too.
         case send(Int, to: Route, TransactionCommand)
+        /// Send this `finish`, and forget it. It takes the attempt out of the group's line.
+        case withdraw(from: Route, TransactionCommand)
         /// Tell the caller. Comes once.
         case answer(Transaction.Outcome)
         /// Others were in the way, or the routing has changed. Wait for a short random time, then call
@@ -126,10 +131,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     /// Begins an attempt.
     ///
-    /// - `id`: a new one for each attempt.
+    /// - `id`: a new one for each attempt. One in a single group needs none. It says whether the attempt waits in line.
     /// - `time`: roughly what home's clock shows.
     package mutating func begin(
-        _ id: TransactionID, at time: GroupTime, _ router: some KeyOwners
+        _ id: @autoclosure () -> TransactionID, at time: GroupTime, _ router: some KeyOwners
     ) -> [Order] {
         precondition(stage == .idle, "the last attempt isn't over")
         guard let home else { return answer(.committed(replies: [])) }
@@ -139,17 +144,21 @@ package struct TransactionCoordinator: Hashable, Sendable {
             : transaction.shares(home: home, by: router)
         guard let pieces else { return answer(.failed(TransactionCoordinator.tooManyKeys)) }
         (parts, isDoomed, isClean, objection) = (pieces, false, true, nil)
-        let head = TransactionHead(
-            id: isBulk ? id.bulk : id, home: home,
-            deadline: max(time, homeTime) + TransactionCoordinator.patience)
-        self.head = head
         if parts.count == 1 {
             stage = .atomic
             open = 1
             return [.send(0, to: parts[0].route, .atomic(transaction))]
         }
-        // In a session home votes like the others. Its second part only keeps the outcome.
-        if isInSession { parts.insert(TransactionPiece(route: parts[0].route), at: 0) }
+        let id = id()
+        let head = TransactionHead(
+            id: isBulk ? id.bulk : id, home: home,
+            deadline: max(time, homeTime) + TransactionCoordinator.patience)
+        self.head = head
+        // Then home votes like the others. Its second part only keeps the outcome.
+        if isInSession || head.id.waitsInLine {
+            parts.insert(TransactionPiece(route: parts[0].route), at: 0)
+        }
+        if !isBulk { for place in parts.indices { parts[place].keys = keys(among: parts[place]) } }
         stage = .voting
         return send(to: Array(parts.indices.dropFirst()))
     }
@@ -194,9 +203,13 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return share
     }
 
-    private func keys(of place: Int) -> [KeyBytes] {
-        isBulk ? parts[place].keys : share(of: place).keys
+    private func keys(among part: TransactionPiece) -> [KeyBytes] {
+        Transaction.distinct(
+            part.conditions.map { transaction.conditions[$0].key }
+                + part.steps.map { transaction.steps[$0].key })
     }
+
+    private func keys(of place: Int) -> [KeyBytes] { parts[place].keys }
 
     // MARK: Answers
 
@@ -259,6 +272,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     private mutating func takeVote(_ answer: Answer, of place: Int) -> [Order] {
         var orders: [Order] = []
+        let wasDoomed = isDoomed
+        parts[place].hasVoted = true
         switch answer {
         case .reply(.done(let replies)):
             parts[place].replies = replies
@@ -287,16 +302,26 @@ package struct TransactionCoordinator: Hashable, Sendable {
             open -= held.count
             held = []
         }
-        guard open == 0 else { return orders }
+        guard open == 0 else { return isDoomed && !wasDoomed ? orders + withdraw() : orders }
         if let objection, !hasAnswered { return conclude(objection) }
         guard !isDoomed, let head else { return orders + release() }
-        if isInSession { return conclude(.done(replies)) }
+        if isInSession { return conclude(.done(replies + [head.id.receipt])) }
         stage = .deciding
         open = 1
         let others = isBulk ? [] : parts.indices.dropFirst().flatMap { keys(of: $0) }
         return orders + [
             .send(0, to: parts[0].route, .decide(head, others: others, share(of: 0)))
         ]
+    }
+
+    /// The missing votes of a doomed attempt may take long, and others wait for its keys. Once all votes are here, it is
+    /// undone like any other: a `prepare` may have arrived later.
+    private mutating func withdraw() -> [Order] {
+        guard let head, head.id.waitsInLine else { return [] }
+        let places = parts.indices.dropFirst().filter { parts[$0].isLocked || !parts[$0].hasVoted }
+        return places.map {
+            .withdraw(from: parts[$0].route, .finish(head.id, isCommitted: false, keys(of: $0)))
+        }
     }
 
     private var replySizeBytes: Int {
@@ -355,7 +380,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
     ) -> [Order] {
         var orders: [Order] = []
         switch answer {
-        case .reply(let reply): orders = tell(remembered(reply))
+        case .reply(let reply):
+            orders = tell(remembered(reply))
+            if case .done(let replies) = reply, let head, replies.last == head.id.receipt {
+                return orders + finish(isCommitted: true)
+            }
         case .failed(let error) where error.code == .unavailable && doubt == nil:
             trouble = error
             return release()
@@ -365,7 +394,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
             if hasTime, let head { return send(wish, to: router.route(head.home.bytes)) }
             orders = tell(.failed(lastTrouble))
         }
-        // If there is an outcome, it may be that of an earlier attempt. Home knows what becomes of this one.
+        // If there is an outcome, it is that of another attempt. Home knows what becomes of this one.
         guard case .done = wish else { return orders + release() }
         stage = .asking(lastTrouble)
         return orders + ask(parts[0].route)
@@ -374,6 +403,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// What the reply that home's session remembers means. It ends all calls with this number.
     private mutating func remembered(_ reply: TransactionReply) -> Transaction.Outcome {
         (doubt, isRepeated) = (nil, false)
+        if case .done(let replies) = reply, let last = replies.last,
+            last.withUnsafeBytes({ TransactionMark.begins($0) })
+        {
+            return .committed(replies: replies.dropLast())
+        }
         return TransactionCoordinator.outcome(reply) ?? .failed(TransactionCoordinator.spent)
     }
 
@@ -487,6 +521,16 @@ package struct TransactionCoordinator: Hashable, Sendable {
             return .step(part.steps[number], reply: reply)
         default: return refusal
         }
+    }
+}
+
+extension TransactionID {
+    /// Follows the replies that a session remembers, so that the attempt knows them for its own.
+    fileprivate var receipt: [UInt8] {
+        var writer = ByteWriter(capacity: 32)
+        TransactionMark.write(to: &writer)
+        writer.write(self)
+        return writer.bytes
     }
 }
 

@@ -6,7 +6,7 @@ struct TransactionPiece: Hashable {
     /// Places in the transaction.
     var conditions: [Int] = []
     var steps: [Int] = []
-    /// Only of the pieces of a bulk transaction: their keys, each once.
+    /// Its keys, each once, unless it is the only piece.
     var keys: [KeyBytes] = []
     /// It isn't a share, but tells home these keys of other pieces.
     var isForHome = false
@@ -14,6 +14,7 @@ struct TransactionPiece: Hashable {
     var replies: [[UInt8]]?
     /// It may have locked its keys.
     var isLocked = false
+    var hasVoted = false
 }
 
 extension Transaction {

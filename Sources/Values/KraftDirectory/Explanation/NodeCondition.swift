@@ -96,10 +96,18 @@ package struct TroubleWatch: Sendable {
     private var waits: [Wait: (index: LogIndex, since: Instant)] = [:]  // ordered: looked up only
     private var disk = (condition: DiskCondition.sound, since: Instant.zero)
 
+    private var due = Instant.zero
+
+    /// With this many groups more, a look that finds nothing is followed by another second without one.
+    private static let groupsPerSecond = 2_000
+
     package init() {}
 
-    /// Call this about once a second, and before the others.
+    package func isDue(at now: Instant) -> Bool { due <= now || !waits.isEmpty }
+
+    /// Call this once a second if it `isDue`, and before the others.
     package mutating func look(at engine: borrowing Engine, now: Instant) {
+        due = now + .seconds(UInt64(engine.groupCount / TroubleWatch.groupsPerSecond))
         let earlier = waits
         waits = [:]  // ordered: looked up only
         engine.forEachWait { group, node, match, last in

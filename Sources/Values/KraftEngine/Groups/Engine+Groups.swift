@@ -176,6 +176,8 @@ extension Engine {
         groups.indices.filter { groups.isLive($0) }.map { GroupSlot(rawValue: $0) }
     }
 
+    package var groupCount: Int { groups.liveCount }
+
     // MARK: Stop, start, remove
 
     /// Stops a group on this node: it doesn't lead, vote, store or apply until it is started again.

@@ -16,6 +16,11 @@ package protocol TransactionalState {
     /// Changes keys as `attempt` has found out. Each is there once.
     mutating func carryOut(_ changes: [TransactionResult.Change])
 
+    /// Does the same as `attempt` and `carryOut` together, and returns the replies. Nil, with nothing changed, unless
+    /// it is plain beforehand that the transaction succeeds.
+    mutating func carryOutIfCertain(_ transaction: Transaction, at context: ApplyContext)
+        -> [[UInt8]]?
+
     /// Takes `TransactionCommand.seal` back, for the state in a backup.
     mutating func unseal()
 }
@@ -44,6 +49,10 @@ package struct TransactionResult {
 extension TransactionalState {
     package mutating func unseal() {}
 
+    package mutating func carryOutIfCertain(_ transaction: Transaction, at context: ApplyContext)
+        -> [[UInt8]]?
+    { nil }
+
     /// Whether any key is locked by a transaction.
     package var hasLocks: Bool { !transactions.locks.isEmpty }
 
@@ -55,12 +64,7 @@ extension TransactionalState {
         switch command {
         case .atomic(let transaction):
             guard !isLocked(transaction) else { return .locked }
-            switch attempt(transaction, at: context) {
-            case .failure(let reply): return reply
-            case .success(let result):
-                carryOut(result.changes)
-                return .done(result.replies)
-            }
+            return commit(transaction, at: context)
         case .prepare(let head, let share): return prepare(head, share, at: context)
         case .decide(let head, let others, let share):
             guard let enlisted = transactions.takeUndecided(head.id) else {
@@ -87,6 +91,17 @@ extension TransactionalState {
             // The other keyspace remembers its decision until these have been finished.
             let isOwing = transactions.locks.contains(where: \.head.home.isQualified)
             return isNeeded || isOwing ? .locked : .finished
+        }
+    }
+
+    private mutating func commit(_ share: Transaction, at context: ApplyContext) -> TransactionReply
+    {
+        if let replies = carryOutIfCertain(share, at: context) { return .done(replies) }
+        switch attempt(share, at: context) {
+        case .failure(let reply): return reply
+        case .success(let result):
+            carryOut(result.changes)
+            return .done(result.replies)
         }
     }
 
@@ -134,16 +149,12 @@ extension TransactionalState {
         guard time <= head.deadline else { return .late(time) }
         guard !isLocked(share) else { return .locked }
         guard !transactions.isFull(for: head.id) else { return .full }
-        switch attempt(share, at: context) {
-        case .failure(let reply): return reply
-        case .success(let result):
-            carryOut(result.changes)
+        let reply = commit(share, at: context)
+        if case .done(let replies) = reply {
             transactions.add(
-                .init(
-                    head: head, time: time,
-                    outcome: .committed(open: others, replies: result.replies)))
-            return .done(result.replies)
+                .init(head: head, time: time, outcome: .committed(open: others, replies: replies)))
         }
+        return reply
     }
 
     private mutating func conclude(

@@ -69,6 +69,23 @@ extension KeyValueStore: TransactionalState {
         return false
     }
 
+    /// The keys of a command or of edits, each once. Nil for anything else, and for edits that remove all keys.
+    public static func keys(ofEncoded command: UnsafeRawBufferPointer) -> [Key]? {
+        guard command.first == EditView.mark else {
+            let view = CommandView(command) ?? GuardedCommand.view(command)?.1
+            return view.flatMap { Key(copying: $0.key) }.map { [$0] }
+        }
+        var keys: [Key] = []
+        var reader = ByteReader(UnsafeRawBufferPointer(rebasing: command.dropFirst()))
+        while reader.remaining > 0 {
+            guard let edit = try? EditView(from: &reader), let key = Key(copying: edit.key) else {
+                return nil
+            }
+            keys.append(key)
+        }
+        return Transaction.distinct(keys)
+    }
+
     // MARK: Carrying out
 
     /// The limit of a transaction's replies without those that are left out. One message between nodes
@@ -133,6 +150,22 @@ extension KeyValueStore: TransactionalState {
                 key: key, effect: key.bytes.withUnsafeBytes { copy.effect(on: $0, since: self) })
         }
         return .success(TransactionResult(changes: changes, replies: replies))
+    }
+
+    /// The values of so many keys are within `Transaction.valueLimitBytes`, however long they are.
+    private static let certainStepLimit = Transaction.valueLimitBytes / valueSizeLimitBytes
+
+    package mutating func carryOutIfCertain(
+        _ transaction: Transaction, at context: ApplyContext
+    ) -> [[UInt8]]? {
+        guard transaction.steps.count <= KeyValueStore.certainStepLimit, !transaction.allowsBulk,
+            transaction.steps.allSatisfy(\.isCertain), transaction.conditions.allSatisfy(meets)
+        else { return nil }
+        return transaction.steps.map { step in
+            var writer = ByteWriter(capacity: 16)
+            _ = step.command.withUnsafeBytes { carryOut($0, at: context, &writer) }
+            return writer.bytes
+        }
     }
 
     private func valueCount(of key: Key) -> Int {
@@ -292,6 +325,16 @@ extension Transaction.Step {
     /// Whether its value can be read again if the reply is left out.
     fileprivate var isRead: Bool {
         command.starts(with: [EditView.mark, EditOperation.read.rawValue])
+    }
+
+    /// Whether it is a command that nothing can refuse, and that leaves no expiry.
+    fileprivate var isCertain: Bool {
+        command.withUnsafeBytes { bytes in
+            guard let view = CommandView(bytes), view.ifVersion == nil, case .never = view.expiry
+            else { return false }
+            return (view.operation == .put || view.operation == .delete)
+                && view.value.count <= KeyValueStore.valueSizeLimitBytes
+        }
     }
 
     /// Whether it certainly replaces or deletes its key's value, without looking at it.

@@ -1,0 +1,149 @@
+import KraftLoop
+
+/// Keeps a `LockLine` for each group of one adapter in which attempts at transactions wait for each other. Other groups
+/// have none, and their commands pass untouched. Loop-confined.
+final class LockGate {
+    private struct Waiter {
+        var call: GroupCall
+        /// Of the attempt, if this is its `prepare`.
+        var id: TransactionID?
+
+        /// Even the shortest command has its call.
+        var sizeBytes: Int { call.attempt.payload.count + 1_024 }
+    }
+
+    private static let tickMilliseconds: UInt64 = 4
+    /// The limit of the commands that wait. Further ones go into the log, which refuses them if their keys are locked.
+    private static let sizeLimitBytes = 16 << 20
+
+    private unowned let service: GroupService
+    /// Unchecked: accesses can't overlap, and each write makes one.
+    @exclusivity(unchecked) private var lines: [GroupName: LockLine] = [:]
+    private var waiters: [LockLine.Item: Waiter] = [:]
+    private var lastNumber = 0
+    private var sizeBytes = 0
+    private var timer: LoopTimer?
+
+    init(_ service: GroupService) { self.service = service }
+
+    private var now: Instant { service.driver.now }
+
+    /// Whether `take` has to see a command.
+    @inline(__always)
+    func concerns(_ call: GroupCall, _ group: GroupContact) -> Bool {
+        if !lines.isEmpty, lines[group.name] != nil { return true }
+        guard case .transact = call.attempt.work else { return false }
+        // In format 3, the commands of other nodes can't join a line, and would never find its keys free.
+        return TransactionCommand.waitsInLine(call.attempt.payload)
+            && !service.driver.speaksEarlierCalls
+    }
+
+    /// Proposes a command for a group that is led here, now or later.
+    func take(_ call: GroupCall, _ group: GroupContact) {
+        guard case .transact = call.attempt.work else {
+            return enter(call, service.host(of: group)?.keys(of: call.attempt.payload), group.name)
+        }
+        switch call.attempt.payload.withUnsafeBytes({ TransactionCommand($0) }) {
+        case .prepare(let head, let share) where head.id.waitsInLine && call.attempt.tag == nil:
+            enter(call, share.keys, group.name, locking: head.id)
+        case .atomic(let share): enter(call, share.keys, group.name)
+        case .prepare(let head, let share) where head.id.isBulk,
+            .decide(let head, _, let share) where head.id.isBulk:
+            enter(call, share.keys, group.name)
+        case .finish(let id, _, _):
+            service.propose(call)
+            leave(id, group.name)
+        default: service.propose(call)
+        }
+    }
+
+    /// See `LockLine.makeRoom`.
+    func makeRoom(in group: GroupName) { lines[group]?.makeRoom(at: now) }
+
+    /// Takes all calls out that wait. None of them has had an effect.
+    func removeAll() -> [GroupCall] {
+        defer { (lines, waiters, sizeBytes) = ([:], [:], 0) }
+        return waiters.values.map(\.call)
+    }
+
+    private func enter(
+        _ call: GroupCall, _ keys: [KeyBytes]?, _ group: GroupName,
+        locking id: TransactionID? = nil
+    ) {
+        guard let keys, sizeBytes < LockGate.sizeLimitBytes else { return service.propose(call) }
+        lastNumber += 1
+        let (waiter, number, now) = (Waiter(call: call, id: id), lastNumber, now)
+        waiters[number] = waiter
+        // The commit needs some of the time.
+        let end = now + Nanoseconds(Duration(call.attempt.deadline - now) / 2)
+        sizeBytes += waiter.sizeBytes
+        if timer == nil {
+            timer = LoopTimer(service.driver.loop, everyMilliseconds: LockGate.tickMilliseconds) {
+                [weak self] in self?.tick()
+            }
+        }
+        var line = lines.removeValue(forKey: group) ?? LockLine()
+        let turns =
+            id.map { line.lock(keys, for: $0, number, at: now, until: end) }
+            ?? line.pass(keys, number, at: now, until: end)
+        lines[group] = line
+        carryOut(turns, group)
+    }
+
+    private func leave(_ id: TransactionID, _ group: GroupName) {
+        carryOut(lines[group]?.leave(id, at: now) ?? [], group)
+    }
+
+    private func tick() {
+        for group in Array(lines.keys) {
+            carryOut(lines[group]?.tick(at: now) ?? [], group)
+            if lines[group]?.isEmpty == true { lines[group] = nil }
+        }
+        if lines.isEmpty { timer.take()?.stop() }
+    }
+
+    private func carryOut(_ turns: [LockLine.Turn], _ group: GroupName) {
+        for turn in turns {
+            switch turn {
+            case .propose(let number):
+                guard let waiter = remove(number) else { continue }
+                service.propose(waiter.id.map { watched(waiter.call, $0, group) } ?? waiter.call)
+            case .turnAway(let number):
+                guard let waiter = remove(number) else { continue }
+                // Its coordinator may be the one that is calling.
+                service.delays.add(0) { waiter.call.answered(.locked) }
+            }
+        }
+    }
+
+    private func remove(_ number: LockLine.Item) -> Waiter? {
+        let waiter = waiters.removeValue(forKey: number)
+        sizeBytes -= waiter?.sizeBytes ?? 0
+        return waiter
+    }
+
+    /// The same `prepare`, which leaves the line unless it has locked its keys.
+    private func watched(_ call: GroupCall, _ id: TransactionID, _ group: GroupName) -> GroupCall {
+        let watched = ClosureCall { [self] outcome in
+            switch outcome {
+            case .success((let reply, let index)):
+                if !TransactionReply.isDone(reply) { leave(id, group) }
+                call.answered(reply, at: index)
+            case .failure(let error):
+                leave(id, group)
+                call.refused(error)
+            }
+        }
+        watched.attempt = call.attempt
+        return watched
+    }
+}
+
+extension GroupCall {
+    /// Answers a transaction's command that isn't in the log.
+    func answered(_ reply: TransactionReply) {
+        var writer = ByteWriter()
+        reply.encode(into: &writer)
+        writer.bytes.withUnsafeBytes { answered($0, at: .zero) }
+    }
+}

@@ -1,0 +1,186 @@
+import RaftCore
+
+/// The commands that wait on a group's leader for keys, before they go into its log. A value: its owner proposes them.
+///
+/// It only delays commands, or turns a `prepare` away that is sent once. So no promise of transactions depends on it,
+/// and it needn't survive its leader. An attempt only ever waits for older ones, so there is no deadlock. See
+/// docs/decisions/0054-lines-for-locks.md.
+package struct LockLine: Hashable {
+    /// The owner's number for a command.
+    package typealias Item = Int
+
+    /// What the owner has to do, in this order.
+    package enum Turn: Hashable {
+        case propose(Item)
+        /// Reply `locked` to this `prepare`.
+        case turnAway(Item)
+    }
+
+    /// Older attempts come first.
+    private struct Rank: Hashable, Comparable {
+        var birth: UInt64
+        var id: TransactionID
+
+        static func < (a: Rank, b: Rank) -> Bool { (a.birth, a.id) < (b.birth, b.id) }
+    }
+
+    private struct Member: Hashable {
+        var rank: Rank
+        var keys: [KeyBytes]
+        /// Whether it keeps its keys until `leave`.
+        var isLocking: Bool
+        /// Nil once it has been proposed.
+        var item: Item?
+        var arrival: Instant
+        /// Of its wait, or of the time for which it keeps its keys.
+        var end: Instant
+    }
+
+    /// The waiters that are younger than `birth` stay behind until `end`.
+    private struct Gap: Hashable {
+        var birth: UInt64
+        var end: Instant
+    }
+
+    /// Locks that are older are cleaned up. An attempt may have some in other groups, so it waits less long.
+    package static var lockAge: Nanoseconds { .milliseconds(500) }
+    private static var waitLimit: Nanoseconds { .milliseconds(450) }
+    /// Nobody gets behind a waiter that has waited so long, or none would reach the front in time.
+    private static var crowdedWait: Nanoseconds { .milliseconds(300) }
+    /// Long enough for a reader to ask twice.
+    private static var gapSpan: Nanoseconds { .milliseconds(8) }
+
+    private var members: [TransactionID: Member] = [:]  // ordered: sorted where it matters
+    /// Ascending. Only the first one of a key can have been proposed.
+    private var queues: [KeyBytes: [Rank]] = [:]  // ordered: looked up only
+    private var gap: Gap?
+    private var passerCount: UInt64 = 0
+    /// No member ends earlier.
+    private var nextEnd = Instant.never
+
+    package init() {}
+
+    package var isEmpty: Bool { members.isEmpty }
+
+    /// A `prepare` arrives. It keeps its keys until `leave`.
+    ///
+    /// - `keys`: each once.
+    /// - `end`: it waits no longer than this.
+    package mutating func lock(
+        _ keys: [KeyBytes], for id: TransactionID, _ item: Item, at now: Instant,
+        until end: Instant
+    ) -> [Turn] {
+        guard members[id] == nil else { return [.propose(item)] }
+        let rank = Rank(birth: id.birth, id: id)
+        for key in keys {
+            for other in queues[key]?.prefix(2) ?? [] {
+                guard let member = members[other.id] else { continue }
+                // A younger holder may be waiting for this attempt in another group.
+                let isHopeless =
+                    member.item == nil
+                    ? rank < other : other < rank && member.arrival + Self.crowdedWait < now
+                if isHopeless { return [.turnAway(item)] }
+            }
+        }
+        return add(
+            Member(rank: rank, keys: keys, isLocking: true, item: item, arrival: now, end: end))
+    }
+
+    /// Any other command arrives that locks would refuse. It waits for all that are here for its keys.
+    package mutating func pass(
+        _ keys: [KeyBytes], _ item: Item, at now: Instant, until end: Instant
+    ) -> [Turn] {
+        guard let last = keys.compactMap({ queues[$0]?.last }).max() else {
+            return [.propose(item)]
+        }
+        passerCount += 1
+        let rank = Rank(birth: last.birth, id: .init(process: .max, number: passerCount))
+        guard last < rank, members[rank.id] == nil else { return [.propose(item)] }
+        return add(
+            Member(rank: rank, keys: keys, isLocking: false, item: item, arrival: now, end: end))
+    }
+
+    /// The attempt's `finish` has been proposed, or its `prepare` has locked nothing. What is proposed now comes
+    /// after that in the log, so it needn't wait for a commit.
+    package mutating func leave(_ id: TransactionID, at now: Instant) -> [Turn] {
+        guard let member = members[id], member.isLocking else { return [] }
+        let next = remove(member)
+        return (member.item.map { [.turnAway($0)] } ?? []) + advance(next, at: now)
+    }
+
+    /// A query needs a moment without locks. It gets one after those that are here, if it goes on asking for it.
+    package mutating func makeRoom(at now: Instant) {
+        // Many queries may ask, and the line may be long.
+        if let gap, gap.end + .milliseconds(2) > now + Self.gapSpan { return }
+        let births = members.values.lazy.map(\.rank.birth)
+        guard let birth = gap?.birth ?? births.max(), births.contains(where: { $0 <= birth })
+        else { return }
+        gap = Gap(birth: birth, end: now + Self.gapSpan)
+    }
+
+    /// Ends what has lasted too long. Call it every few milliseconds.
+    package mutating func tick(at now: Instant) -> [Turn] {
+        var (turns, next): ([Turn], [Rank]) = ([], [])
+        if let end = gap?.end, end <= now {
+            gap = nil
+            next = ordered { $0.item != nil }.map(\.rank)
+        }
+        if nextEnd <= now {
+            for member in ordered(where: { $0.end <= now }) {
+                next += remove(member)
+                guard let item = member.item else { continue }
+                turns.append(member.isLocking ? .turnAway(item) : .propose(item))
+            }
+            nextEnd = members.values.lazy.map(\.end).min() ?? .never
+        }
+        return turns + advance(next, at: now)
+    }
+
+    private func ordered(where isWanted: (Member) -> Bool) -> [Member] {
+        members.values.filter(isWanted).sorted { $0.rank < $1.rank }
+    }
+
+    private mutating func add(_ member: Member) -> [Turn] {
+        var member = member
+        member.end = min(member.end, member.arrival + Self.waitLimit)
+        members[member.rank.id] = member
+        nextEnd = min(nextEnd, member.end)
+        for key in member.keys {
+            let place = queues[key]?.lastIndex { $0 < member.rank }.map { $0 + 1 } ?? 0
+            queues[key, default: []].insert(member.rank, at: place)
+        }
+        return advance([member.rank], at: member.arrival)
+    }
+
+    /// Returns those that are first for its keys now, each once.
+    private mutating func remove(_ member: Member) -> [Rank] {
+        members[member.rank.id] = nil
+        let next: [Rank] = member.keys.compactMap { key in
+            if let place = queues[key]?.firstIndex(of: member.rank) {
+                queues[key]?.remove(at: place)
+            }
+            if queues[key]?.isEmpty == true { queues[key] = nil }
+            return queues[key]?.first
+        }
+        return next.count > 1 ? Set(next).sorted() : next
+    }
+
+    /// Lets those of the candidates go that are first for all their keys.
+    private mutating func advance(_ candidates: [Rank], at now: Instant) -> [Turn] {
+        var (turns, candidates): ([Turn], ArraySlice<Rank>) = ([], candidates[...])
+        while let rank = candidates.popFirst() {
+            guard let member = members[rank.id], let item = member.item,
+                !member.isLocking || rank.birth <= gap?.birth ?? .max,
+                member.keys.allSatisfy({ queues[$0]?.first == rank })
+            else { continue }
+            turns.append(.propose(item))
+            if member.isLocking {
+                members[rank.id]?.item = nil
+                members[rank.id]?.end = now + Self.lockAge
+            } else {
+                candidates += remove(member)
+            }
+        }
+        return turns
+    }
+}

@@ -1,0 +1,98 @@
+import KraftMachines
+import RaftCore
+import Testing
+
+@testable import KraftKeyValue
+
+@Suite("The line for a group's locks")
+struct LockLineTests {
+    private struct Line {
+        var line = LockLine()
+        var now = Instant.zero
+
+        /// A higher number is a younger attempt.
+        mutating func lock(_ number: Int, _ keys: KeyBytes...) -> [Int] {
+            signed(line.lock(keys, for: id(number), number, at: now, until: .never))
+        }
+
+        mutating func pass(_ number: Int, _ keys: KeyBytes...) -> [Int] {
+            signed(line.pass(keys, number, at: now, until: .never))
+        }
+
+        mutating func leave(_ number: Int) -> [Int] { signed(line.leave(id(number), at: now)) }
+
+        mutating func wait(_ milliseconds: UInt64) -> [Int] {
+            now = now + .milliseconds(milliseconds)
+            return signed(line.tick(at: now))
+        }
+
+        private func id(_ number: Int) -> TransactionID {
+            TransactionID(process: 7, number: 0).inLine(
+                since: GroupTime(milliseconds: UInt64(number)))
+        }
+
+        /// Negative for those that are turned away.
+        private func signed(_ turns: [LockLine.Turn]) -> [Int] {
+            turns.map {
+                switch $0 {
+                case .propose(let number): number
+                case .turnAway(let number): -number
+                }
+            }
+        }
+    }
+
+    @Test func `the oldest waiter is next, and one that is older than the holder doesn't wait`() {
+        var line = Line()
+        let arrivals = [line.lock(2, "a"), line.lock(5, "a"), line.lock(3, "a", "b")]
+        #expect(arrivals == [[2], [], []])
+        // The key is free, but an older one waits for it.
+        let later = [line.lock(4, "b"), line.lock(6, "c"), line.lock(1, "a")]
+        #expect(later == [[], [6], [-1]])
+        let turns = [line.leave(2), line.leave(3)]
+        #expect(turns == [[3], [4, 5]])
+    }
+
+    @Test func `a write gets its turn between two attempts, and keeps nothing`() {
+        var line = Line()
+        let arrivals = [
+            line.lock(1, "a"), line.lock(2, "a"), line.pass(90, "a"), line.pass(91, "b"),
+            line.pass(92, "a"), line.lock(3, "a"),
+        ]
+        #expect(arrivals == [[1], [], [], [91], [], []])
+        let turns = [line.leave(1), line.leave(2), line.leave(3)]
+        #expect(turns == [[2], [90, 92, 3], []])
+        #expect(line.line.isEmpty)
+    }
+
+    @Test func `one that withdraws frees those behind it`() {
+        var line = Line()
+        _ = [line.lock(1, "a"), line.lock(2, "a", "b"), line.lock(3, "b")]
+        let turns = line.leave(2)
+        #expect(turns == [-2, 3])
+    }
+
+    @Test func `no wait and no holder lasts, and a line that stands still takes no more`() {
+        var line = Line()
+        _ = [line.lock(1, "a"), line.lock(2, "a"), line.pass(90, "a")]
+        let crowded = [line.wait(301), line.lock(3, "a")]
+        #expect(crowded == [[], [-3]])
+        let ends = [line.wait(150), line.lock(4, "a"), line.wait(50), line.wait(500)]
+        #expect(ends == [[-2, 90], [], [4], []])
+        #expect(line.line.isEmpty)
+    }
+
+    @Test func `a query gets a moment without locks, which ends although it goes on asking`() {
+        var line = Line()
+        _ = [line.lock(1, "a"), line.lock(2, "a")]
+        line.line.makeRoom(at: line.now)
+        let held = [line.lock(3, "b"), line.leave(1), line.wait(5)]
+        #expect(held == [[], [2], []])
+        line.line.makeRoom(at: line.now)
+        let gap = [line.leave(2), line.wait(5)]
+        #expect(gap == [[], []])
+        line.line.makeRoom(at: line.now)
+        let after = line.wait(5)
+        #expect(after == [3])
+    }
+}
