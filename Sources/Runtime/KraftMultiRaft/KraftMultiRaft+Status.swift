@@ -53,7 +53,7 @@ extension KraftMultiRaft {
     public func metrics() async -> [GroupName: GroupMetrics] {
         let parts = await running?.all { driver in
             driver.engine.slots.map { slot in
-                (driver.engine.status(of: slot).name, driver.engine.metrics(of: slot))
+                (driver.engine.name(of: slot), driver.engine.metrics(of: slot))
             }
         }
         return Dictionary(parts?.flatMap { $0 } ?? []) { first, _ in first }
@@ -92,6 +92,8 @@ extension NodeRuntime {
 extension NodeDriver {
     /// Every group on this node, by name.
     var groupStatuses: [GroupStatus] {
-        engine.slots.map { engine.status(of: $0) }.sorted { $0.name < $1.name }
+        // Statuses are slow to move.
+        let named = engine.slots.map { (name: engine.name(of: $0), slot: $0) }
+        return named.sorted { $0.name < $1.name }.map { engine.status(of: $0.slot) }
     }
 }

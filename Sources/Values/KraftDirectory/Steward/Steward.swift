@@ -90,7 +90,8 @@ public struct Steward: Sendable {
     public mutating func take(_ node: NodeReport, _ groups: [GroupReport], at now: Instant) {
         hear(node.id, at: now)
         // A node that was away may still have a removed group, whose name another one has now.
-        var groups = groups.filter { !table.isRemoved($0.id) }
+        var groups = groups
+        groups.removeAll { table.isRemoved($0.id) }
         for place in groups.indices {
             let group = groups[place]
             let keyspace = node.keyspace(of: group.name)
