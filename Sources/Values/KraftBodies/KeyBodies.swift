@@ -83,12 +83,35 @@ package struct TransactionRequest: JSONBody {
     }
 }
 
-extension TransactionRequest.Increment {
-    /// `by` is 1 if it is left out. Null is refused: the client has probably lost its number.
-    package init(from decoder: any Decoder) throws {
-        let fields = try decoder.container(keyedBy: CodingKeys.self)
-        key = try fields.decode(String.self, forKey: .key)
-        by = fields.contains(.by) ? try fields.decode(Int64.self, forKey: .by) : 1
+extension TransactionRequest {
+    /// Throws `badRequest` with the name of the field that is wrong. `Decodable` takes longer than the transaction.
+    package init(reading json: JSON) throws(KraftError) {
+        let body = try JSONFields(json, known: ["conditions", "writes"])
+        var (conditions, writes): ([Condition], [Write]) = ([], [])
+        for (place, item) in (try body.list("conditions") ?? []).enumerated() {
+            let one = try JSONFields(item, known: ["key", "version"], at: "conditions[\(place)].")
+            conditions.append(
+                Condition(key: try one.required("key"), version: try one.exactly("version")))
+        }
+        for (place, item) in (try body.list("writes") ?? []).enumerated() {
+            let known = ["put", "delete", "increment"]
+            writes.append(try Write(JSONFields(item, known: known, at: "writes[\(place)].")))
+        }
+        self.init(conditions: conditions, writes: writes)
+    }
+}
+
+extension TransactionRequest.Write {
+    fileprivate init(_ fields: JSONFields) throws(KraftError) {
+        if let one = try fields.object("put", known: ["key", "value"]) {
+            put = .init(key: try one.required("key"), value: try one.required("value"))
+        }
+        if let one = try fields.object("delete", known: ["key"]) {
+            delete = .init(key: try one.required("key"))
+        }
+        if let one = try fields.object("increment", known: ["key", "by"]) {
+            increment = .init(key: try one.required("key"), by: try one.exactly("by", or: 1))
+        }
     }
 }
 

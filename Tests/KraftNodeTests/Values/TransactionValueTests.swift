@@ -54,6 +54,14 @@ struct TransactionValueTests {
         #expect(status("{\u{0}}") == 400)
     }
 
+    @Test("the answer names the transaction with 16 hex digits")
+    func name() throws {
+        let text = #"{"writes": [{"delete": {"key": "a"}}]}"#
+        let answer = try TransactionBody(Array(text.utf8), QueryParameters())
+            .answer(.committed(replies: []), id: 0x0123_4567_89AB_CDEF)
+        #expect(answer.body == Array(#"{"txn":"0123456789abcdef","committed":true}"#.utf8))
+    }
+
     @Test("a conflict that isn't about the values says so")
     func otherConflicts() throws {
         let text = #"{"writes": [{"delete": {"key": "a"}}]}"#

@@ -268,6 +268,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     var body: [UInt8] { stream.body }
     var timeout: Duration { current.timeout }
+    var isPlain: Bool { current.isPlain }
 
     var whole: ServerRequest {
         var whole = ServerRequest(stream.head, current, body: stream.body)

@@ -18,6 +18,9 @@ public struct LoopRequest {
     /// All about the request. This makes strings, which costs about as much as the rest of a simple request.
     public var whole: ServerRequest { connection.whole }
 
+    /// Whether there is no more to the request than its path and body: see `withPlainPart`.
+    public var isPlain: Bool { connection.isPlain }
+
     /// Calls `body` with what stands in the path for the route's first name in braces. Returns nil without a call
     /// if there is more to the request: an escape in its path, parameters, conditions, or headers that begin with
     /// `Kraft-`.

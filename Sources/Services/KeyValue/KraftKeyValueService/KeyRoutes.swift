@@ -13,6 +13,9 @@ struct KeyRoutes: Sendable {
     private var manager: KraftMultiRaft { server.kraft }
     var sessions: SessionKeeper { loop.sessions }
 
+    /// A longer transaction would keep the loop from its other work while it is read.
+    private static let loopBodyLimitBytes = 16 << 10
+
     private static let scan = Permission.read.keys(of: KeyValueService.keyspace) {
         let scan = try ScanRequest($0.parameters)
         return [.range(start: scan.start, end: scan.end)]
@@ -41,9 +44,13 @@ struct KeyRoutes: Sendable {
                 "POST", "/v1/txn", needs: transaction, parameters: ["encoding"],
                 bodyLimitBytes: 2 * Transaction.sizeLimitBytes
             ) {
+                try transact(onLoop: $0)
+            } answer: {
                 let session = try SessionUse.read($0)
-                return try await transact(
-                    TransactionBody($0.body, $0.parameters, guests), session, $0.timeout)
+                let body = try TransactionBody($0.body, $0.parameters, guests)
+                let outcome = try await body.carryOut(
+                    in: store.get(), session: session?.tag, timeout: $0.timeout)
+                return try answer(outcome, to: body, in: session)
             },
             HTTPRoute(
                 "POST", "/v1/sessions", needs: .write.noKeys, parameters: ["ttl_ms", "brief"]
@@ -89,11 +96,29 @@ struct KeyRoutes: Sendable {
         }
     }
 
-    private func transact(
-        _ body: TransactionBody, _ session: SessionUse?, _ timeout: Duration
-    ) async throws -> HTTPAnswer {
-        let outcome = try await body.carryOut(
-            in: store.get(), session: session?.tag, timeout: timeout)
+    /// Returns false if the transaction needs a task.
+    private func transact(onLoop request: LoopRequest) throws -> Bool {
+        guard let keyspace = store.current, request.body.count <= KeyRoutes.loopBodyLimitBytes
+        else { return false }
+        let whole = request.isPlain ? nil : request.whole
+        let session = try whole.flatMap { try SessionUse.read($0) }
+        let body = try TransactionBody(request.body, whole?.parameters ?? QueryParameters(), guests)
+        guard body.isOfKeys else { return false }
+        keyspace.carryOut(
+            body.transaction, in: session?.tag, timeout: Nanoseconds(request.timeout)
+        ) { outcome in
+            do throws(HTTPFault) {
+                request.answer(try answer(outcome, to: body, in: session))
+            } catch {
+                request.answer(.fault(error))
+            }
+        }
+        return true
+    }
+
+    private func answer(
+        _ outcome: Transaction.Outcome, to body: TransactionBody, in session: SessionUse?
+    ) throws(HTTPFault) -> HTTPAnswer {
         guard let session else { return try body.answer(outcome, id: .random(in: .min ... .max)) }
         let tag = session.tag
         switch outcome {

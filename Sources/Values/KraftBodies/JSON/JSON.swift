@@ -20,6 +20,17 @@ public enum JSON: Sendable, Equatable {
         public init(name: String, value: JSON) { (self.name, self.value) = (name, value) }
     }
 
+    /// Nil unless it is a whole number that the type has.
+    func exactly<Integer: FixedWidthInteger>(_: Integer.Type) -> Integer? {
+        switch self {
+        case .integer(let integer): Integer(exactly: integer)
+        case .unsigned(let integer): Integer(exactly: integer)
+        // From there on, neighbouring whole numbers are the same `Double`.
+        case .number(let number) where number.magnitude < 0x1p53: Integer(exactly: number)
+        default: nil
+        }
+    }
+
     public var text: String {
         var text = ""
         write(into: &text)

@@ -28,7 +28,8 @@ public struct JSONFields {
 
     public subscript(name: String) -> JSON? {
         for member in members where member.name == name {
-            return member.value == .null ? nil : member.value
+            if case .null = member.value { return nil }
+            return member.value
         }
         return nil
     }
@@ -59,6 +60,20 @@ public struct JSONFields {
         guard let number = try number(name) else { return nil }
         guard number == number.rounded() else { throw refusal(name, "must be a whole number") }
         return Int(max(-0x1p52, min(number, 0x1p52)))
+    }
+
+    /// Null is refused here: the client has probably lost its number.
+    func exactly<Integer: FixedWidthInteger>(_ name: String, or usual: Integer? = nil)
+        throws(KraftError) -> Integer
+    {
+        guard let value = members.first(where: { $0.name == name })?.value else {
+            guard let usual else { throw refusal(name, "missing") }
+            return usual
+        }
+        guard let number = value.exactly(Integer.self) else {
+            throw refusal(name, "must be a whole number from \(Integer.min) to \(Integer.max)")
+        }
+        return number
     }
 
     public func list(_ name: String) throws(KraftError) -> [JSON]? {

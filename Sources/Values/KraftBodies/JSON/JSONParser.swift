@@ -192,6 +192,8 @@ private struct JSONParser {
     }
 
     private func text(_ bytes: UnsafeBufferPointer<UInt8>) throws(KraftError) -> String {
+        // Far faster, and most text is like this.
+        if bytes.reduce(0, |) < 0x80 { return String(decoding: bytes, as: UTF8.self) }
         guard let text = String(validating: bytes, as: UTF8.self) else {
             throw KraftError(
                 .badRequest,

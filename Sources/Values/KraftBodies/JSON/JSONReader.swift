@@ -79,15 +79,7 @@ struct JSONReader: Decoder, SingleValueDecodingContainer {
 
     private func integer<Integer: FixedWidthInteger>(_: Integer.Type) throws(KraftError) -> Integer
     {
-        let found: Integer? =
-            switch json {
-            case .integer(let integer): Integer(exactly: integer)
-            case .unsigned(let integer): Integer(exactly: integer)
-            // From there on, neighbouring whole numbers are the same `Double`.
-            case .number(let number) where number.magnitude < 0x1p53: Integer(exactly: number)
-            default: nil
-            }
-        guard let found else {
+        guard let found = json.exactly(Integer.self) else {
             throw refusal("must be a whole number from \(Integer.min) to \(Integer.max)")
         }
         return found

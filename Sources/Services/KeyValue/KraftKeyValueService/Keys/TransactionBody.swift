@@ -40,7 +40,7 @@ struct TransactionBody {
             return key
         }
         let request: TransactionRequest
-        do { request = try TransactionRequest(request: takeVisits(of: guests, from: body)) } catch {
+        do { request = try TransactionRequest(reading: takeVisits(of: guests, from: body)) } catch {
             throw HTTPFault(thrown: error)
         }
         for (place, condition) in (request.conditions ?? []).enumerated() {
@@ -95,6 +95,9 @@ struct TransactionBody {
         return .object(members)
     }
 
+    /// Whether it has no writes for other services.
+    var isOfKeys: Bool { visits.isEmpty }
+
     /// What it needs of a token.
     func accesses() throws -> [AccessRequest] {
         try transaction.keys.map {
@@ -128,13 +131,22 @@ struct TransactionBody {
 
     // MARK: Answers
 
+    /// The most frequent one, with room for the id's hex digits from byte 8 on.
+    private static let committed = HTTPAnswer.body(
+        TransactionInfo(txn: String(repeating: "0", count: 16)))
+
     /// - `id`: names the transaction in the answer.
     func answer(_ outcome: Transaction.Outcome, id: UInt64) throws(HTTPFault) -> HTTPAnswer {
         switch outcome {
         case .committed:
-            let digits = String(id, radix: 16)
-            let text = String(repeating: "0", count: 16 - digits.count) + digits
-            return .body(TransactionInfo(txn: text))
+            var body = TransactionBody.committed.body
+            for place in 0..<16 {
+                let digit = UInt8(id >> (60 - 4 * place) & 15)
+                body[8 + place] = digit + (digit < 10 ? 0x30 : 0x57)
+            }
+            var answer = TransactionBody.committed
+            answer.body = body
+            return answer
         case .refused(.condition(let place, let actual)):
             var fault = HTTPFault(
                 .conflict,

@@ -42,6 +42,8 @@ final class RedisPort: PortHandler {
     @exclusivity(unchecked) private var touched: [RedisConnection] = []
     /// The routing for this turn, if it was needed.
     @exclusivity(unchecked) private var turnRouter: KraftRouting.Router?
+    /// Asking the store takes longer, and each request does it several times.
+    @exclusivity(unchecked) private var knownKeyspace: LoopKeyspace?
     /// The groups that had keys at this version of the routing.
     private var knownGroups: (routing: Epoch, groups: RedisGroups)?
     private var learnedAt: UInt64 = 0
@@ -162,7 +164,10 @@ final class RedisPort: PortHandler {
     var routing: Epoch? { router?.version }
 
     /// Nil if this node doesn't know the routing yet.
-    var keyspace: LoopKeyspace? { store.current }
+    var keyspace: LoopKeyspace? {
+        if knownKeyspace == nil { knownKeyspace = store.current }
+        return knownKeyspace
+    }
 
     /// Starts a call to the group with this number, which `job` is told the end of. False if there is no such group.
     func start(
