@@ -49,7 +49,7 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
 	chaos-bank chaos-placement example-ledger soak mutants dialogues check clean \
-	example-cluster bench-vectors clients releases add-release upgrade package test-package
+	example-cluster bench-plot bench-vectors clients releases add-release upgrade package test-package
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -179,6 +179,10 @@ bench-peers: setup ## ours beside libraft, etcd, Redis, RabbitMQ: ROUNDS=5 PEERS
 		$(PEERS)/queue-load
 	@Benchmarks/Peers/run --kraft-bench $(BIN)/kraft-bench --kraft-node $(BIN)/kraft-node \
 		--programs $(PEERS) --rounds $(ROUNDS) $(PEERS_ARGS)
+
+bench-plot: ## draws docs/peers.svg from PEERS_JSON, which bench-peers writes with --json
+	@scripts/setup-python Benchmarks/Peers/requirements.txt .build/plot
+	@.build/plot/bin/python -B Benchmarks/Peers/plot.py $(or $(PEERS_JSON),peers.json) docs/peers.svg
 
 bench-vectors: setup ## vector search beside hnswlib, faiss, pgvector: VECTORS_ARGS="--only library"
 	swift build $(CONFIG) --product kraft-bench

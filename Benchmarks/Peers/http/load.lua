@@ -2,6 +2,7 @@
 --   wrk … --script load.lua URL -- put KEYS BYTES     puts a value under random keys
 --   wrk … --script load.lua URL -- txn GROUPS BYTES   creates two keys if neither exists yet, in 1
 --                                                     or 2 groups
+--   wrk … --script load.lua URL -- create 1 BYTES     puts a value under one such key
 
 local digits = "0123456789abcdefghijklmnopqrstuvwxyz"
 local kind, count, value, run, number
@@ -42,6 +43,11 @@ end
 
 function request()
     if kind == "txn" then return wrk.format("POST", "/v1/txn", nil, transaction()) end
+    if kind == "create" then
+        number = number + 1
+        local key = start(math.random(0, 46655)) .. "-a-" .. run .. "-" .. number
+        return wrk.format("PUT", "/v1/kv/" .. key, nil, value)
+    end
     return wrk.format("PUT", "/v1/kv/key-" .. math.random(0, count - 1), nil, value)
 end
 

@@ -53,7 +53,7 @@ class Client:
         return None if line[1:2] == b"-" else self.answers.read(int(line[1:]) + 2)[:-2]
 
 
-def _resident(processes: list["subprocess.Popen[bytes]"]) -> int:
+def resident_bytes(processes: list["subprocess.Popen[bytes]"]) -> int:
     """Of the largest process."""
     sizes = []
     for process in processes:
@@ -67,9 +67,9 @@ def _fill(servers: Servers) -> tuple[int, int]:
     client, peak = Client(servers.redis[0]), 0
     for start in [*range(0, KEYS, 1_000)] * 2:
         client.ask((b"SET", b"key:%012d" % n, b"v" * 32) for n in range(start, start + 1_000))
-        peak = max(peak, _resident(servers.processes))
+        peak = max(peak, resident_bytes(servers.processes))
     time.sleep(SETTLE_SECONDS)
-    return peak, _resident(servers.processes)
+    return peak, resident_bytes(servers.processes)
 
 
 def _restart(place: Place, servers: Servers, limit: float) -> tuple[float, int]:
@@ -135,7 +135,7 @@ def lines(executable: str, settings: Settings) -> Iterator[str]:
         took, restarted = _restart(place, servers, settings.limit)
         Client(servers.redis[1]).ask([(b"FLUSHALL",)])
         time.sleep(30)
-        emptied = _resident(servers.processes)
+        emptied = resident_bytes(servers.processes)
     yield f"resident bytes for each of {KEYS:,} keys: {ours / KEYS:.0f}; Redis {redis / KEYS:.0f}"
     yield (f"30 s after FLUSHALL: {emptied >> 20} MiB, {emptied / peak:.2f} of the peak of"
            f" {peak >> 20} MiB")

@@ -43,9 +43,13 @@ class Transactions:
     groups: int
     in_flight: int = CLIENTS
     payload: int = VALUE_BYTES
+    # For comparison: a PUT that creates one such key.
+    is_put: bool = False
 
     @property
     def words(self):
+        if self.is_put:
+            return f"PUT of 1 key, {self.in_flight} clients"
         groups = "1 group" if self.groups == 1 else f"{self.groups} groups"
         return f"2 keys in {groups}, {self.in_flight} clients"
 
@@ -142,11 +146,13 @@ class Wrk:
             p99_us=told["p99_us"], problems=problems)
 
     def _measure(self, servers, work, seconds, settings):
-        transacts = isinstance(work, Transactions)
+        kind = ["put", str(KEYS)]
+        if isinstance(work, Transactions):
+            kind = ["create" if work.is_put else "txn", str(work.groups)]
         output = _run([
             self.executable, "--threads", "1", "--connections", str(CLIENTS),
             "--duration", f"{seconds}s", "--script", self.script,
             f"http://127.0.0.1:{servers.http[0]}", "--",
-            *(["txn", str(work.groups)] if transacts else ["put", str(KEYS)]), str(VALUE_BYTES),
+            *kind, str(VALUE_BYTES),
         ], settings)
         return json.loads(output[output.rindex("\n{"):])

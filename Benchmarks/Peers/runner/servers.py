@@ -76,8 +76,8 @@ class KraftNodes:
     def _leaders(self, servers):
         """The leaders of all groups, from each node that knows them."""
         headers = {"api-key": self.security.admin_token} if self.security else {}
-        told = [_leaders(port, headers) for port in servers.http]
-        return [leaders for leaders in told if len(leaders) == self.groups and all(leaders)]
+        told = [leaders(port, headers) for port in servers.http]
+        return [each for each in told if len(each) == self.groups and all(each)]
 
 
 def _ready_line(place, number, process):
@@ -90,7 +90,7 @@ def _ready_line(place, number, process):
             for name, address in told.items() if name in ("http", "redis")}
 
 
-def _leaders(port, headers):
+def leaders(port, headers):
     """The nodes that lead the groups, as far as the node with this port knows."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=5)
     try:

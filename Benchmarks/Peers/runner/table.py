@@ -28,14 +28,18 @@ def brief(value):
     return f"{value:.{1 if value >= 10 else 2 if value >= 1 else 3}f}"
 
 
-def ratio(ours, theirs, name):
-    """The median of what the rounds say, or None: only what was measured close together is
-    compared."""
-    pairs = [
+def ratios(ours, theirs, name):
+    """What the rounds say: only what was measured close together is compared."""
+    return [
         getattr(our, name) / getattr(their, name)
         for our, their in zip(ours.results, theirs.results)
         if our and their and getattr(their, name) > 0
     ]
+
+
+def ratio(ours, theirs, name):
+    """Their median, or None."""
+    pairs = ratios(ours, theirs, name)
     return median(pairs) if pairs else None
 
 
@@ -82,10 +86,10 @@ def _table(lines, heads, compare):
         else:
             row += compare(our, line)
         rows.append(row)
-    return _aligned(heads, rows)
+    return aligned(heads, rows)
 
 
-def _aligned(heads, rows):
+def aligned(heads, rows):
     # A remark in place of figures takes as much room as it needs, not its column.
     regular = [row for row in rows if not row[2].startswith("not measured")]
     widths = [

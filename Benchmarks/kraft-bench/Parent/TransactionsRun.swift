@@ -29,14 +29,18 @@ struct TransactionsRun {
     }
 
     func measure() async throws -> TransactionsReport {
+        try await measure(
+            [false, true].flatMap { isHot in
+                ([0] + settings.groups).map { Load(groups: $0, isHot: isHot) }
+            })
+    }
+
+    func measure(_ loads: [Load]) async throws -> TransactionsReport {
         progress("starting the nodes")
         var limits = LimitsProbe()
         try await limits.run(in: folder, seconds: settings.seconds / 4)
         let nodes = try await ServerNodes(groups: settings.groups.max() ?? 1, remains)
         let keys = try await nodes.keys(max(settings.spread, settings.hot))
-        let loads = [false, true].flatMap { isHot in
-            ([0] + settings.groups).map { Load(groups: $0, isHot: isHot) }
-        }
         var report = TransactionsReport(
             settings: settings, loads: loads, results: loads.map { _ in [] },
             limits: limits.limits, machine: Machine(folder: folder))

@@ -3,7 +3,7 @@ import KraftHarness
 extension Trial {
     /// The table of targets, as far as running nodes can measure them.
     static var all: [Trial] {
-        writes + reads + [neighbour(), neighbour(isApart: true), growth, idle, startUp]
+        writes + reads + [neighbour(), neighbour(isApart: true), growth, hotKeys, idle, startUp]
     }
 
     private static var writes: [Trial] {
@@ -129,6 +129,25 @@ extension Trial {
                         ?? 0,
                 ],
                 check: check)
+        }
+    }
+
+    private static var hotKeys: Trial {
+        Trial(
+            name: "transactions on 5 groups with 8 keys each, 64 clients",
+            goals: [.rate("transactions", atLeast: 525), .times("p99 by p50", atMost: 5)]
+        ) { place in
+            let settings = TransactionsSettings(
+                groups: [5], keys: 5, spread: 8, hot: 8, clients: 64, seconds: place.seconds,
+                runs: 1)
+            let report = try await TransactionsRun(settings, folder: place.folder, place.remains)
+                .measure([.init(groups: 5, isHot: true)])
+            let result = report.results[0][0]
+            let latency = result.latencyMicroseconds
+            return Outcome(
+                values: [result.perSecond, Report.ratio(latency.p99, by: latency.p50)],
+                limits: report.limits, percentUsedByOthers: report.percentUsedByOthers,
+                check: report.check)
         }
     }
 
