@@ -53,7 +53,7 @@ struct LockLineTests {
         #expect(turns == [[3], [4, 5]])
     }
 
-    @Test func `a write gets its turn between two attempts, and keeps nothing`() {
+    @Test func `a write goes right behind the holder, and keeps nothing`() {
         var line = Line()
         let arrivals = [
             line.lock(1, "a"), line.lock(2, "a"), line.pass(90, "a"), line.pass(91, "b"),
@@ -61,8 +61,19 @@ struct LockLineTests {
         ]
         #expect(arrivals == [[1], [], [], [91], [], []])
         let turns = [line.leave(1), line.leave(2), line.leave(3)]
-        #expect(turns == [[2], [90, 92, 3], []])
+        #expect(turns == [[90, 92, 2], [3], []])
         #expect(line.line.isEmpty)
+    }
+
+    @Test func `a write of several keys keeps others from them until all are free`() {
+        var line = Line()
+        let arrivals = [
+            line.lock(1, "a"), line.lock(2, "b"), line.lock(3, "a", "c"), line.pass(90, "a", "b"),
+            line.pass(91, "c"),
+        ]
+        #expect(arrivals == [[1], [2], [], [], [91]])
+        let turns = [line.leave(1), line.leave(2)]
+        #expect(turns == [[], [90, 3]])
     }
 
     @Test func `one that withdraws frees those behind it`() {
@@ -78,7 +89,7 @@ struct LockLineTests {
         let crowded = [line.wait(301), line.lock(3, "a")]
         #expect(crowded == [[], [-3]])
         let ends = [line.wait(150), line.lock(4, "a"), line.wait(50), line.wait(500)]
-        #expect(ends == [[-2, 90], [], [4], []])
+        #expect(ends == [[90, -2], [], [4], []])
         #expect(line.line.isEmpty)
     }
 

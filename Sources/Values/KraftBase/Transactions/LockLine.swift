@@ -86,11 +86,13 @@ package struct LockLine: Hashable {
             Member(rank: rank, keys: keys, isLocking: true, item: item, arrival: now, end: end))
     }
 
-    /// Any other command arrives that locks would refuse. It waits for all that are here for its keys.
+    /// Any other command arrives that locks would refuse. It keeps nothing, so it waits only for the first one for each key.
     package mutating func pass(
         _ keys: [KeyBytes], _ item: Item, at now: Instant, until end: Instant
     ) -> [Turn] {
-        guard let last = keys.compactMap({ queues[$0]?.last }).max() else {
+        let firsts = keys.compactMap { queues[$0]?.first }
+        guard firsts.contains(where: { members[$0.id]?.item == nil }), let last = firsts.max()
+        else {
             return [.propose(item)]
         }
         passerCount += 1
@@ -162,7 +164,7 @@ package struct LockLine: Hashable {
             if queues[key]?.isEmpty == true { queues[key] = nil }
             return queues[key]?.first
         }
-        return next.count > 1 ? Set(next).sorted() : next
+        return next.count > 1 ? Set(next).sorted() : next  // ordered: sorted
     }
 
     /// Lets those of the candidates go that are first for all their keys.
