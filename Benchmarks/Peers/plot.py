@@ -1,5 +1,8 @@
 """Draws Kraft's rates beside those of its peers, from what `run --json` has written."""
 
+# Matplotlib isn't installed where types are checked.
+# mypy: disable-error-code="import-not-found"
+
 import argparse
 import json
 from pathlib import Path
