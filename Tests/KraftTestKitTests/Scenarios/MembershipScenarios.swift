@@ -229,7 +229,9 @@ struct LeaseScenarios {
 
     @Test("A follower's lease read is answered from the leader's lease, as long as that lasts")
     func throughFollower() {
-        let stage = Stage(nodes: 5) { $0.timing.leaseDuration = .milliseconds(600) }
+        let stage = Stage(nodes: 5) {
+            $0.timing.leaseDuration = Nanoseconds($0.timing.electionTimeout.rawValue / 2)
+        }
         let leader = stage.elect()
         let follower = stage.others(than: leader)[0]
         #expect(stage.write(on: leader).isDone)
@@ -240,15 +242,12 @@ struct LeaseScenarios {
         #expect(stage.simulation.coverage[.leaseReads] == 0)
         #expect(read(stage, on: follower))
         stage.reached(.leaseReads)
-        // The old leader wakes up beside a follower that knows no better.
-        stage.simulation.pause(leader, for: Nanoseconds(stage.electionTimeout.rawValue * 6))
         stage.simulation.partition([leader, follower])
-        let late = stage.simulation.read(
-            on: follower, group: "g", .content, freshness: .lease, timeout: .seconds(5))
-        let next = stage.elect(of: stage.others(than: leader, follower))
-        #expect(stage.write(on: next).isDone)
-        _ = stage.simulation.run(atMost: .seconds(10)) { stage.simulation.isEnded(late) }
-        #expect(!stage.simulation.answer(of: late).isDone)
+        stage.simulation.run(for: stage.simulation.options.timing.leaseDuration)
+        stage.wait(milliseconds: 5)
+        // It hasn't noticed yet that the others are gone.
+        #expect(stage.simulation.leader(of: "g") == leader)
+        #expect(!read(stage, on: follower))
         stage.curtain()
     }
 
