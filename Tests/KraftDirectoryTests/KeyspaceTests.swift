@@ -72,6 +72,21 @@ extension Scene {
         #expect(scene.directory.table.groups.map(\.founders).suffix(2) == [[2, 4], []])
     }
 
+    @Test func `a keyspace can be deleted while its creation waits for a dead founder`() {
+        var scene = Scene()
+        let creation = scene.begin(.createKeyspace(books(KeyspaceSettings(copies: 1))))
+        #expect(scene.directory.plan(replacedBy: .deleteKeyspace("books")) == nil)
+        scene.serve(["books"], on: [2])
+        scene.record(creation)
+        scene.reports.set(silence: .seconds(6), of: 2)
+        #expect(scene.step(creation).waitsFor == "books.1 to have a leader")
+        #expect(scene.directory.plan(replacedBy: .deleteKeyspace("books")) == creation)
+        scene.directory.take(.end(creation, .cancelled))
+        let deletion = scene.begin(.deleteKeyspace("books"))
+        scene.record(deletion)
+        #expect(scene.step(deletion) == .done && scene.directory.table.keyspace("books") == nil)
+    }
+
     @Test func `a node that is away for a moment is a founder, if there are too few others`() {
         var scene = Scene()
         let plan = scene.begin(.createKeyspace(books(KeyspaceSettings(copies: 5))))

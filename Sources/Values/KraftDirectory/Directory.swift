@@ -376,13 +376,10 @@ public struct Directory: Hashable, Sendable {
         }
     }
 
-    /// The running plan that must be cancelled before one with this goal can begin, because a group
-    /// gets the number of replicas that was ordered last. Nil if there is none.
+    /// The running plan that must be cancelled before one with this goal can begin. Nil if there is none.
     public func plan(replacedBy goal: Goal) -> PlanID? {
-        guard let name = goal.replicatedGroup, (try? check(goal)) != nil else { return nil }
-        return planTable.first {
-            $0.isRunning && $0.goal != goal && $0.goal.replicatedGroup == name
-        }?.id
+        guard (try? check(goal)) != nil else { return nil }
+        return planTable.first { $0.isRunning && goal.replaces($0.goal) }?.id
     }
 
     private mutating func end(_ id: PlanID, _ outcome: Plan.Outcome) throws(Refusal) -> Bool {

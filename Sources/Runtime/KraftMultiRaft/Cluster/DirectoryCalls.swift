@@ -180,6 +180,7 @@ struct DirectoryCalls {
     func check(_ goal: Goal) async throws(KraftError) {
         var directory = try await read()
         try await require(DirectoryCommand.begin(goal).format, for: "this change")
+        if let old = directory.plan(replacedBy: goal) { _ = directory.apply(.end(old, .cancelled)) }
         guard !directory.plans.contains(where: { $0.isRunning && $0.goal == goal }),
             case .refused(let refusal) = directory.apply(.begin(goal))
         else { return }

@@ -140,6 +140,16 @@ public enum Goal: Hashable, Sendable {
         }
     }
 
+    /// A group gets the number of replicas that was ordered last. The creation of a keyspace gives way to
+    /// its deletion: it outlasts the first writes, and never ends if a group's founders die.
+    func replaces(_ other: Goal) -> Bool {
+        switch (self, other) {
+        case (.copies(let group, _), .copies(let same, _)): group == same && self != other
+        case (.deleteKeyspace(let name), .createKeyspace(let keyspace)): name == keyspace.name
+        default: false
+        }
+    }
+
     /// What both plans would change; nil if they don't disturb each other.
     func conflict(with other: Goal) -> String? {
         let mine = groups + [newGroup].compactMap { $0 }
