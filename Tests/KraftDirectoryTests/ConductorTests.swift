@@ -95,6 +95,43 @@ private struct Pair {
         #expect(pair.follower.isDue(at: pair.now + .seconds(1), replicaVersion: nil))
     }
 
+    @Test func `a node with many groups reports sooner when leaders move, and rarely when idle`() {
+        func pause(
+            led: Int = 5, entries: UInt64 = 7, living: [NodeID] = [1, 3], isMissing: Bool = false,
+            hasReplica: Bool = true, told: Int? = nil
+        ) -> UInt64? {
+            var pace = Pace()
+            var first = Pace.Glance(living: [1, 3], missesPeer: isMissing)
+            first.add(groups: 11_000, led: 5, entries: 7)
+            pace.take(first)
+            pace.take(reportOf: 3, groupCount: 40)
+            pace.beginRound(groupCount: 11_000, at: .zero)
+            var next = Pace.Glance(living: living, missesPeer: isMissing)
+            next.add(groups: 11_000, led: led, entries: entries)
+            for _ in 0..<2 { pace.take(next) }
+            if let told { pace.take(reportOf: 3, groupCount: told) }
+            return (1...60).first {
+                pace.isDue(at: .zero + .seconds($0), isUrgent: false, mayRest: hasReplica)
+            }
+        }
+        #expect(pause() == 45)
+        let usual = [
+            pause(entries: 8), pause(isMissing: true), pause(hasReplica: false), pause(told: 40),
+        ]
+        #expect(usual == [12, 12, 12, 12])
+        #expect([pause(led: 6), pause(living: [1]), pause(told: 41)] == [3, 3, 3])
+    }
+
+    @Test func `a node's silence counts from the last glance that saw it`() throws {
+        var pair = Pair()
+        _ = try pair.round()
+        pair.now = pair.now + .seconds(40)
+        pair.leader.take(Pace.Glance(living: [3], missesPeer: true), at: pair.now)
+        _ = try pair.round()
+        let reports = try #require(pair.leader.office?.steward.reports)
+        #expect(reports.node(3)?.silence == nil && reports.node(2)?.silence == .seconds(41))
+    }
+
     @Test func `in format 3 a report says nothing that a released node would refuse`() throws {
         var pair = Pair()
         pair.seen.serves = ["kv", "books"]

@@ -15,8 +15,8 @@ from .work import Settings
 MANY = 10_000
 EVEN_SHARE = 0.05
 SPREAD_LIMIT_SECONDS = 120
-# With so many groups, a node looks at all of them every 11 s.
-SETTLE_SECONDS, WATCH_SECONDS = 12, 22
+# With so many idle groups, a node looks at all of them every 41 s.
+SETTLE_SECONDS, WATCH_SECONDS = 12, 41
 
 
 @dataclass(frozen=True)

@@ -120,10 +120,26 @@ package final class DirectoryAgent: Sendable {
 
     private func isDue(_ kraft: KraftMultiRaft) async -> Bool {
         let version = try? await kraft.directory?.read((), .local).table.version
+        if state.withLock({ $0.conductor.needsGlances }) { await glance(at: kraft) }
         return state.withLock {
             $0.rounds.ended < $0.rounds.wanted
                 || $0.conductor.isDue(at: .loopClock, replicaVersion: version)
         }
+    }
+
+    private func glance(at kraft: KraftMultiRaft) async {
+        let loops = await kraft.running?.all { driver in
+            (
+                groups: driver.engine.groupCount, led: driver.engine.groupsLed,
+                entries: driver.engine.nodeMetrics.entriesAppended,
+                peers: driver.engine.peerStatus(now: driver.now).filter { !$0.hasLeft }
+            )
+        }
+        guard let loops, let peers = loops.first?.peers else { return }
+        let living = peers.filter(\.isAlive).map(\.node)
+        var glance = Pace.Glance(living: living, missesPeer: living.count < peers.count)
+        for loop in loops { glance.add(groups: loop.groups, led: loop.led, entries: loop.entries) }
+        state.withLock { $0.conductor.take(glance, at: .loopClock) }
     }
 }
 

@@ -7,7 +7,7 @@ import RaftCore
 /// changes of the table in return. On the leader, it also says what the steward wants done.
 ///
 /// A shell drives it in rounds, one at a time:
-/// 1. Ask `isDue` every `tick`. If so, call `look`.
+/// 1. Every `tick`, give it a glance if it `needsGlances`, and ask `isDue`. If so, call `look`.
 /// 2. Carry out the effects in order, each to its end. `report` and `readDirectory` have results for `take`,
 ///    which returns more effects. Ignore other failures: a later round tries again.
 /// 3. At any time, pass the reports of other nodes to `answer`.
@@ -23,7 +23,7 @@ package struct Conductor: Sendable {
     private var rates = CommandRates()
     /// The round under way, until its result has come.
     private var round: (seen: Observation, news: NodeNews)?
-    private var lastRound: (began: Instant, pause: Nanoseconds)?
+    private var pace = Pace()
     /// Whether somebody may be waiting for this node's reports, as the directory's leader has said.
     private var isInHaste = false
     /// The last changes didn't fit the table here.
@@ -76,9 +76,6 @@ package struct Conductor: Sendable {
 
     package static let tick = Nanoseconds.milliseconds(250)
     package static let ordersAtOnce = 64
-    /// A node reports once a second. With this many groups more it waits another second, since it has
-    /// to look at all of them.
-    private static let groupsPerSecond = 1_000
 
     package init() {}
 
@@ -87,14 +84,21 @@ package struct Conductor: Sendable {
     ///
     /// - `replicaVersion`: of the table in this node's replica of the directory, if it has one.
     package func isDue(at now: Instant, replicaVersion: Epoch?) -> Bool {
-        guard let (began, pause) = lastRound else { return true }
         let isUrgent = isInHaste || needsWholeTable || replicaVersion ?? Epoch(0) > table.version
-        return now >= began + (isUrgent ? Nanoseconds(pause.rawValue / 4) : pause)
+        return pace.isDue(at: now, isUrgent: isUrgent, mayRest: replicaVersion != nil)
+    }
+
+    package var needsGlances: Bool { pace.needsGlances }
+
+    package mutating func take(_ glance: Pace.Glance, at now: Instant) {
+        pace.take(glance)
+        // Otherwise a node's silence would count from the last round.
+        for node in glance.living { office?.steward.hear(node, at: now) }
     }
 
     /// Begins a round.
     package mutating func look(_ seen: Observation, at now: Instant) -> [Effect] {
-        lastRound = (now, .seconds(UInt64(1 + seen.groups.count / Conductor.groupsPerSecond)))
+        pace.beginRound(groupCount: seen.groups.count, at: now)
         rates.look(seen.commandsApplied, at: now)
         shortages = seen.shortages(table, after: shortages, at: now)
         let news = seen.news(rates, table)
@@ -174,6 +178,9 @@ package struct Conductor: Sendable {
         office?.steward.take(news.node, news.groups, at: now)
         guard let office else {
             throw KraftError(.notFound, "this node doesn't lead the directory", group: .directory)
+        }
+        if office.directory.table.node(news.node.id) != nil {
+            pace.take(reportOf: news.node.id, groupCount: news.groups.count)
         }
         var writer = ByteWriter()
         office.directory.table.changes(since: version).encode(into: &writer)
