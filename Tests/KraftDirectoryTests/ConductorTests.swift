@@ -127,9 +127,10 @@ private struct Pair {
         _ = try pair.round()
         pair.now = pair.now + .seconds(40)
         pair.leader.take(Pace.Glance(living: [3], missesPeer: true), at: pair.now)
-        _ = try pair.round()
-        let reports = try #require(pair.leader.office?.steward.reports)
-        #expect(reports.node(3)?.silence == nil && reports.node(2)?.silence == .seconds(41))
+        var steward = try #require(pair.leader.office?.steward)
+        _ = steward.next(pair.directory, at: pair.now + .seconds(6))
+        #expect(steward.reports.node(3)?.silence == .seconds(6))
+        #expect(steward.reports.node(2)?.silence == .seconds(46))
     }
 
     @Test func `in format 3 a report says nothing that a released node would refuse`() throws {
