@@ -95,6 +95,7 @@ package final class DirectoryAgent: Sendable {
             await kraft.openDirectory()
             await awaitProgram(kraft)
             while !Task.isCancelled, kraft.running != nil {
+                if state.withLock({ $0.conductor.needsGlances }) { await glance(at: kraft) }
                 if await isDue(kraft) {
                     if await kraft.cluster.hasDirectory() { await DirectoryRound(kraft).run() }
                     state.withLock { $0.rounds.ended += 1 }
@@ -120,7 +121,6 @@ package final class DirectoryAgent: Sendable {
 
     private func isDue(_ kraft: KraftMultiRaft) async -> Bool {
         let version = try? await kraft.directory?.read((), .local).table.version
-        if state.withLock({ $0.conductor.needsGlances }) { await glance(at: kraft) }
         return state.withLock {
             $0.rounds.ended < $0.rounds.wanted
                 || $0.conductor.isDue(at: .loopClock, replicaVersion: version)

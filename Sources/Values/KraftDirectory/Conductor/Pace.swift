@@ -26,7 +26,7 @@ package struct Pace: Sendable {
         }
     }
 
-    private enum Stir: Comparable {
+    private enum Activity: Comparable {
         case quiet, busy, moved
     }
 
@@ -36,7 +36,7 @@ package struct Pace: Sendable {
     private var lastRound: Instant?
     private var extraSeconds: UInt64 = 0
     /// Since the last round.
-    private var stir = Stir.quiet
+    private var activity = Activity.quiet
     private var glance: Glance?
     /// Of how many groups each node has told the directory's leader here.
     // ordered: looked up only
@@ -49,15 +49,15 @@ package struct Pace: Sendable {
     func isDue(at now: Instant, isUrgent: Bool, mayRest: Bool) -> Bool {
         guard let lastRound else { return true }
         let usual = Nanoseconds.seconds(1 + extraSeconds)
-        if isUrgent || stir == .moved && needsGlances {
+        if isUrgent || activity == .moved && needsGlances {
             return now >= lastRound + Nanoseconds(usual.rawValue / 4)
         }
         let longest = Nanoseconds.seconds(1 + extraSeconds * Pace.quietFactor)
-        return now >= lastRound + (stir == .quiet && mayRest ? longest : usual)
+        return now >= lastRound + (activity == .quiet && mayRest ? longest : usual)
     }
 
     mutating func beginRound(groupCount: Int, at now: Instant) {
-        (lastRound, stir) = (now, .quiet)
+        (lastRound, activity) = (now, .quiet)
         extraSeconds = UInt64(groupCount / Pace.groupsPerSecond)
     }
 
@@ -66,14 +66,16 @@ package struct Pace: Sendable {
         guard let glance, glance.groupCount == next.groupCount, glance.ledCount == next.ledCount,
             glance.living == next.living
         else {
-            stir = .moved
+            activity = .moved
             return
         }
-        if glance.entryCount != next.entryCount || next.missesPeer { stir = max(stir, .busy) }
+        if glance.entryCount != next.entryCount || next.missesPeer {
+            activity = max(activity, .busy)
+        }
     }
 
     mutating func take(reportOf node: NodeID, groupCount: Int) {
         let isSame = toldCounts.updateValue(groupCount, forKey: node) == groupCount
-        stir = max(stir, isSame ? .busy : .moved)
+        activity = max(activity, isSame ? .busy : .moved)
     }
 }
