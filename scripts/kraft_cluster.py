@@ -38,6 +38,11 @@ class Failure(Exception):
     """A process didn't do what was expected."""
 
 
+def expect(condition: object, what: str) -> None:
+    if not condition:
+        raise Failure(f"expected that {what}")
+
+
 def wait_until(
     what: str, condition: Callable[[], Result | None], seconds: float = TIMEOUT_SECONDS
 ) -> Result:
