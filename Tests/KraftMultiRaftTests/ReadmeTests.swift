@@ -1,32 +1,38 @@
 import Foundation
-import KraftMultiRaft
+import KraftHarness
 import Testing
 
 @Suite("The README's first program")
 struct ReadmeTests {
-    @Test("is, to the letter, the file that these tests compile")
-    func sameText() throws {
-        let here = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-        let program = try String(
-            contentsOf: here.appending(path: "FirstProgram.swift"), encoding: .utf8)
-        let readme = try String(
-            contentsOf: here.appending(path: "../../README.md"), encoding: .utf8)
-        #expect(readme.contains("```swift\n" + program + "```\n"))
-        let example = try String(
-            contentsOf: here.appending(path: "../../Examples/Accounts/main.swift"), encoding: .utf8)
-        let machine = program.components(separatedBy: "\n/// ")[1]
-        #expect(machine.contains("struct Balances") && example.contains(machine))
+    private func text(of path: String) throws -> String {
+        let root = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+            .appending(path: "../..")
+        return try String(contentsOf: root.appending(path: path), encoding: .utf8)
     }
 
-    @Test("does what it says, and finds its log when it is run again")
+    @Test("is, to the letter, the example that these tests run")
+    func sameText() throws {
+        let program = try text(of: "Examples/FirstProgram/main.swift")
+        #expect(try text(of: "README.md").contains("```swift\n" + program + "```\n"))
+        let machine = try #require(program.firstMatch(of: /(?s)\/\/\/ Balances.*?\n}\n/)).output
+        #expect(try text(of: "Examples/Accounts/main.swift").contains(machine))
+    }
+
+    @Test("prints the balance, and finds its data when it is run again")
     func runs() async throws {
-        let cluster = try await TestCluster(nodes: 1)
-        let folder = "\(cluster.folder)/first"
-        let address = try #require(cluster.addresses[1])
+        let folder = TestFolder.path(UUID().uuidString)
+        try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let program = URL(fileURLWithPath: NodeProcess.executable).deletingLastPathComponent()
+            .appending(path: "first-program").path
         for balance in [3, 6] {
-            #expect(
-                try await runNode(1, folder: folder, listen: address, peers: [1: address])
-                    == balance)
+            // The program keeps its data in its working directory.
+            let process = try NodeProcess(
+                ["-c", #"cd "$0" && exec "$1""#, folder, program], of: "/bin/sh")
+            defer { process.destroy() }
+            let status = try await process.waitForExit(.seconds(60))
+            #expect(status == 0, "\(process.errors)")
+            #expect(process.output == "ada has \(balance)\n")
         }
     }
 }
