@@ -15,7 +15,7 @@ from typing import Any
 
 from data import QUERIES, Data, K
 from library import EFFORTS, row
-from runner.processes import Place, free_ports, wait_until
+from runner.processes import Place, wait_until
 from runner.requests import Wrk
 from runner.servers import KraftNodes
 from runner.work import Settings
@@ -103,7 +103,7 @@ class Postgres:
         os.chmod(place.folder, 0o711)
         os.chmod(self.folder, 0o777)
         output(programs / "initdb", "-U", "bench", self.folder / "data", **user)
-        port, = free_ports(1)
+        port, = place.ports(1)
         self.flags = ["-h", "127.0.0.1", "-p", port, "-U", "bench"]
         place.start("postgres", [
             programs / "postgres", "-D", self.folder / "data", "-h", "127.0.0.1", "-p", str(port),

@@ -6,14 +6,13 @@
 import itertools
 import os
 import random
-import signal
 import socket
 import subprocess
 import time
 from collections.abc import Iterable, Iterator
 
 from .processes import MeasureError, Place, wait_until
-from .servers import KraftNodes, Redis, Servers
+from .servers import KraftNodes, Redis, Servers, ready_line
 from .work import Settings
 
 KEYS = 1_000_000
@@ -72,15 +71,13 @@ def _fill(servers: Servers) -> tuple[int, int]:
     return peak, resident_bytes(servers.processes)
 
 
-def _restart(place: Place, servers: Servers, limit: float) -> tuple[float, int]:
+def _restart(servers: Servers, limit: float) -> tuple[float, int]:
     """Kills the first node and starts it again. Returns how long that took, and the most memory."""
-    old = servers.processes[0]
-    old.send_signal(signal.SIGKILL)
-    old.wait()
+    servers.cluster.kill(1)
     start = time.monotonic()
-    new = place.start("restarted", old.args, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-    servers.processes[0] = new
-    servers.redis[0] = int(new.stdout.readline().rsplit(b":", 1)[1])
+    servers.cluster.start(1)
+    new = servers.processes[0] = servers.cluster.running[1]
+    servers.redis[0] = ready_line(servers.cluster, 1)["redis"]
     client = Client(servers.redis[0])
     client.ask([(b"READONLY",)])
 
@@ -132,7 +129,7 @@ def lines(executable: str, settings: Settings) -> Iterator[str]:
     with Place(settings.data_dir) as place:
         servers = KraftNodes("kraft", executable, port).start(place, settings)
         peak, ours = _fill(servers)
-        took, restarted = _restart(place, servers, settings.limit)
+        took, restarted = _restart(servers, settings.limit)
         Client(servers.redis[1]).ask([(b"FLUSHALL",)])
         time.sleep(30)
         emptied = resident_bytes(servers.processes)

@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import time
 
-from .processes import MeasureError, Place, Speaker, cpu_seconds, free_ports, wait_until
+from .processes import MeasureError, Place, Speaker, cpu_seconds, wait_until
 from .work import Result
 
 MEMBERS = 3
@@ -34,7 +34,7 @@ class Etcd:
 
     def measure(self, work, settings):
         with Place(settings.data_dir) as place:
-            peers, clients = free_ports(MEMBERS), free_ports(MEMBERS)
+            peers, clients = place.ports(MEMBERS), place.ports(MEMBERS)
             members = self._start(place, peers, clients)
             leader = wait_until(
                 "a leader of etcd", settings.limit, lambda: _leader(place, members, clients))
@@ -70,7 +70,7 @@ class Etcd:
                 "--initial-advertise-peer-urls", url(peers[number]),
                 "--listen-client-urls", url(clients[number]),
                 "--advertise-client-urls", url(clients[number]),
-                "--initial-cluster", cluster, "--initial-cluster-token", place.folder,
+                "--initial-cluster", cluster, "--initial-cluster-token", str(place.folder),
                 "--logger", "zap", "--log-level", "error",
             ], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
             for number in range(MEMBERS)

@@ -3,7 +3,7 @@
 import os
 import time
 
-from .processes import Place, Speaker, free_ports, wait_until
+from .processes import Place, Speaker, wait_until
 from .work import Result
 
 NODES = 3
@@ -44,7 +44,7 @@ class Libraft:
         return _result(before, after, acknowledged, final)
 
     def _start(self, place, work):
-        addresses = ",".join(f"127.0.0.1:{port}" for port in free_ports(NODES))
+        addresses = ",".join(f"127.0.0.1:{port}" for port in place.ports(NODES))
         return [
             Speaker(place, f"node {number}", [
                 self.executable, str(number), addresses, place.make_folder(str(number)),

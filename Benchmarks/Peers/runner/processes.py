@@ -2,73 +2,52 @@
 
 import contextlib
 import ctypes
+import itertools
 import json
 import os
 import selectors
-import shutil
 import signal
-import socket
 import subprocess
-import tempfile
 import time
+
+import kraft_cluster
 
 PR_SET_PDEATHSIG = 1
 SECONDS_TO_TIDY_UP = 10
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-class MeasureError(Exception):
-    """A measurement could not be made."""
+MeasureError = kraft_cluster.Failure
 
 
-class Place:
+class Place(kraft_cluster.Processes):
     """A temporary folder and the processes that work in it: `with Place(parent) as place`."""
 
     def __init__(self, parent):
-        self.folder = tempfile.mkdtemp(prefix="kraft-peers-", dir=parent)
-        self.processes = []
+        super().__init__(parent)
         # Of those, the ones that have something to tidy up.
         self.asked_to_end = []
+        self.port_numbers = itertools.count()
 
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
+    def __exit__(self, *error):
         for process in self.asked_to_end:
             with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
                 process.terminate()
                 process.wait(timeout=SECONDS_TO_TIDY_UP)
-        for process in self.processes:
-            with contextlib.suppress(ProcessLookupError):
-                process.kill()
-        for process in self.processes:
-            process.wait()
-            for stream in (process.stdin, process.stdout):
-                # What was still to be said to a process that is dead is of no use.
-                with contextlib.suppress(OSError):
-                    if stream:
-                        stream.close()
-        shutil.rmtree(self.folder, ignore_errors=True)
+        super().__exit__(*error)
+
+    def ports(self, count):
+        return [self.port(str(next(self.port_numbers))) for _ in range(count)]
 
     def make_folder(self, name):
         path = os.path.join(self.folder, name)
         os.mkdir(path)
         return path
 
-    def log(self, name):
-        """The last lines that process `name` left in its log, in one."""
-        with contextlib.suppress(OSError):
-            with open(os.path.join(self.folder, name + ".log"), errors="replace") as file:
-                return " / ".join(line.strip() for line in file.readlines()[-3:])
-        return ""
-
     def start(self, name, arguments, tidies_up=False, **streams):
         """Starts a process; what it complains of goes into its log in the folder. One that tidies
         up is asked to end, when it's time for that, before it is ended."""
-        with open(os.path.join(self.folder, name + ".log"), "wb") as log:
-            process = subprocess.Popen(
-                arguments, stderr=log, preexec_fn=_die_with_parent, **streams)
-        self.processes.append(process)
+        process = super().start(name, arguments, preexec_fn=_die_with_parent, **streams)
         if tidies_up:
             self.asked_to_end.append(process)
         return process
@@ -117,16 +96,7 @@ class Speaker:
         with contextlib.suppress(OSError):
             self.pending += os.read(self.process.stdout.fileno(), 4096)
         words = self.pending.decode(errors="replace").strip()
-        return words or self.place.log(self.name) or "it said nothing"
-
-
-def free_ports(count):
-    """Ports of 127.0.0.1 that nobody listens on, all different."""
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for each in sockets:
-            each.bind(("127.0.0.1", 0))
-        return [each.getsockname()[1] for each in sockets]
+        return words or self.place.log(self.name, lines=3) or "it said nothing"
 
 
 def cpu_seconds(process):
@@ -137,11 +107,4 @@ def cpu_seconds(process):
 
 def wait_until(what, seconds, condition):
     """What `condition` returns once that is true."""
-    deadline = time.monotonic() + seconds
-    while True:
-        result = condition()
-        if result:
-            return result
-        if time.monotonic() > deadline:
-            raise MeasureError(f"{what}: not within {seconds:.0f} s")
-        time.sleep(0.05)
+    return kraft_cluster.wait_until(what, condition, seconds)

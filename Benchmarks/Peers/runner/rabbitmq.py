@@ -8,7 +8,7 @@ import secrets
 import shutil
 import subprocess
 
-from .processes import MeasureError, Place, free_ports, wait_until
+from .processes import MeasureError, Place, wait_until
 from .servers import NODES, Servers
 from .work import Settings
 
@@ -29,9 +29,9 @@ class RabbitMQ:
         return None if self.executable else "rabbitmq-server isn't installed (needs micromamba)"
 
     def start(self, place: Place, settings: Settings) -> Servers:
-        mapper, *ports = free_ports(1 + 2 * NODES)
+        mapper, *ports = place.ports(1 + 2 * NODES)
         common = {
-            "PATH": self.path, "HOME": place.folder, "LANG": "C.UTF-8",
+            "PATH": self.path, "HOME": str(place.folder), "LANG": "C.UTF-8",
             "ERL_EPMD_PORT": str(mapper), "ERL_EPMD_ADDRESS": "127.0.0.1",
             "RABBITMQ_ERLANG_COOKIE": secrets.token_hex(16),
         }
@@ -71,8 +71,7 @@ class RabbitMQ:
 
 
 def _has_started(place: Place, number: int) -> bool:
-    if place.processes[-1].poll() is not None:
-        raise MeasureError(f"rabbitmq has ended: {place.log(f'rabbitmq {number}')}")
+    place.expect_running(f"rabbitmq {number}")
     try:
         path = os.path.join(place.folder, str(number), f"n{number}@localhost.log")
         with open(path, encoding="utf-8") as file:

@@ -1,13 +1,14 @@
 """Servers that are loaded over their ports: three of our nodes, and redis-server."""
 
-import http.client
 import json
 import os
 import shutil
 import socket
 import subprocess
 
-from .processes import MeasureError, cpu_seconds, free_ports, wait_until
+from kraft_cluster import Cluster, request
+
+from .processes import cpu_seconds, wait_until
 
 NODES = 3
 GROUPS = 8
@@ -18,8 +19,9 @@ LEASE_MS = 1000
 class Servers:
     """What runs for one measurement. `redis` and `http` are the ports to load, if there are any."""
 
-    def __init__(self, processes, redis=(), http=()):
+    def __init__(self, processes, redis=(), http=(), cluster=None):
         self.processes = processes
+        self.cluster = cluster
         self.redis = list(redis)
         self.http = list(http)
         self.client_flags = []
@@ -45,24 +47,16 @@ class KraftNodes:
 
     def start(self, place, settings):
         if self.security:
-            self.security.create(place.folder, NODES)
-        ports = free_ports(NODES)
-        peers = ",".join(f"{number}=127.0.0.1:{port}" for number, port in enumerate(ports, 1))
-        processes = [
-            place.start(f"node {number}", [
-                self.executable, "run", "--id", str(number),
-                "--data-dir", os.path.join(place.folder, str(number)),
-                "--listen", f"127.0.0.1:{port}", "--http", "127.0.0.1:0", *self.flags,
-                "--cluster-id", "peers", "--peers", peers, "--groups", str(self.groups),
-                "--lease-ms", str(LEASE_MS), "--log-level", "warning", "--die-with-stdin",
-                *(self.security.node_flags(number) if self.security else []),
-            ], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-            for number, port in enumerate(ports, 1)
-        ]
-        told = [_ready_line(place, number, each) for number, each in enumerate(processes, 1)]
+            self.security.create(str(place.folder), NODES)
+        cluster = Cluster(place, self.executable, [
+            *self.flags, "--cluster-id", "peers", "--groups", str(self.groups),
+            "--lease-ms", str(LEASE_MS), "--log-level", "warning"])
+        for number in cluster.founders:
+            cluster.start(number, flags=self.security.node_flags(number) if self.security else [])
+        told = [ready_line(cluster, number) for number in cluster.founders]
         servers = Servers(
-            processes, [port["redis"] for port in told if "redis" in port],
-            [port["http"] for port in told])
+            list(cluster.running.values()), [port["redis"] for port in told if "redis" in port],
+            [port["http"] for port in told], cluster)
         wait_until(
             "a leader of each group", settings.limit, lambda: len(self._leaders(servers)) == NODES)
         if self.groups == 1:
@@ -80,11 +74,9 @@ class KraftNodes:
         return [each for each in told if len(each) == self.groups and all(each)]
 
 
-def _ready_line(place, number, process):
+def ready_line(cluster, number):
     """The ports that a node tells of when it is ready."""
-    words = process.stdout.readline().decode().split()
-    if words[:1] != ["ready"]:
-        raise MeasureError(f"node {number} didn't start: {place.log(f'node {number}')}")
+    words = cluster.processes.first_line(cluster.name(number)).split()
     told = dict(word.split("=", 1) for word in words[1:])
     return {name: int(address.rsplit(":", 1)[1])
             for name, address in told.items() if name in ("http", "redis")}
@@ -92,14 +84,8 @@ def _ready_line(place, number, process):
 
 def leaders(port, headers):
     """The nodes that lead the groups, as far as the node with this port knows."""
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=5)
-    try:
-        connection.request("GET", "/v1/groups", headers=headers)
-        return [group["leader"] for group in json.load(connection.getresponse())]
-    except (OSError, ValueError, http.client.HTTPException):
-        return []
-    finally:
-        connection.close()
+    answer = request(f"127.0.0.1:{port}", "GET", "/v1/groups", headers=headers, seconds=5)
+    return [group["leader"] for group in json.loads(answer.body)] if answer.status == 200 else []
 
 
 class Redis:
@@ -115,7 +101,7 @@ class Redis:
         return None if self.executable else "redis-server isn't installed"
 
     def start(self, place, settings):
-        ports, processes = free_ports(1 + self.replicas), []
+        ports, processes = place.ports(1 + self.replicas), []
         for number, port in enumerate(ports):
             folder = os.path.join(place.folder, str(number))
             os.mkdir(folder)
