@@ -6,9 +6,9 @@ import os
 import select
 import signal
 import subprocess
-import time
 
-ANSWER_SECONDS = 30
+from kraft_cluster import TIMEOUT_SECONDS, Failure, expect, wait_until
+
 FLAGS = [
     "--headless", "--remote-debugging-pipe", "--no-first-run", "--disable-gpu", "--hide-scrollbars",
     "--disable-dev-shm-usage", "--disable-extensions",
@@ -22,20 +22,6 @@ FLAGS = [
 FIND = """((selector, name) => [...document.querySelectorAll(selector)].find((element) =>
     element.checkVisibility() && [null, element.ariaLabel, element.innerText].includes(name)))"""
 KEY_CODES = {"Enter": 13, "Escape": 27, "ArrowRight": 39}
-
-
-class Failure(Exception):
-    pass
-
-
-def wait_until(what, condition, seconds=20):
-    """Returns the first result of `condition` that is true."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        if time.monotonic() > deadline:
-            raise Failure(f"waited {seconds} s in vain until {what}")
-        time.sleep(0.1)
-    return result
 
 
 class Browser:
@@ -85,7 +71,7 @@ class Browser:
     def _receive(self):
         pipe = self._process.stdout.fileno()
         while b"\0" not in self._unread:
-            chunk = select.select([pipe], [], [], ANSWER_SECONDS)[0] and os.read(pipe, 1 << 20)
+            chunk = select.select([pipe], [], [], TIMEOUT_SECONDS)[0] and os.read(pipe, 1 << 20)
             if not chunk:
                 raise Failure("Chromium doesn't answer")
             self._unread += chunk
@@ -115,22 +101,45 @@ class Browser:
         """The text of the first visible match, or "" if there is none."""
         return self.evaluate(f"{FIND}({json.dumps(selector)}, null)?.innerText") or ""
 
-    def wait_for(self, selector, text, seconds=20):
+    def wait_for(self, selector, text):
         try:
-            wait_until(f"{selector} shows {text!r}", lambda: text in self.text(selector), seconds)
+            wait_until(f"{selector} shows {text!r}", lambda: text in self.text(selector))
         except Failure as failure:
             raise Failure(f"{failure}. It shows {self.text(selector)!r}") from None
 
     def click(self, selector, name=None):
-        """Clicks with the mouse, so an element that is covered doesn't get it."""
-        point = wait_until(f"there is a {selector} {name or ''}", lambda: self.evaluate(f"""{{
-            const element = {FIND}({json.dumps(selector)}, {json.dumps(name)});
-            element?.scrollIntoView({{ block: "center" }});
-            const box = element?.getBoundingClientRect();
-            box && {{ x: box.x + box.width / 2, y: box.y + box.height / 2 }};
-        }}"""))
-        for kind in ["mousePressed", "mouseReleased"]:
-            self.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, **point)
+        """Clicks with the mouse, so an element that is covered doesn't get it.
+
+        The page may move the element before the click arrives. Such a click is discarded and
+        repeated.
+        """
+        find = f"{FIND}({json.dumps(selector)}, {json.dumps(name)})"
+
+        def hits():
+            point = self.evaluate(f"""{{
+                const element = {find};
+                element?.scrollIntoView({{ block: "center" }});
+                const place = () => JSON.stringify({find}?.getBoundingClientRect());
+                const before = place(), box = element?.getBoundingClientRect();
+                window.miss = null;
+                box && addEventListener("click", (event) => {{
+                    if ({find}?.contains(event.target)) return;
+                    window.miss = place() === before ? "covered" : "moved";
+                    event.preventDefault();
+                    event.stopImmediatePropagation();
+                }}, {{ capture: true, once: true }});
+                box && {{ x: box.x + box.width / 2, y: box.y + box.height / 2 }};
+            }}""")
+            if not point:
+                return False
+            for kind in ["mousePressed", "mouseReleased"]:
+                self.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1,
+                          **point)
+            miss = self.evaluate("window.miss")
+            expect(miss != "covered", f"nothing covers {selector} {name or ''}")
+            return not miss
+
+        wait_until(f"there is a {selector} {name or ''}", hits)
 
     def fill(self, selector, text):
         self.evaluate(f"{{ const field = document.querySelector({json.dumps(selector)});"

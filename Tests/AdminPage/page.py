@@ -4,12 +4,14 @@
     Tests/AdminPage/page.py BIN_FOLDER           the test
     Tests/AdminPage/page.py BIN_FOLDER --cost    what an open page costs with 8 and 10,000 groups
 
-After a failure, the nodes' logs and a screenshot stay in a folder that the message names.
+After a failure, the nodes' logs are printed, and a screenshot stays in a folder that is named.
 """
 
 import argparse
 import contextlib
+import json
 import os
+import secrets
 import shutil
 import signal
 import sys
@@ -17,18 +19,44 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from browser import Browser, Failure, wait_until
-from cluster import NODES, Cluster
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../scripts"))
 
+from browser import Browser
+from kraft_cluster import Cluster, Failure, Processes, expect, wait_until
+
+NODES = [1, 2, 3]
 MARKUP = "<img src=x onerror=alert(1)><b>&amp;\"'</script>"
 # A part of the page shows its first rows only.
 QUEUES = 12
 MOST_PERCENT_OF_A_CORE = 2
 
 
-def expect(condition, what):
-    if not condition:
-        raise Failure(f"expected that {what}")
+class AdminCluster(Cluster):
+    """Three nodes in three zones, with an admin token."""
+
+    def __init__(self, processes, executable, flags):
+        self.token = secrets.token_hex(32)
+        file = processes.folder / "admin-token"
+        file.touch(0o600)
+        file.write_text(self.token)
+        super().__init__(processes, executable,
+                         ["--datacenter", "zone-{node}", "--admin-token-file", str(file), *flags])
+        self.headers = {"Authorization": f"Bearer {self.token}"}
+
+    def ask(self, method, path, body=None):
+        """Returns the JSON of node 1's answer."""
+        answer = self.request(1, method, path, body and json.dumps(body))
+        expect(answer.status // 100 == 2, f"{method} {path} succeeds, unlike {answer[:2]}")
+        return json.loads(answer.body)
+
+    def cpu_seconds(self):
+        """How much each node has used so far."""
+        seconds = []
+        for node in NODES:
+            with open(f"/proc/{self.running[node].pid}/stat") as file:
+                user, system = file.read().rpartition(")")[2].split()[11:13]
+            seconds.append((int(user) + int(system)) / os.sysconf("SC_CLK_TCK"))
+        return seconds
 
 
 def sign_in(page, token):
@@ -45,7 +73,7 @@ def act(page, button, verb, outcome):
 
 
 def wait_for_verdict(page, status):
-    page.wait_for("#verdict .sentence", status, seconds=30)
+    page.wait_for("#verdict .sentence", status)
 
 
 def asks_for_a_token(page, cluster):
@@ -76,17 +104,17 @@ def shows_a_healthy_cluster(page, cluster):
 
 def add_keys(cluster):
     writes = [{"put": {"key": f"key-{index}", "value": "1"}} for index in range(200)]
-    cluster.ask("POST", "/v1/txn", {"writes": writes})
+    cluster.ask("POST", "/v1/txn?timeout_ms=60000", {"writes": writes})
 
 
 def add_collection(cluster):
-    cluster.ask("PUT", "/collections/a%26amp;'%23b?timeout=15",
+    cluster.ask("PUT", "/collections/a%26amp;'%23b?timeout=60",
                 {"vectors": {"size": 4, "distance": "Dot"}})
 
 
 def add_queues(cluster):
     for index in range(QUEUES):
-        cluster.ask("POST", f"/v1/queues/mail-{index}/enqueue?timeout_ms=15000",
+        cluster.ask("POST", f"/v1/queues/mail-{index}/enqueue?timeout_ms=60000",
                     {"payload": 1, "max_retries": 1})
     job = cluster.ask("POST", "/v1/queues/mail-0/lease", {"max_jobs": 1})["jobs"][0]
     cluster.ask("POST", "/v1/nack", {"job_id": job["id"], "lease_id": job["lease_id"]})
@@ -129,7 +157,7 @@ def works_by_keyboard_and_in_a_narrow_window(page, _):
     page.wait_for("#group h3", "kv-1")
     page.wait_for("#group", "leader")
     page.resize(380, 800)
-    wait_until("the page fits", lambda: page.evaluate("document.body.scrollWidth") <= 380, 3)
+    wait_until("the page fits", lambda: page.evaluate("document.body.scrollWidth") <= 380)
     page.resize(1280, 900)
 
 
@@ -166,7 +194,7 @@ def has_a_verdict_without_a_quorum(page, cluster):
     page.wait_for("#nodes", "1 of 3 alive")
     page.wait_for("#groups", "kv-0")
     page.wait_for("#queues", "can't be read")
-    expect(not page.text("#stale"), "the data is fresh")
+    wait_until("the data is fresh", lambda: not page.text("#stale"))
 
 
 def says_when_it_is_stale(page, cluster):
@@ -174,7 +202,7 @@ def says_when_it_is_stale(page, cluster):
     page.wait_for("#stale", "Stale")
     cluster.start(*NODES)
     wait_for_verdict(page, "Healthy")
-    expect(not page.text("#stale"), "the data is fresh again")
+    wait_until("the data is fresh again", lambda: not page.text("#stale"))
 
 
 def drains_a_node_after_a_confirmation(page, cluster):
@@ -182,14 +210,15 @@ def drains_a_node_after_a_confirmation(page, cluster):
     page.click("dialog button", "Back")
     expect(not any("drain" in url for _, url in page.requests), "going back sends nothing")
     act(page, "Drain node 3", "Drain", "drains node 3")
-    page.wait_for("#nodes", "2 of 2 alive", seconds=40)
+    page.wait_for("#nodes", "2 of 2 alive")
     wait_until("node 3 has left", lambda: all(
         member["status"] == "left" for member in cluster.ask("GET", "/v1/cluster/members")
         if member["id"] == 3))
 
 
 def loads_nothing_from_elsewhere(page, cluster):
-    foreign = [url for _, url in page.requests if not url.startswith((cluster.url(1), "data:"))]
+    own = cluster.url(1) + "/"
+    foreign = [url for _, url in page.requests if not url.startswith((own, "data:"))]
     expect(not foreign, f"all requests go to the node, unlike {foreign}")
 
 
@@ -203,7 +232,10 @@ STEPS = [
 
 def test(executable, folder):
     started = time.monotonic()
-    with Cluster(executable, folder, ["--cluster-id", MARKUP]) as cluster, Browser(folder) as page:
+    with Processes() as processes, Browser(folder) as page:
+        # A node that waits for a core must not count as dead.
+        flags = ["--cluster-id", MARKUP, "--election-timeout-ms", "2000"]
+        cluster = AdminCluster(processes, executable, [*flags, "--log-segment-bytes", "8MiB"])
         cluster.start(*NODES)
         cluster.wait_until_ready()
         for step in STEPS:
@@ -232,7 +264,8 @@ def percent_of_a_core(page, cluster, seconds):
 def cost_with(groups, executable, folder, seconds):
     """Returns the most that an open page adds to a node, in percent of a core."""
     os.mkdir(folder)
-    with Cluster(executable, folder, ["--groups", str(groups)]) as cluster, Browser(folder) as page:
+    with Processes() as processes, Browser(folder) as page:
+        cluster = AdminCluster(processes, executable, ["--groups", str(groups)])
         cluster.start(*NODES)
         cluster.wait_until_ready(seconds=180)
         page.open("about:blank")
@@ -280,7 +313,7 @@ def main():
         summary = (cost(executable, folder, options.seconds) if options.cost
                    else test(executable, folder))
     except (Failure, OSError) as failure:
-        print(f"summary: admin page: FAILED: {failure} (logs in {folder})")
+        print(f"summary: admin page: FAILED: {failure} (see {folder})")
         return 1
     shutil.rmtree(folder, ignore_errors=True)
     print(f"summary: admin page: {summary}")

@@ -8,15 +8,16 @@ slowly, then to other addresses. A fourth host joins, the cluster is backed up, 
 drained, and no write is lost. Nothing outside the test's own namespaces is changed.
 """
 
-import http.client
 import json
 import os
 import re
-import subprocess
 import sys
 import time
 
-from isolation import SYSTEM_PATH, Failure, expect, expect_exit, isolate, run, skip, wait_until
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../scripts"))
+
+from isolation import SYSTEM_PATH, isolate, skip
+from kraft_cluster import Failure, Processes, expect, request, run, wait_until
 from name_server import NameServer
 
 try:
@@ -30,32 +31,19 @@ BRIDGE = "10.77.0.1"
 # No host has it. It comes first in the service's answer, and also when that is sorted.
 DEAD_ADDRESS = "10.77.0.100"
 SLOW_SECONDS = 6
+LIMIT_SECONDS = 280
 PROBE = "ip link add name hub type bridge; ip link add name near type veth peer name far"
-
-
-def request(address, port, method, path, body=None, seconds=10):
-    """Returns status and body. The status is 0 if there is no answer."""
-    connection = http.client.HTTPConnection(address, port, timeout=seconds)
-    try:
-        connection.request(method, path, body)
-        response = connection.getresponse()
-        return response.status, response.read().decode()
-    except (OSError, http.client.HTTPException) as error:
-        return 0, str(error)
-    finally:
-        connection.close()
 
 
 class Pod:
     """Does for one pod what Kubernetes would: an address, a volume, the command, the probes."""
 
-    def __init__(self, stateful_set, number, folder):
-        self.number = number
+    def __init__(self, stateful_set, number, processes):
+        self.number, self.processes = number, processes
         self.name = f"{stateful_set['metadata']['name']}-{number}"
         self.container = stateful_set["spec"]["template"]["spec"]["containers"][0]
         self.ports = {port["name"]: port["containerPort"] for port in self.container["ports"]}
-        self.volume = f"{folder}/{self.name}"
-        self.log = f"{folder}/{self.name}.log"
+        self.volume = f"{processes.folder}/{self.name}"
         self.enter = ["nsenter", f"--net=/run/netns/{self.name}"]
         os.mkdir(self.volume)
         run("ip", "netns", "add", self.name)
@@ -82,33 +70,31 @@ class Pod:
             field = variable.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
             environment[variable["name"]] = fields[field] if field else expand(variable["value"])
         command = map(expand, self.container["command"] + self.container.get("args", []))
-        with open(self.log, "a") as log:
-            self.process = subprocess.Popen(
-                [*self.enter, *command], env=environment, cwd=self.volume, stdout=log, stderr=log
-            )
-        wait_until(lambda: self.passes("startupProbe"), f"{self.name} starts")
+        self.processes.start(self.name, [*self.enter, *command], env=environment, cwd=self.volume)
+        wait_until(f"{self.name} starts", lambda: self.passes("startupProbe"))
 
-    def request(self, method, path, body=None):
-        return request(self.address, self.ports["http"], method, path, body)
+    def request(self, method, path, body=None, **options):
+        return request(f"{self.address}:{self.ports['http']}", method, path, body, **options)
 
     def passes(self, kind):
-        expect(self.process.poll() is None, f"{self.name} keeps running")
+        self.processes.expect_running(self.name)
         probe = self.container[kind]
-        port, path = self.ports[probe["httpGet"]["port"]], probe["httpGet"]["path"]
-        return request(self.address, port, "GET", path, seconds=probe["timeoutSeconds"])[0] == 200
+        address = f"{self.address}:{self.ports[probe['httpGet']['port']]}"
+        answer = request(address, "GET", probe["httpGet"]["path"], seconds=probe["timeoutSeconds"])
+        return answer.status == 200
 
     def members(self):
-        status, body = self.request("GET", "/v1/cluster/members")
+        status, body, _ = self.request("GET", "/v1/cluster/members")
         return {member["id"]: member for member in json.loads(body)} if status == 200 else {}
 
 
 class Scenario:
-    def __init__(self, folder):
+    def __init__(self, processes):
         with open(f"{ROOT}/Examples/Deployment/statefulset.yaml") as file:
             self.stateful_set = next(
                 item for item in yaml.safe_load_all(file) if item["kind"] == "StatefulSet"
             )
-        self.folder = folder
+        self.processes = processes
         self.service = f"{self.stateful_set['spec']['serviceName']}.{NAMESPACE}.svc.cluster.local"
         self.name_server = NameServer(BRIDGE)
         self.pods = []
@@ -116,7 +102,7 @@ class Scenario:
 
     def add_pod(self):
         number = self.stateful_set["spec"]["ordinals"]["start"] + len(self.pods)
-        self.pods.append(Pod(self.stateful_set, number, self.folder))
+        self.pods.append(Pod(self.stateful_set, number, self.processes))
         self.pods[-1].start()
 
     def publish_names(self):
@@ -130,37 +116,40 @@ class Scenario:
 
     def stop(self, pods):
         for pod in pods:
-            pod.process.terminate()
+            self.processes.started[pod.name].terminate()
         for pod in pods:
-            expect_exit(pod.process, 0, pod.name)
+            status = self.processes.wait(pod.name)
+            expect(status == 0, f"{pod.name} ends with 0, not {status}")
 
     def wait_until_whole(self):
         def is_whole(pod):
             alive = {id for id, member in pod.members().items() if member["status"] == "alive"}
             return pod.passes("readinessProbe") and alive == {other.number for other in self.pods}
 
-        wait_until(lambda: all(map(is_whole, self.pods)), "all are ready and hear each other", 30)
+        wait_until("all are ready and hear each other", lambda: all(map(is_whole, self.pods)))
 
     def write(self, pods):
         for pod in pods * 10:
             key, value = f"key-{len(self.written)}", f"through {pod.name}"
             answer = pod.request("PUT", f"/v1/kv/{key}", value)
-            expect(200 <= answer[0] < 300, f"{pod.name} takes a write, not {answer}")
+            expect(200 <= answer.status < 300, f"{pod.name} takes a write, not {answer[:2]}")
             self.written[key] = value
 
-    def expect_all_writes(self, address, port):
+    def expect_all_writes(self, address):
         for key, value in self.written.items():
-            answer = request(address, port, "GET", f"/v1/kv/{key}")
-            expect(answer == (200, value), f"{address} has {key}, not {answer}")
+            answer = request(address, "GET", f"/v1/kv/{key}")[:2]
+            expect(answer == (200, value.encode()), f"{address} has {key}, not {answer}")
 
     def names_resolve_late(self):
         for _ in range(self.stateful_set["spec"]["replicas"]):
             self.add_pod()
         first, missing = self.pods[0], f"{self.pods[1].name}.{self.service}"
-        wait_until(lambda: missing in first.request("GET", "/readyz")[1], f"/readyz has {missing}")
-        wait_until(lambda: "can't be reached" in run("cat", first.log), "the log says so too")
+        wait_until(f"/readyz has {missing}",
+                   lambda: missing in first.request("GET", "/readyz").text)
+        wait_until("the log says so too",
+                   lambda: "can't be reached" in self.processes.log(first.name, lines=1000))
         for pod in self.pods:
-            expect(pod.passes("livenessProbe"), f"{pod.name} is alive")
+            wait_until(f"{pod.name} is alive", lambda pod=pod: pod.passes("livenessProbe"))
             expect(not pod.passes("readinessProbe"), f"{pod.name} isn't ready before init")
         self.publish_names()
 
@@ -185,8 +174,9 @@ class Scenario:
         for pod in self.pods:
             pod.move(200 + pod.number)
             pod.start()
-        # The nodes dial the stale addresses first.
-        time.sleep(1)
+        # The node with the highest id dials nobody.
+        wait_until("the nodes have got stale addresses",
+                   lambda: all(pod.address in self.name_server.clients for pod in self.pods[:-1]))
         self.publish_names()
         self.wait_until_whole()
         self.write(self.pods)
@@ -196,10 +186,8 @@ class Scenario:
         self.publish_names()
         self.wait_until_whole()
         first, fourth = self.pods[0], self.pods[-1]
-        wait_until(
-            lambda: first.members().get(fourth.number, {}).get("replicas"),
-            f"{fourth.name} gets replicas", 30,
-        )
+        wait_until(f"{fourth.name} gets replicas",
+                   lambda: first.members().get(fourth.number, {}).get("replicas"))
         self.write(self.pods)
 
     def the_fourth_moves(self):
@@ -216,15 +204,15 @@ class Scenario:
         # Now each connection to the service may lead to another node.
         self.name_server.names[self.service].remove(DEAD_ADDRESS)
         for number in range(3):
-            self.command("backup", "--to", f"backup-{number}", "--timeout", "10000")
+            self.command("backup", "--to", f"backup-{number}", "--timeout", "60000")
         self.publish_names()
-        with open("restored.log", "w") as log:
-            node = subprocess.Popen(["kraft-node", "run"], stdout=log, stderr=log)
-        wait_until(lambda: request("127.0.0.1", 8001, "GET", "/readyz")[0] == 200, "a node starts")
+        self.processes.start("restored", ["kraft-node", "run"])
+        default = "127.0.0.1:8001"
+        wait_until("a node starts", lambda: request(default, "GET", "/readyz").status == 200)
         run("kraft-node", "restore", "--from", "backup")
-        self.expect_all_writes("127.0.0.1", 8001)
-        node.terminate()
-        expect_exit(node, 0, "the restored node")
+        self.expect_all_writes(default)
+        status = self.processes.stop("restored")
+        expect(status == 0, f"the restored node ends with 0, not {status}")
 
     def drain_the_fourth(self):
         fourth = self.pods[-1]
@@ -234,7 +222,7 @@ class Scenario:
         self.wait_until_whole()
         for pod in self.pods:
             expect(pod.members()[fourth.number]["status"] == "left", f"{fourth.name} has left")
-            self.expect_all_writes(pod.address, pod.ports["http"])
+            self.expect_all_writes(f"{pod.address}:{pod.ports['http']}")
 
 
 def prepare(folder, executable):
@@ -266,9 +254,13 @@ def main():
         executable += "/kraft-node"
     if not os.access(executable, os.X_OK):
         sys.exit(f"hosts: {executable} is not an executable")
-    folder = isolate("hosts", 180, PROBE)
+    folder = isolate("hosts", LIMIT_SECONDS, PROBE)
     prepare(folder, executable)
-    scenario = Scenario(folder)
+    with Processes(folder) as processes:
+        play(Scenario(processes))
+
+
+def play(scenario):
     for step in [
         scenario.names_resolve_late, scenario.init_through_the_service,
         scenario.reconnect_with_a_slow_name_server, scenario.all_addresses_change,
@@ -280,8 +272,7 @@ def main():
             step()
         except Failure as failure:
             for pod in scenario.pods:
-                print(f"── {pod.name}: /readyz {pod.request('GET', '/readyz')}")
-                print(run("tail", "-n", "25", pod.log))
+                print(f"{pod.name}: /readyz {pod.request('GET', '/readyz', seconds=5)[:2]}")
             print(f"summary: hosts: FAILED at '{name}': {failure}")
             sys.exit(1)
         print(f"hosts: {name}: {time.monotonic() - started:.1f} s")

@@ -1,17 +1,14 @@
-"""What the deployment tests share: namespaces of their own, commands, and waiting."""
+"""What the deployment tests share: namespaces of their own."""
 
 import os
 import shutil
 import subprocess
 import sys
 import tempfile
-import time
+
+from kraft_cluster import run
 
 SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
-
-
-class Failure(Exception):
-    """The product didn't do what the test expects."""
 
 
 def skip(name, reason):
@@ -56,35 +53,3 @@ def isolate(name, seconds, probe):
             print(f"summary: {name}: FAILED, not done after {seconds} s")
             status = 1
     sys.exit(status)
-
-
-def run(*command, seconds=40, **options):
-    """Returns the standard output of a command that must succeed."""
-    try:
-        done = subprocess.run(
-            command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=seconds,
-            check=False, **options,
-        )
-    except subprocess.TimeoutExpired:
-        raise Failure(f"`{' '.join(command)}` wasn't done after {seconds} s") from None
-    if done.returncode != 0:
-        output = (done.stdout + done.stderr).strip()
-        raise Failure(f"`{' '.join(command)}` ended with {done.returncode}: {output}")
-    return done.stdout
-
-
-def expect(condition, what):
-    if not condition:
-        raise Failure(f"expected that {what}")
-
-
-def wait_until(condition, what, seconds=20):
-    deadline = time.monotonic() + seconds
-    while not condition():
-        expect(time.monotonic() < deadline, f"{what} within {seconds} s")
-        time.sleep(0.1)
-
-
-def expect_exit(process, status, what):
-    wait_until(lambda: process.poll() is not None, f"{what} ends", seconds=10)
-    expect(process.returncode == status, f"{what} ends with {status}, not {process.returncode}")

@@ -11,6 +11,8 @@ class NameServer:
         self.names = {}
         self.delay_seconds = 0
         self.delayed_count = 0
+        # The addresses of those who have asked for a name that exists.
+        self.clients = set()
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind((address, 53))
         threading.Thread(target=self.serve, daemon=True).start()
@@ -19,16 +21,18 @@ class NameServer:
         while True:
             query, client = self.socket.recvfrom(512)
             self.delayed_count += self.delay_seconds > 0
-            reply = [self.answer(query), client]
+            reply = [self.answer(query, client[0]), client]
             threading.Timer(self.delay_seconds, self.socket.sendto, reply).start()
 
-    def answer(self, query):
+    def answer(self, query, client):
         labels, end = [], 12
         while length := query[end]:
             labels.append(query[end + 1 : end + 1 + length].decode().lower())
             end += 1 + length
         addresses = self.names.get(".".join(labels))
         wants_ipv4 = query[end + 1 : end + 3] == b"\0\1"
+        if addresses and wants_ipv4:
+            self.clients.add(client)
         # Each record points at the name in the question, and must not be cached.
         records = [
             struct.pack("!HHHIH", 0xC00C, 1, 1, 0, 4) + socket.inet_aton(address)

@@ -15,10 +15,12 @@ import select
 import shlex
 import shutil
 import socket
-import subprocess
 import sys
 
-from isolation import SYSTEM_PATH, Failure, expect, expect_exit, isolate, run, skip
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../scripts"))
+
+from isolation import SYSTEM_PATH, isolate, skip
+from kraft_cluster import TIMEOUT_SECONDS, Failure, Processes, expect, run
 
 UNIT = "/lib/systemd/system/kraft-node.service"
 SETTINGS = "/etc/kraft/node.yaml"
@@ -56,7 +58,8 @@ def enter_overlay(folder, package):
 class Service:
     """Starts and stops the unit's command, and takes its notifications as systemd would."""
 
-    def __init__(self):
+    def __init__(self, processes):
+        self.processes = processes
         unit = configparser.ConfigParser(interpolation=None, strict=False)
         unit.read(UNIT)
         self.unit = unit["Service"]
@@ -65,10 +68,10 @@ class Service:
         os.chmod("/run/notify", 0o666)
 
     def launch(self):
-        self.process = subprocess.Popen(
-            shlex.split(self.unit["ExecStart"]), cwd=self.unit["WorkingDirectory"],
+        self.processes.start(
+            "service", shlex.split(self.unit["ExecStart"]), cwd=self.unit["WorkingDirectory"],
             user=self.unit["User"], group=self.unit["Group"], extra_groups=[],
-            umask=int(self.unit["UMask"], 8), stdout=subprocess.DEVNULL, stderr=log(),
+            umask=int(self.unit["UMask"], 8),
             env={"PATH": SYSTEM_PATH, "NOTIFY_SOCKET": "/run/notify"},
         )
 
@@ -77,32 +80,27 @@ class Service:
         self.expect_notification("READY=1")
 
     def stop(self):
-        self.process.terminate()
+        status = self.processes.stop("service")
         self.expect_notification("STOPPING=1")
-        expect_exit(self.process, 0, "the service")
+        expect(status == 0, f"the service ends with 0, not {status}")
 
     def expect_notification(self, state):
-        expect(select.select([self.socket], [], [], 20)[0], f"the node sends {state}")
+        expect(select.select([self.socket], [], [], TIMEOUT_SECONDS)[0], f"the node sends {state}")
         lines = self.socket.recv(4096).decode().splitlines()
         expect(state in lines, f"the node sends {state}, not {lines}")
 
 
-def log():
-    return open("/run/node.log", "a")
-
-
-def check_three_commands():
+def check_three_commands(processes):
     os.mkdir("/run/home")
     shutil.chown("/run/home", "nobody")
     user = {"user": "nobody", "cwd": "/run/home", "env": {"PATH": SYSTEM_PATH}}
-    node = subprocess.Popen(["kraft-node", "run"], stdout=subprocess.PIPE, stderr=log(), **user)
-    has_spoken = select.select([node.stdout], [], [], 20)[0]
-    expect(has_spoken and node.stdout.readline().startswith(b"ready "), "`kraft-node run` starts")
+    processes.start("node", ["kraft-node", "run"], **user)
+    expect(processes.first_line("node").startswith("ready "), "`kraft-node run` starts")
     run("kraft-node", "kv", "put", "greeting", "hello", **user)
     value = run("kraft-node", "kv", "get", "greeting", **user)
     expect(value.strip() == "hello", f"the read gives hello, not {value!r}")
-    node.terminate()
-    expect_exit(node, 0, "the node")
+    status = processes.stop("node")
+    expect(status == 0, f"the node ends with 0, not {status}")
 
 
 def check_service(service):
@@ -114,7 +112,8 @@ def check_service(service):
         file.write("no-such-setting: 1\n")
     run("dpkg", "--install", PACKAGE)
     service.launch()
-    expect_exit(service.process, 64, "a node whose wrong setting has outlasted an upgrade")
+    status = service.processes.wait("service")
+    expect(status == 64, f"a wrong setting outlasts an upgrade and gives 64, not {status}")
     expect("64" in service.unit["RestartPreventExitStatus"].split(), "64 prevents a restart")
 
     run("dpkg", "--purge", "kraft-node")
@@ -153,12 +152,12 @@ def main():
             output = run("sh", "-c", f"systemd-analyze verify {UNIT} 2>&1")
             expect("kraft-node" not in output, f"systemd-analyze accepts the unit: {output}")
             verified = "verified"
-        check_three_commands()
-        service = Service()
-        check_service(service)
-        check_three_node_settings(service)
+        with Processes("/run") as processes:
+            check_three_commands(processes)
+            service = Service(processes)
+            check_service(service)
+            check_three_node_settings(service)
     except Failure as failure:
-        subprocess.call(["tail", "-n", "20", "/run/node.log"])
         print(f"summary: package: FAILED, {failure}")
         sys.exit(1)
     print(

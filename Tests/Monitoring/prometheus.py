@@ -8,17 +8,13 @@ and shorter times. No alert may even be pending on the healthy cluster, the dash
 must have data, and a killed node and a lost quorum must fire their alerts.
 """
 
-import http.client
 import json
 import os
 import re
 import shutil
 import signal
-import socket
 import ssl
-import subprocess
 import sys
-import tempfile
 import time
 import urllib.parse
 from pathlib import Path
@@ -26,38 +22,24 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLE = ROOT / "Examples/Monitoring"
 sys.path.insert(0, str(ROOT / "Tests/Deployment"))
+sys.path.insert(0, str(ROOT / "scripts"))
 
-from isolation import Failure, expect, run, skip, wait_until
+from isolation import skip
+from kraft_cluster import Cluster, Failure, Processes, expect, request, run, wait_until
 
 try:
     import yaml
 except ImportError:
     skip("prometheus", "python3-yaml is missing")
 
-LIMIT_SECONDS = 150
+LIMIT_SECONDS = 280
 INTERVAL = "500ms"
 LONGEST_FOR = "1s"
 VARIABLES = {"$cluster": "example", "$instance": ".+", "$__rate_interval": "1m"}
-
-
-def free_ports(count):
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
-
-
-def exchange(connection, method, path, body=None, headers=None):
-    """Returns status and body. The status is 0 if there is no answer."""
-    try:
-        connection.request(method, path, body, headers or {})
-        response = connection.getresponse()
-        return response.status, response.read().decode()
-    except (OSError, http.client.HTTPException) as error:
-        return 0, str(error)
-    finally:
-        connection.close()
+QUIET_SECONDS = 3
+# On a busy machine, a scrape may outlast the short interval and the disk may be slow.
+OVERLOAD = """min_over_time(up[10s]) == 0 or max_over_time(kraft_disk_slow[10s]) > 0
+    or max_over_time(kraft_disk_stalled[10s]) > 0"""
 
 
 def shipped_rules():
@@ -81,75 +63,39 @@ def panel_queries():
     return [target["expr"] for panel in panels for target in panel.get("targets", [])]
 
 
-class Processes:
-    """Starts programs with a log each, and ends them all."""
-
-    def __init__(self):
-        self.started = {}
-
-    def start(self, name, *command):
-        with open(f"{name}.log", "w") as log:
-            self.started[name] = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
-
-    def kill(self, *names):
-        for name in names:
-            self.started[name].kill()
-            self.started[name].wait()
-
-    def print_logs(self):
-        for name in self.started:
-            print(f"── {name}", *Path(f"{name}.log").read_text().splitlines()[-12:], sep="\n")
-
-
-class Cluster:
+class SecuredCluster(Cluster):
     """Three nodes with TLS and tokens. Their certificates are in the folder `certs`."""
 
     def __init__(self, processes, executable, groups):
-        self.processes, self.executable = processes, executable
-        self.names = {node: f"node-{node}-of-{groups}-groups" for node in [1, 2, 3]}
-        ports = free_ports(6)
-        self.ports = dict(zip(self.names, ports))
-        addresses = {node: f"127.0.0.1:{port}" for node, port in zip(self.names, ports[3:])}
+        super().__init__(processes, executable, [
+            "--groups", str(groups), "--log-segment-bytes", "8MiB",
+            # A node that waits for a core must not count as dead.
+            "--election-timeout-ms", "2000",
+            "--tls-cert", "certs/node-{node}.pem", "--tls-key", "certs/node-{node}-key.pem",
+            "--tls-ca", "certs/ca.pem", "--admin-token-file", "certs/admin-token",
+        ], name=f"{groups}-groups")
         self.token = Path("certs/admin-token").read_text().strip()
+        self.headers = {"Authorization": f"Bearer {self.token}"}
         self.tls = ssl.create_default_context(cafile="certs/ca.pem")
-        for node, name in self.names.items():
-            processes.start(
-                name, executable, "run", "--id", str(node), "--data-dir", name,
-                "--listen", addresses[node], "--http", f"127.0.0.1:{self.ports[node]}",
-                "--peers", ",".join(f"{peer}={address}" for peer, address in addresses.items()),
-                "--groups", str(groups), "--log-segment-bytes", "8MiB",
-                "--tls-cert", f"certs/node-{node}.pem", "--tls-key", f"certs/node-{node}-key.pem",
-                "--tls-ca", "certs/ca.pem", "--admin-token-file", "certs/admin-token",
-            )
-        wait_until(
-            lambda: all(self.request(node, "GET", "/readyz")[0] == 200 for node in self.names),
-            f"three nodes with {groups} groups are ready", 40,
-        )
+        self.start(*self.founders)
+        self.wait_until_ready()
 
-    def request(self, node, method, path, body=None):
-        connection = http.client.HTTPSConnection(
-            "127.0.0.1", self.ports[node], timeout=10, context=self.tls
-        )
-        return exchange(connection, method, path, body, {"Authorization": f"Bearer {self.token}"})
-
-    def command(self, *arguments):
+    def run(self, *arguments):
         return run(
-            self.executable, *arguments, "--url", f"https://127.0.0.1:{self.ports[1]}",
+            self.program, *arguments, "--url", self.url(1), "--timeout", "60s",
             "--tls-ca", "certs/ca.pem", "--token", self.token,
         )
 
     def work(self):
-        for node in self.names:
+        for node in self.founders:
             for method, body in [("PUT", "value"), ("GET", None)]:
-                answer = self.request(node, method, f"/v1/kv/key-{node}", body)
-                expect(answer[0] == 200, f"node {node} serves a {method}, not {answer}")
+                answer = self.request(node, method, f"/v1/kv/key-{node}?timeout_ms=30000", body)
+                expect(answer.status == 200, f"node {node} serves a {method}, not {answer[:2]}")
 
     def metrics(self, path):
-        status, text = self.request(1, "GET", path)
-        expect(status == 200, f"{path} answers 200, not {status}")
-        return text
+        answer = self.request(1, "GET", path)
+        expect(answer.status == 200, f"{path} answers 200, not {answer.status}")
+        return answer.text
 
     def summary_series(self):
         self.work()
@@ -158,22 +104,19 @@ class Cluster:
         lines = self.metrics("/metrics/summary").splitlines()
         return {line.rsplit(" ", 1)[0] for line in lines if not line.startswith("#")}
 
-    def kill(self, *nodes):
-        self.processes.kill(*(self.names[node] for node in nodes))
-
 
 class Prometheus:
     """Runs with the shipped files, as their comments say for a secured cluster."""
 
     def __init__(self, processes, cluster):
         shutil.copy("certs/ca.pem", "ca.pem")
-        token = cluster.command("token", "create", "prometheus", "--role", "read")
+        token = cluster.run("token", "create", "prometheus", "--role", "read")
         Path("prometheus.token").write_text(token)
         text = (EXAMPLE / "prometheus.yml").read_text()
         settings = yaml.safe_load(re.sub(r"(?m)^( +)#(?! \S)", r"\1", text))
         settings["global"].update(scrape_interval=INTERVAL, evaluation_interval=INTERVAL)
         settings["scrape_configs"][0]["static_configs"][0]["targets"] = [
-            f"127.0.0.1:{port}" for port in cluster.ports.values()
+            cluster.address(node) for node in cluster.founders
         ]
         Path("prometheus.yml").write_text(yaml.safe_dump(settings))
         rules = shipped_rules()
@@ -181,23 +124,27 @@ class Prometheus:
             if "for" in rule:
                 rule["for"] = LONGEST_FOR
         Path("alerts.yml").write_text(yaml.safe_dump(rules))
-        [self.port] = free_ports(1)
-        processes.start(
-            "prometheus", "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=tsdb",
-            f"--web.listen-address=127.0.0.1:{self.port}",
-        )
+        self.address = processes.address("prometheus")
+        processes.start("prometheus", [
+            "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=tsdb",
+            f"--web.listen-address={self.address}",
+        ])
 
     def get(self, path):
-        return exchange(http.client.HTTPConnection("127.0.0.1", self.port, timeout=10), "GET", path)
+        return request(self.address, "GET", path)
 
     def api(self, path, parameters=None):
-        status, body = self.get(f"/api/v1/{path}?{urllib.parse.urlencode(parameters or {})}")
+        status, body, _ = self.get(f"/api/v1/{path}?{urllib.parse.urlencode(parameters or {})}")
         expect(status == 200, f"Prometheus answers {path} {parameters}, not {status}: {body}")
         return json.loads(body)["data"]
 
     def values(self, query):
         series = self.api("query", {"query": query})["result"]
         return [float(each["value"][1]) for each in series if each["value"][1] != "NaN"]
+
+    def wait_for_data(self, query):
+        """After a scrape that has timed out, a node's series are missing until the next one."""
+        wait_until(f"{query} has data", lambda: self.values(query))
 
     def alerts(self, *states):
         """Returns their names, with the peer if they have one."""
@@ -212,7 +159,7 @@ class Prometheus:
 
     def wait_for_alerts(self, states, wanted):
         try:
-            wait_until(lambda: self.alerts(*states) == wanted, f"the alerts are {sorted(wanted)}")
+            wait_until(f"the alerts are {sorted(wanted)}", lambda: self.alerts(*states) == wanted)
         except Failure as failure:
             raise Failure(f"{failure}, not {sorted(self.alerts(*states))}") from None
 
@@ -236,33 +183,37 @@ class Scenario:
             expect(anchor == rule["alert"].lower(), f"{link} is about {rule['alert']}")
             expect(rule["alert"] in headings, f"{link} leads to a heading")
 
-    def prometheus_scrapes_three_nodes(self):
+    def three_nodes_and_prometheus_start(self):
         run(self.executable, "cert", "create", "--to", "certs", "--nodes", "1,2,3",
             "--hosts", "127.0.0.1")
-        self.cluster = Cluster(self.processes, self.executable, groups=8)
+        self.cluster = SecuredCluster(self.processes, self.executable, groups=8)
         self.prometheus = Prometheus(self.processes, self.cluster)
-        wait_until(lambda: self.prometheus.get("/-/ready")[0] == 200, "Prometheus is ready")
-        wait_until(lambda: self.prometheus.values("up") == [1, 1, 1], "all nodes are scraped", 30)
+
+    def prometheus_scrapes_three_nodes(self):
+        wait_until("Prometheus is ready", lambda: self.prometheus.get("/-/ready").status == 200)
+        wait_until("all nodes are scraped", lambda: self.prometheus.values("up") == [1, 1, 1])
 
     def promtool_accepts_both_views(self):
         self.series = self.cluster.summary_series()
         for path in ["/metrics", "/metrics/summary"]:
-            checked = subprocess.run(
-                ["promtool", "check", "metrics"], input=self.cluster.metrics(path),
-                capture_output=True, text=True, timeout=20, check=False,
-            )
-            expect(checked.returncode == 0, f"{path} passes, not: {checked.stderr.strip()}")
+            run("promtool", "check", "metrics", input=self.cluster.metrics(path))
+
+    def stays_quiet(self):
+        """Fails at an alert, unless an overloaded machine explains it. Then it returns False."""
+        self.prometheus.wait_for_alerts(["pending", "firing"], set())
+        deadline = time.monotonic() + QUIET_SECONDS
+        while time.monotonic() < deadline:
+            self.cluster.work()
+            if alerts := self.prometheus.alerts("pending", "firing"):
+                expect(self.prometheus.values(OVERLOAD), f"there is no alert, not {sorted(alerts)}")
+                return False
+            time.sleep(0.2)
+        return True
 
     def a_healthy_cluster_is_quiet(self):
         # Placement may still be spreading the first leaders.
-        self.cluster.command("member", "rebalance", "--wait", "--timeout", "20s")
-        self.prometheus.wait_for_alerts(["pending", "firing"], set())
-        deadline = time.monotonic() + 3
-        while time.monotonic() < deadline:
-            self.cluster.work()
-            alerts = self.prometheus.alerts("pending", "firing")
-            expect(not alerts, f"there is no alert, not {sorted(alerts)}")
-            time.sleep(0.2)
+        self.cluster.run("member", "rebalance", "--wait")
+        wait_until(f"there is no alert for {QUIET_SECONDS} s", self.stays_quiet)
         for rule in alerts_in(self.prometheus.api("rules")):
             expect(rule["health"] == "ok", f"{rule['name']} runs, not: {rule.get('lastError')}")
 
@@ -273,11 +224,11 @@ class Scenario:
         expect(not missing, f"the summary has {sorted(missing)}")
         # A misspelt label would silence a rule just as well.
         for selector in set(re.findall(r"\bkraft_\w+\{[^}]*\}", " ".join(queries))):
-            expect(self.prometheus.values(selector), f"{selector} has a series")
+            self.prometheus.wait_for_data(selector)
 
     def the_dashboard_has_data(self):
         for query in panel_queries():
-            expect(self.prometheus.values(query), f"{query} has data")
+            self.prometheus.wait_for_data(query)
         for variable in dashboard()["templating"]["list"]:
             if variable["type"] == "query":
                 series, label = re.fullmatch(
@@ -302,16 +253,18 @@ class Scenario:
         self.processes.kill("prometheus")
 
     def the_summary_does_not_grow_with_groups(self):
-        large = Cluster(self.processes, self.executable, groups=500)
+        large = SecuredCluster(self.processes, self.executable, groups=500)
         try:
-            wait_until(lambda: large.summary_series() == self.series, "it has the same series")
+            wait_until("it has the same series", lambda: large.summary_series() == self.series)
         except Failure as failure:
             raise Failure(f"{failure}: {sorted(large.summary_series() ^ self.series)}") from None
 
     def run(self):
         for step in [
-            self.the_rules_pass_their_tests, self.each_alert_links_to_its_own_section,
-            self.prometheus_scrapes_three_nodes, self.promtool_accepts_both_views,
+            # Prometheus takes five seconds to find its targets. The next three steps fill them.
+            self.three_nodes_and_prometheus_start, self.the_rules_pass_their_tests,
+            self.each_alert_links_to_its_own_section, self.promtool_accepts_both_views,
+            self.prometheus_scrapes_three_nodes,
             self.a_healthy_cluster_is_quiet, self.all_metrics_exist, self.the_dashboard_has_data,
             self.a_killed_node_fires, self.a_lost_quorum_fires, self.a_dead_cluster_fires,
             self.the_summary_does_not_grow_with_groups,
@@ -320,7 +273,6 @@ class Scenario:
             try:
                 step()
             except Failure as failure:
-                self.processes.print_logs()
                 print(f"summary: prometheus: FAILED at '{name}': {failure}")
                 sys.exit(1)
             print(f"prometheus: {name}: {time.monotonic() - started:.1f} s", flush=True)
@@ -346,18 +298,12 @@ def main():
     for tool in ["prometheus", "promtool"]:
         if not shutil.which(tool):
             skip("prometheus", f"{tool} is missing")
-    for name in [name for name in os.environ if name.startswith("KRAFT_")]:
-        del os.environ[name]
     for number in [signal.SIGALRM, signal.SIGINT, signal.SIGTERM]:
         signal.signal(number, stop)
     signal.alarm(LIMIT_SECONDS)
-    processes = Processes()
-    with tempfile.TemporaryDirectory(prefix="kraft-prometheus-") as folder:
-        os.chdir(folder)
-        try:
-            Scenario(processes, executable).run()
-        finally:
-            processes.kill(*processes.started)
+    with Processes() as processes:
+        os.chdir(processes.folder)
+        Scenario(processes, executable).run()
 
 
 main()
