@@ -8,16 +8,14 @@ let ours: [SwiftSetting] = [.swiftLanguageMode(.v6)]
 /// What `kraft-node --version` says. From the Makefile: SwiftPM would keep an old one.
 let commit = Context.environment["KRAFT_COMMIT"] ?? "unknown"
 
-/// Settings of tests that mostly wait for real nodes. They compile in a quarter of the time.
-let waiting = ours + [.unsafeFlags(["-Onone"])]
+/// Settings of tests. Without optimization they compile in a quarter of the time. SwiftPM insists
+/// on an index of tests, but doesn't need one of the system's modules.
+let tests = ours + [.unsafeFlags(["-Onone", "-index-ignore-system-modules"])]
 
 /// `make demo` makes a debug build in which only what each write passes through is optimized. That
 /// is ready much sooner (`scripts/demo-time`).
 let isDemo = Context.environment["KRAFT_DEMO"] != nil
-let busy = isDemo ? ours + [.unsafeFlags(["-O", "-wmo", "-num-threads", "2"])] : ours
-
-/// The largest module. Without `-wmo`, its files compile side by side; the code is a little slower.
-let engine = isDemo ? ours + [.unsafeFlags(["-O"])] : ours
+let busy = isDemo ? ours + [.unsafeFlags(["-O"])] : ours
 
 let argumentParser = Target.Dependency.product(
     name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["Tools"]))
@@ -117,7 +115,7 @@ let package = Package(
         module("Sources/Values/KraftRouting", ["CXXHash"], busy),
         module("Sources/Values/KraftBase", ["RaftCore", "KraftRouting"], busy),
         module("Sources/Values/KraftMachines", ["KraftBase", "CXXHash"], busy),
-        module("Sources/Values/KraftEngine", ["KraftMachines", deque], engine),
+        module("Sources/Values/KraftEngine", ["KraftMachines", deque], busy),
         module("Sources/Values/KraftDirectory", ["KraftEngine"]),
         module("Sources/Values/KraftHTTP", []),
         module("Sources/Values/KraftBodies", ["KraftBase"]),
@@ -174,7 +172,13 @@ let package = Package(
                 .product(name: "Yams", package: "Yams", condition: .when(traits: ["Tools"])),
             ]),
 
-        // A program like any other: it imports only products.
+        // Programs like any other: they import only products.
+        .executableTarget(
+            name: "first-program", dependencies: ["Kraft"], path: "Examples/FirstProgram",
+            swiftSettings: ours),
+        .executableTarget(
+            name: "bank", dependencies: ["KraftClient"], path: "Examples/Bank",
+            exclude: ["README.md", "kill-nodes"], swiftSettings: ours),
         .executableTarget(
             name: "accounts", dependencies: ["Kraft", "KraftServer"], path: "Examples/Accounts",
             exclude: ["README.md", "grow-and-shrink"], swiftSettings: ours),
@@ -214,55 +218,55 @@ let package = Package(
 
         .testTarget(
             name: "RaftCoreTests", dependencies: ["RaftCore", "kraft-explore"],
-            exclude: ["Dialogues"], swiftSettings: ours),
+            exclude: ["Dialogues"], swiftSettings: tests),
         .testTarget(
-            name: "KraftRoutingTests", dependencies: ["KraftRouting"], swiftSettings: ours),
+            name: "KraftRoutingTests", dependencies: ["KraftRouting"], swiftSettings: tests),
         .testTarget(
             name: "KraftEngineTests", dependencies: ["KraftEngine", "KraftTestKit"],
-            swiftSettings: ours),
+            swiftSettings: tests),
         .testTarget(
             name: "KraftLoopTests", dependencies: ["KraftLoop"], exclude: ["README.md"],
-            swiftSettings: ours),
+            swiftSettings: tests),
         .testTarget(
             name: "KraftHTTPTests", dependencies: ["KraftHTTP", "KraftTestKit"],
-            exclude: ["h11_oracle.py"], swiftSettings: ours),
+            exclude: ["h11_oracle.py"], swiftSettings: tests),
         .testTarget(
             name: "KraftRedisTests", dependencies: ["KraftRedis", "KraftKeyValue", "KraftTestKit"],
-            swiftSettings: ours),
+            swiftSettings: tests),
         .testTarget(
             name: "KraftDirectoryTests", dependencies: ["KraftDirectory", "KraftTestKit"],
-            swiftSettings: ours),
+            swiftSettings: tests),
         .testTarget(
             name: "KraftKeyValueTests",
             dependencies: ["KraftKeyValue", "KraftMachines", "KraftTestKit"],
-            swiftSettings: ours),
+            swiftSettings: tests),
         .testTarget(
             name: "KraftQueueTests", dependencies: ["KraftQueueMachine", "KraftTestKit"],
-            swiftSettings: waiting),
+            swiftSettings: tests),
         .testTarget(
             name: "KraftVectorTests", dependencies: ["KraftVectorMachine", "KraftTestKit"],
-            swiftSettings: waiting),
+            swiftSettings: tests),
         .testTarget(
             name: "KraftSQLiteTests", dependencies: ["KraftSQLite", "KraftTestKit"],
-            swiftSettings: waiting),
+            swiftSettings: tests),
         .testTarget(
             name: "KraftTestKitTests",
             dependencies: ["KraftTestKit", "KraftSwarm", "KraftKeyValue", "kraft-sim"],
-            swiftSettings: ours),
+            swiftSettings: tests),
         .testTarget(
             name: "KraftMultiRaftTests",
             dependencies: ["Kraft", "KraftKeyValue", "KraftClient", "KraftHarness"],
-            exclude: ["README.md"], swiftSettings: waiting),
+            exclude: ["README.md"], swiftSettings: tests),
         .testTarget(
             name: "KraftClientTests",
             dependencies: ["KraftClient", "KraftHTTPClient", "KraftKeyspaces", "KraftTestKit"],
-            exclude: ["README.md"], swiftSettings: ours),
+            exclude: ["README.md"], swiftSettings: tests),
         .testTarget(
             name: "KraftBenchTests",
             dependencies: [
                 "kraft-bench",
                 argumentParser,
-            ], swiftSettings: ours),
+            ], swiftSettings: tests),
         .testTarget(
             name: "KraftNodeTests",
             dependencies: [
@@ -270,6 +274,6 @@ let package = Package(
                 "KraftHTTP", "KraftHTTPClient", "KraftHarness", "KraftMultiRaft",
                 "KraftTestKit", "KraftTLS", "KraftTokens", "KraftQueueService",
                 "KraftVectorService",
-            ], swiftSettings: waiting),
+            ], swiftSettings: tests),
     ]
 )

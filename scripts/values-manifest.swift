@@ -1,14 +1,14 @@
 // scripts/check and scripts/mutate append this file to a copy of Package.swift. It keeps only the
 // tests of values and the targets that they need. scripts/test reads the list of these tests too.
 do {
-    let tests = [
+    let names = [
         "RaftCoreTests", "KraftRoutingTests", "KraftEngineTests", "KraftKeyValueTests",
         "KraftDirectoryTests", "KraftHTTPTests", "KraftRedisTests", "KraftTestKitTests",
         "KraftQueueTests", "KraftVectorTests",
     ]
     var kept: Set<String> = []
     var packages: Set<String> = []
-    var pending = tests
+    var pending = names
     while let name = pending.popLast() {
         guard kept.insert(name).inserted else { continue }
         guard let target = package.targets.first(where: { $0.name == name }) else {

@@ -7,7 +7,8 @@ let package = Package(
     dependencies: [
         // In your own package: .package(url: "…/kraft", from: "…")
         .package(name: "kraft", path: "../..", traits: []),
-        .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.10.0"),
+        .package(
+            url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.0", traits: []),
         .package(url: "https://github.com/apple/swift-log", from: "1.6.0"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.6.0"),
     ],
