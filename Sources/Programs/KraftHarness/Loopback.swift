@@ -1,5 +1,6 @@
 import Foundation
 import KraftLoop
+import Synchronization
 
 /// Plain sockets on loopback.
 package enum Loopback {
@@ -75,19 +76,45 @@ package enum Loopback {
         return isOpen ? descriptor : nil
     }
 
-    fileprivate static func isFree(_ port: UInt16) -> Bool {
-        open(port, isBlocking: true) { bind($0, $1, $2) == 0 }.map { close($0) } != nil
+    /// Binds a socket to the port without listening. Nil if the port is taken or reserved.
+    ///
+    /// On Linux a server with `SO_REUSEADDR` can still listen on the port.
+    fileprivate static func reserve(_ port: UInt16) -> Int32? {
+        open(port, isBlocking: true) { descriptor, address, size in
+            _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
+            // The option is set after the bind, which would otherwise share a reserved port.
+            var one: Int32 = 1
+            return bind(descriptor, address, size) == 0
+                && setsockopt(
+                    descriptor, SOL_SOCKET, SO_REUSEADDR, &one,
+                    socklen_t(MemoryLayout<Int32>.size)) == 0
+        }
     }
 }
 
 package enum FreePorts {
+    #if os(Linux)
+        private static let reservationLimit = 128
+    #else
+        private static let reservationLimit = 0
+    #endif
+    /// The sockets that hold the latest ports, the oldest first.
+    private static let reservations = Mutex<[Int32]>([])
+
     /// Loopback ports on which nothing listens at the moment. They are below the range that the kernel
     /// uses for outgoing connections, so that none of those can take a port meanwhile.
+    ///
+    /// The latest ports stay reserved, so no other run picks the port of a node that is down.
     package static func find(_ count: Int) -> [UInt16] {
         var ports: [UInt16] = []
         while ports.count < count {
             let port = UInt16.random(in: 20_000...32_000)
-            if !ports.contains(port), Loopback.isFree(port) { ports.append(port) }
+            guard !ports.contains(port), let socket = Loopback.reserve(port) else { continue }
+            ports.append(port)
+            reservations.withLock { sockets in
+                sockets.append(socket)
+                if sockets.count > reservationLimit { close(sockets.removeFirst()) }
+            }
         }
         return ports
     }

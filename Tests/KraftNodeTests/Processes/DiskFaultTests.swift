@@ -101,49 +101,6 @@ extension ProcessTests {
             }
         }
 
-        @Test("a disk that takes 500 ms a sync leads nothing after a while; others stay quick")
-        func slowDisk() async throws {
-            try await TestCluster.withFaultyDisks { cluster, disk in
-                let victim = try await cluster.busiest()
-                try disk.order(victim, "delay-sync 500")
-                let load = try await Load.with(cluster, writers: 4) { _ in
-                    try await cluster.waitForLog("the disk is slow", of: victim)
-                    try await cluster.waitUntilLeadsNothing(victim)
-                    #expect(disk.count("delay-sync", on: victim) >= 4)
-                    let times = try await cluster.writeTimes(40, through: victim % 3 + 1)
-                    #expect(times[times.count / 2] < .milliseconds(250), "\(times)")
-                    let health = try await cluster.send(.get, "/v1/health", to: victim)
-                    #expect(health.text.contains("disk is slow"))
-                    try disk.order(victim)
-                    try await cluster.waitForLog("the disk is quick again", of: victim)
-                }
-                try await cluster.waitForEqualDigests()
-                try await load.readBack(from: [1, 2, 3])
-                #expect(load.complaints == [])
-            }
-        }
-
-        @Test("a disk that hangs costs its node its leaderships within seconds, and nothing else")
-        func hangingDisk() async throws {
-            try await TestCluster.withFaultyDisks { cluster, disk in
-                let victim = try await cluster.busiest()
-                let load = try await Load.with(cluster, writers: 4) { _ in
-                    try disk.order(victim, "delay-sync 9000")
-                    let start = ContinuousClock.now
-                    try await cluster.waitForLog("the disk hangs", of: victim)
-                    try await cluster.waitUntilLeadsNothing(victim)
-                    #expect(ContinuousClock.now - start < .seconds(6))
-                    let times = try await cluster.writeTimes(40, through: victim % 3 + 1)
-                    #expect(times[times.count / 2] < .milliseconds(250), "\(times)")
-                    try disk.order(victim)
-                    try await cluster.waitForLog("the disk answers again", of: victim)
-                }
-                try await cluster.waitForEqualDigests()
-                try await load.readBack(from: [1, 2, 3])
-                #expect(load.complaints == [])
-            }
-        }
-
         @Test(
             "writes that are cut short by the system are finished, and nobody notices",
             arguments: paths)

@@ -9,7 +9,10 @@ extension ProcessTests {
         {
             let ledger = URL(filePath: NodeProcess.executable + "/../ledger").standardized
             let script = URL(filePath: #filePath + "/../../../../Examples/Ledger/outgrow-memory")
-            let process = try NodeProcess([ledger.path, "16"], of: script.standardized.path)
+            // Other tests take their ports from 20,000 on, and the other examples below 16,000.
+            let port = Int.random(in: 16_000..<19_800)
+            let process = try NodeProcess(
+                [ledger.path, "16", "\(port)"], of: script.standardized.path)
             let status = try? await process.waitForExit(.seconds(200))
             // With SIGKILL the script would leave its nodes behind.
             process.send(signal: SIGTERM)

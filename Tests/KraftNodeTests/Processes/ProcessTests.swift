@@ -1,6 +1,6 @@
 import Testing
 
-/// Tests of real processes. These share two cores with each other: one cluster at a time keeps
-/// their timing honest.
+/// Tests of real processes. They block threads, so one process runs one at a time. `make test`
+/// runs several processes.
 @Suite("Real processes", .serialized, .timeLimit(.minutes(5)))
 enum ProcessTests {}
