@@ -15,10 +15,11 @@ export KRAFT_COMMIT := $(or $(shell git describe --always --dirty 2>/dev/null),u
 # Without a release build, the demo makes one that is ready sooner (see Package.swift).
 ifeq ($(wildcard $(BIN)/kraft-node),)
 DEMO_BIN := .build/debug
-DEMO_BUILD := KRAFT_DEMO=1 swift build --disable-index-store $(STRICT)
+DEMO_BUILD := KRAFT_DEMO=1 scripts/build --disable-index-store $(STRICT) \
+	-Xswiftc -wmo -Xswiftc -num-threads -Xswiftc 2
 else
 DEMO_BIN := $(BIN)
-DEMO_BUILD := swift build $(CONFIG)
+DEMO_BUILD := scripts/build $(CONFIG)
 endif
 
 DEMO_ARGS ?=
@@ -33,11 +34,9 @@ COUNT ?=
 OPERATIONS ?= 100000
 SECONDS_OF_CHAOS ?= 900
 CHAOS_ARGS ?=
-UPGRADE_FROM ?= 2546421e
+UPGRADE_FROM ?= 9503b282
 TEST_SECONDS ?= 1500
-BENCH_SECONDS ?= 300
-# The first build of the example takes minutes, because it has packages of its own.
-EXAMPLE_SECONDS ?= 1500
+ONLY ?=
 ROUNDS ?= 5
 PEERS_ARGS ?=
 VECTORS_ARGS ?=
@@ -63,16 +62,20 @@ setup-guard: setup
 setup-tests: setup-guard
 	@scripts/setup jq python3-h11 python3-yaml curl openssl iproute2 prometheus chromium
 	@scripts/setup-peers redis-server
+	@scripts/setup-lint
 	@scripts/setup-python Tests/Clients/requirements.txt .build/clients
 
 build: setup ## builds everything, tests and benchmarks too
-	swift build $(CONFIG) --build-tests
+	scripts/build $(CONFIG) --build-tests
 
 demo: demo-build ## kills a leader, grows, splits, shrinks; 0 lost; DEMO_ARGS="--keep-running"
 	@$(DEMO_BIN)/kraft-node demo $(DEMO_ARGS)
 
 demo-build: setup
-	$(DEMO_BUILD) --product kraft-node
+	@echo "demo: building kraft-node; the first time, that takes about four minutes on two cores"
+	@mkdir -p .build
+	@$(DEMO_BUILD) --product kraft-node >.build/demo.log 2>&1 \
+		|| { tail -n 40 .build/demo.log >&2; exit 1; }
 
 # Machines need only libuv. The linker finds the static form of the other libraries first.
 ARCHIVES := $(CURDIR)/.build/archives
@@ -104,22 +107,26 @@ test-package: package ## installs the package in an overlay and runs its unit's 
 	@scripts/setup python3 iproute2
 	@Tests/Deployment/package.py .build/kraft-node.deb
 
-test: setup-tests lint build ## lint, all tests, quick benchmark, guards, example; time limits
-	@scripts/test $(BIN) $(TEST_SECONDS) $(BENCH_SECONDS) $(EXAMPLE_SECONDS) $(CONFIG)
+test: ## lint, all tests, quick benchmark, guards, examples, with their times; some: ONLY=pattern
+	@scripts/setup python3
+	@scripts/test $(BIN) '$(ONLY)'
 
 check: setup ## lint and the tests of values, without the long searches: for between commits
 	@scripts/setup jq
 	@scripts/setup-lint
 	@scripts/lint --changed
+	@scripts/lint-markdown
 	@scripts/mutate --check
 	@scripts/check $(TEST_SECONDS) $(STRICT)
 
-lint: ## checks format, imports, purity of the values, scripts, and that all mutants apply
+lint: ## checks format, imports, purity of the values, scripts, links, and that all mutants apply
 	@scripts/setup jq
 	@scripts/setup-lint
 	@scripts/lint --self-test
 	@scripts/bench-guard --self-test
 	@scripts/lint
+	@scripts/lint-markdown --self-test
+	@scripts/lint-markdown
 	@scripts/mutate --check
 	@scripts/check-manifest
 
@@ -153,27 +160,27 @@ example: setup ## tests Examples/FeatureFlags, runs three nodes and kills one
 
 example-cluster: setup ## runs Examples/Accounts: it grows, loses a node, splits and drains
 	@scripts/setup jq
-	swift build $(CONFIG) --product accounts
+	scripts/build $(CONFIG) --product accounts
 	@Examples/Accounts/grow-and-shrink $(BIN)/accounts
 
 example-ledger: setup ## runs Examples/Ledger: SQL beyond its memory, kill -9, a new node, a split
 	@scripts/setup jq curl
-	swift build $(CONFIG) --product ledger
+	scripts/build $(CONFIG) --product ledger
 	@Examples/Ledger/outgrow-memory $(BIN)/ledger
 
 bench: setup ## measures all targets, or BENCH_ARGS="writes --groups 48 --in-flight 16 --payload 16"
-	swift build $(CONFIG) --product kraft-bench
-	swift build $(CONFIG) --product kraft-node
+	scripts/build $(CONFIG) --product kraft-bench
+	scripts/build $(CONFIG) --product kraft-node
 	@$(BIN)/kraft-bench $(or $(BENCH_ARGS),targets)
 
 bench-guard: setup-guard ## compares the hot paths' instruction counts with their thresholds
-	swift build $(CONFIG) --product kraft-guard
-	swift build $(CONFIG) --product kraft-bench
+	scripts/build $(CONFIG) --product kraft-guard
+	scripts/build $(CONFIG) --product kraft-bench
 	@scripts/bench-guard $(BIN)
 
 bench-peers: setup ## ours beside libraft, etcd, Redis, RabbitMQ: ROUNDS=5 PEERS_ARGS="--seconds 3"
-	swift build $(CONFIG) --product kraft-bench
-	swift build $(CONFIG) --product kraft-node
+	scripts/build $(CONFIG) --product kraft-bench
+	scripts/build $(CONFIG) --product kraft-node
 	@scripts/setup-peers
 	-@$(MAKE) --no-print-directory --keep-going $(PEERS)/libraft-node $(PEERS)/etcd-load \
 		$(PEERS)/queue-load
@@ -185,8 +192,8 @@ bench-plot: ## draws docs/peers.svg from PEERS_JSON, which bench-peers writes wi
 	@.build/plot/bin/python -B Benchmarks/Peers/plot.py $(or $(PEERS_JSON),peers.json) docs/peers.svg
 
 bench-vectors: setup ## vector search beside hnswlib, faiss, pgvector: VECTORS_ARGS="--only library"
-	swift build $(CONFIG) --product kraft-bench
-	swift build $(CONFIG) --product kraft-node
+	scripts/build $(CONFIG) --product kraft-bench
+	scripts/build $(CONFIG) --product kraft-node
 	@scripts/setup-peers vectors
 	@scripts/setup-python Benchmarks/Vectors/requirements.txt .build/vector-peers
 	@PYTHONPATH=Benchmarks/Peers .build/vector-peers/bin/python -B Benchmarks/Vectors/run.py \
@@ -206,46 +213,46 @@ $(PEERS)/queue-load: $(wildcard Benchmarks/Peers/common/*.[ch] Benchmarks/Peers/
 
 sim: setup ## replays one seed of the simulator and logs its events: SEED=…
 	@test -n "$(SEED)" || { echo "make sim: SEED=… is missing" >&2; exit 64; }
-	swift build $(CONFIG) --product kraft-sim
+	scripts/build $(CONFIG) --product kraft-sim
 	@$(BIN)/kraft-sim $(SEED)
 
 explore: setup ## searches all states of three replicas, within bounds: EXPLORE="leases disks"
-	swift build $(CONFIG) --product kraft-explore
+	scripts/build $(CONFIG) --product kraft-explore
 	@$(BIN)/kraft-explore $(EXPLORE)
 
 chaos: setup ## kills and isolates real nodes, checks the history: OPERATIONS=100000 SEED=…
-	swift build $(CONFIG) --product kraft-node
-	swift build $(CONFIG) --product kraft-chaos
+	scripts/build $(CONFIG) --product kraft-node
+	scripts/build $(CONFIG) --product kraft-chaos
 	@$(BIN)/kraft-chaos --operations $(OPERATIONS) --seconds $(SECONDS_OF_CHAOS) \
 		$(if $(SEED),--seed $(SEED)) $(CHAOS_ARGS)
 
 chaos-disk: setup ## damages the folders of real nodes while they are down
-	swift build $(CONFIG) --product kraft-node
-	swift build $(CONFIG) --product kraft-chaos
+	scripts/build $(CONFIG) --product kraft-node
+	scripts/build $(CONFIG) --product kraft-chaos
 	@$(BIN)/kraft-chaos --disks --operations $(OPERATIONS) --seconds $(SECONDS_OF_CHAOS) \
 		$(if $(SEED),--seed $(SEED)) $(CHAOS_ARGS)
 
 chaos-splits: setup ## splits, merges and moves groups of real nodes while their leaders are killed
-	swift build $(CONFIG) --product kraft-node
-	swift build $(CONFIG) --product kraft-chaos
+	scripts/build $(CONFIG) --product kraft-node
+	scripts/build $(CONFIG) --product kraft-chaos
 	@$(BIN)/kraft-chaos --splits $(if $(SEED),--seed $(SEED)) $(CHAOS_ARGS)
 
 chaos-bank: setup ## moves money between groups while nodes are killed and groups split
-	swift build $(CONFIG) --product kraft-node
-	swift build $(CONFIG) --product kraft-chaos
+	scripts/build $(CONFIG) --product kraft-node
+	scripts/build $(CONFIG) --product kraft-chaos
 	@$(BIN)/kraft-chaos --bank --operations $(OPERATIONS) --seconds $(SECONDS_OF_CHAOS) \
 		$(if $(SEED),--seed $(SEED)) $(CHAOS_ARGS)
 
 chaos-placement: setup ## nodes join and leave, groups split, merge and move, nodes are killed
-	swift build $(CONFIG) --product kraft-node
-	swift build $(CONFIG) --product kraft-chaos
+	scripts/build $(CONFIG) --product kraft-node
+	scripts/build $(CONFIG) --product kraft-chaos
 	@$(BIN)/kraft-chaos --placement --seconds $(SECONDS_OF_CHAOS) $(if $(SEED),--seed $(SEED)) \
 		$(CHAOS_ARGS)
 
-upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FROM=2546421e
+upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FROM=9503b282
 	@scripts/upgrade --build $(UPGRADE_FROM)
-	swift build $(CONFIG) --product kraft-node
-	swift build $(CONFIG) --product kraft-chaos
+	scripts/build $(CONFIG) --product kraft-node
+	scripts/build $(CONFIG) --product kraft-chaos
 	@scripts/upgrade $(BIN) $(UPGRADE_FROM) $(if $(SEED),--seed $(SEED)) $(CHAOS_ARGS)
 
 soak: build ## new seeds, states and fuzz rounds for MINUTES=10 each, or seeds FROM=1 COUNT=…
