@@ -27,6 +27,8 @@ from typing import Any, NamedTuple, Self, TypeVar
 
 # Only a failing run waits this long, so the limit can allow for a very busy machine.
 TIMEOUT_SECONDS = 90
+# A node promises to exit this soon after SIGTERM.
+EXIT_SECONDS = 10
 POLL_SECONDS = 0.1
 LOG_LINES = 20
 HOST = "127.0.0.1"
@@ -200,9 +202,9 @@ class Processes:
     def wait(self, name: str) -> int:
         """Waits until the process ends, and returns its exit status."""
         try:
-            return self.started[name].wait(TIMEOUT_SECONDS)
+            return self.started[name].wait(EXIT_SECONDS)
         except subprocess.TimeoutExpired:
-            raise Failure(f"timed out after {TIMEOUT_SECONDS} s: {name} ends") from None
+            raise Failure(f"timed out after {EXIT_SECONDS} s: {name} ends") from None
 
     def stop(self, name: str) -> int:
         """Sends SIGTERM, and returns the exit status."""

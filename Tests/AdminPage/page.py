@@ -194,7 +194,7 @@ def has_a_verdict_without_a_quorum(page, cluster):
     page.wait_for("#nodes", "1 of 3 alive")
     page.wait_for("#groups", "kv-0")
     page.wait_for("#queues", "can't be read")
-    wait_until("the data is fresh", lambda: not page.text("#stale"))
+    expect(not page.text("#stale"), "the data is fresh")
 
 
 def says_when_it_is_stale(page, cluster):
@@ -202,7 +202,7 @@ def says_when_it_is_stale(page, cluster):
     page.wait_for("#stale", "Stale")
     cluster.start(*NODES)
     wait_for_verdict(page, "Healthy")
-    wait_until("the data is fresh again", lambda: not page.text("#stale"))
+    expect(not page.text("#stale"), "the data is fresh again")
 
 
 def drains_a_node_after_a_confirmation(page, cluster):

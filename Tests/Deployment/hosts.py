@@ -149,7 +149,7 @@ class Scenario:
         wait_until("the log says so too",
                    lambda: "can't be reached" in self.processes.log(first.name, lines=1000))
         for pod in self.pods:
-            wait_until(f"{pod.name} is alive", lambda pod=pod: pod.passes("livenessProbe"))
+            expect(pod.passes("livenessProbe"), f"{pod.name} is alive")
             expect(not pod.passes("readinessProbe"), f"{pod.name} isn't ready before init")
         self.publish_names()
 
