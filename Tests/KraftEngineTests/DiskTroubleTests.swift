@@ -5,19 +5,19 @@ import Testing
 
 @Suite("Disks that are full or slow")
 struct DiskTroubleTests {
-    private func cluster(_ count: Int = 3) throws -> (ByteCluster, leader: Int) {
-        let cluster = try ByteCluster(count)
+    private func cluster(_ count: Int = 3) throws -> (TestNet, leader: Int) {
+        let cluster = try TestNet(count)
         #expect(cluster.run(atMost: .seconds(5)) { cluster.leader != nil })
         let leader = cluster.leader ?? 0
         #expect(cluster.write(1, on: leader))
         return (cluster, leader)
     }
 
-    private func wasToldFull(_ node: ByteCluster.Node) -> [Bool] {
+    private func wasToldFull(_ node: TestNode) -> [Bool] {
         node.notices.compactMap { if case .diskFull(let isFull) = $0 { isFull } else { nil } }
     }
 
-    private func isFenced(_ node: ByteCluster.Node) -> Bool {
+    private func isFenced(_ node: TestNode) -> Bool {
         node.notices.contains { if case .fenced = $0 { true } else { false } }
     }
 
@@ -36,7 +36,7 @@ struct DiskTroubleTests {
         #expect(!isFenced(node))
         let match = cluster.glance(leader)?.durableIndex ?? .zero
         node.isOutOfSpace = false
-        cluster.run(.seconds(3))
+        cluster.run(for: .seconds(3))
         #expect(wasToldFull(node) == [true, false])
         #expect(node.engine.diskCondition == .sound)
         let others = cluster.nodes.indices.filter { $0 != leader }
@@ -51,24 +51,24 @@ struct DiskTroubleTests {
         let (cluster, leader) = try cluster()
         for node in cluster.nodes { node.isOutOfSpace = true }
         let lost = cluster.propose(2, on: leader)
-        cluster.run(.seconds(3))
+        cluster.run(for: .seconds(3))
         #expect(cluster.leader == leader)
         for place in cluster.nodes.indices {
             let token = cluster.propose(UInt64(10 + place), on: place)
-            cluster.run(.milliseconds(200))
-            guard case .refused(.diskFull, _)? = cluster.nodes[place].done[token] else {
-                Issue.record("\(String(describing: cluster.nodes[place].done[token]))")
+            cluster.run(for: .milliseconds(200))
+            guard case .refused(.diskFull, _)? = cluster.nodes[place].outcomes[token] else {
+                Issue.record("\(String(describing: cluster.nodes[place].outcomes[token]))")
                 continue
             }
         }
-        #expect(cluster.nodes[leader].done[lost] == nil, "nothing is acknowledged")
+        #expect(cluster.nodes[leader].outcomes[lost] == nil, "nothing is acknowledged")
         #expect(cluster.nodes.allSatisfy { !isFenced($0) })
         for node in cluster.nodes { node.isOutOfSpace = false }
         let isBack = cluster.run(atMost: .seconds(5)) {
             cluster.leader.map { cluster.write(30, on: $0) } ?? false
         }
         #expect(isBack)
-        cluster.run(.seconds(2))
+        cluster.run(for: .seconds(2))
         #expect(cluster.nodes.allSatisfy { wasToldFull($0) == [true, false] })
         // Neither torn nor doubled: what a restart finds is what was written.
         for node in cluster.nodes {
@@ -83,23 +83,23 @@ struct DiskTroubleTests {
     func segments() throws {
         let (cluster, leader) = try cluster(1)
         let node = cluster.nodes[leader]
-        node.refusesSegments = true
+        node.memory.isFull = true
         var id = UInt64(2)
         while node.engine.diskCondition == .sound, id < 500 {
             #expect(cluster.write(id, on: leader))
             id += 1
         }
         #expect(node.engine.diskCondition == .full)
-        cluster.run(.seconds(2))
+        cluster.run(for: .seconds(2))
         let token = cluster.propose(1_000, on: leader)
-        cluster.run(.milliseconds(10))
-        guard case .refused(.diskFull, _)? = node.done[token] else {
+        cluster.run(for: .milliseconds(10))
+        guard case .refused(.diskFull, _)? = node.outcomes[token] else {
             Issue.record("not refused")
             return
         }
         #expect(node.engine.log.roomBytes > 64 << 10)
-        node.refusesSegments = false
-        cluster.run(.seconds(2))
+        node.memory.isFull = false
+        cluster.run(for: .seconds(2))
         #expect(node.engine.diskCondition == .sound)
         for id in UInt64(2_000)...2_100 { #expect(cluster.write(id, on: leader)) }
     }
@@ -109,12 +109,12 @@ struct DiskTroubleTests {
         let (cluster, leader) = try cluster()
         let follower = cluster.nodes.indices.first { $0 != leader } ?? 0
         let node = cluster.nodes[follower]
-        node.refusesSegments = true
+        node.memory.isFull = true
         for id in UInt64(2)...300 { #expect(cluster.write(id, on: leader)) }
         #expect(node.engine.diskCondition == .full)
         #expect(node.engine.log.roomBytes > 16 << 10)
         #expect((cluster.glance(follower)?.lastIndex ?? .zero) < LogIndex(250))
-        node.refusesSegments = false
+        node.memory.isFull = false
         let isBack = cluster.run(atMost: .seconds(10)) {
             cluster.glance(follower)?.durableIndex == cluster.glance(leader)?.lastIndex
         }
@@ -137,7 +137,7 @@ struct DiskTroubleTests {
         // A segment that was on its way before is ready.
         node.engine.step(.segmentPrepared(number: 2), now: cluster.now)
         #expect(node.engine.diskCondition == .full)
-        cluster.releaseWrite(of: leader)
+        cluster.nodes[leader].releaseWrite()
         node.isDiskHeld = false
         let isWell = cluster.run(atMost: .seconds(10)) { node.engine.diskCondition == .sound }
         #expect(isWell)
@@ -153,7 +153,7 @@ struct DiskTroubleTests {
         node.engine.step(
             .logWriteFailed(write.id, reason: "no space left", isOutOfSpace: false),
             now: cluster.now)
-        cluster.run(.milliseconds(10))
+        cluster.run(for: .milliseconds(10))
         #expect(node.engine.diskCondition == .failed)
     }
 
@@ -166,14 +166,14 @@ struct DiskTroubleTests {
         let hasMoved = cluster.run(atMost: .seconds(20)) {
             id += 1
             _ = cluster.propose(id, on: leader)
-            cluster.run(.milliseconds(480))
-            cluster.releaseWrite(of: leader)
+            cluster.run(for: .milliseconds(480))
+            cluster.nodes[leader].releaseWrite()
             return cluster.leader.map { $0 != leader } ?? false
         }
         #expect(hasMoved)
         #expect(node.engine.diskCondition == .slow)
         #expect(node.engine.rareBranches.diskStalls == 0)
-        cluster.releaseDisk(of: leader)
+        cluster.nodes[leader].releaseDisk()
         for id in UInt64(200)...240 { #expect(cluster.write(id, on: leader)) }
         #expect(node.engine.diskCondition == .sound)
     }
@@ -185,8 +185,8 @@ struct DiskTroubleTests {
         let term = cluster.glance(leader)?.term
         for id in UInt64(100)...130 {
             _ = cluster.propose(id, on: leader)
-            cluster.run(.milliseconds(450))
-            for place in cluster.nodes.indices { cluster.releaseWrite(of: place) }
+            cluster.run(for: .milliseconds(450))
+            for place in cluster.nodes.indices { cluster.nodes[place].releaseWrite() }
         }
         #expect(cluster.nodes.allSatisfy { $0.engine.diskCondition == .slow })
         #expect(cluster.leader == leader)
@@ -211,7 +211,7 @@ struct DiskTroubleTests {
         }
         _ = cluster.propose(2, on: leader)
         let term = cluster.glance(leader)?.term
-        cluster.run(.seconds(10))
+        cluster.run(for: .seconds(10))
         #expect(cluster.write(3, on: between) == canOthers)
         #expect((cluster.glance(leader)?.role == .leader) != canOthers)
         #expect((cluster.glance(leader)?.term == term) != canOthers)

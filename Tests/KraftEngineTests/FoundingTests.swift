@@ -10,7 +10,7 @@ struct FoundingTests {
     private static let three = Founding(members: [1, 2, 3], settings: "router hash, 8 groups")
 
     /// Starts nodes with these first members.
-    private func start(_ net: inout EngineNet, _ nodes: [NodeID], _ founding: Founding) throws {
+    private func start(_ net: TestNet, _ nodes: [NodeID], _ founding: Founding) throws {
         for node in nodes {
             try net.start(
                 node, peers: founding.members.filter { $0 != node }, founding: founding)
@@ -19,9 +19,9 @@ struct FoundingTests {
 
     @Test("Of nodes with a list of three and nodes with a list of five, only one side goes on")
     func twoLists() throws {
-        var net = EngineNet()
-        try start(&net, [1, 2], Founding(members: [1, 2, 3]))
-        try start(&net, [3, 4, 5], Founding(members: [1, 2, 3, 4, 5]))
+        let net = TestNet()
+        try start(net, [1, 2], Founding(members: [1, 2, 3]))
+        try start(net, [3, 4, 5], Founding(members: [1, 2, 3, 4, 5]))
         net.run(for: .seconds(3))
         for node in [NodeID(1), 2] {
             let conflict = try #require(net.conflict(on: node))
@@ -38,19 +38,19 @@ struct FoundingTests {
 
     @Test("One node with another number of groups serves nothing until it begins anew and joins")
     func oddOne() throws {
-        var net = EngineNet()
+        let net = TestNet()
         let odd = Founding(members: [1, 2, 3], settings: "router hash, 9 groups")
-        try start(&net, [1, 2], FoundingTests.three)
-        try start(&net, [3], odd)
+        try start(net, [1, 2], FoundingTests.three)
+        try start(net, [3], odd)
         net.run(for: .seconds(3))
         #expect(net.conflict(on: 3)?.isOutvoted == true)
         #expect(
             net.conflict(on: 1)?.isOutvoted == false && net.conflict(on: 2)?.isOutvoted == false)
-        try refused(&net, on: 3, .divided)
+        try refused(net, on: 3, .divided)
 
         // The folder remembers, whatever it is told now.
         net.stop(3)
-        try start(&net, [3], FoundingTests.three)
+        try start(net, [3], FoundingTests.three)
         net.run(for: .seconds(3))
         #expect(net.conflict(on: 3)?.isOutvoted == true)
 
@@ -69,10 +69,9 @@ struct FoundingTests {
 
     /// Starts two clusters: the founders, and others who list everybody. Then the founders add the
     /// others, one by one.
-    private func add(_ later: [NodeID], to founders: [NodeID], isAssumed: Bool) throws -> EngineNet
-    {
-        var net = EngineNet()
-        try start(&net, founders, Founding(members: founders))
+    private func add(_ later: [NodeID], to founders: [NodeID], isAssumed: Bool) throws -> TestNet {
+        let net = TestNet()
+        try start(net, founders, Founding(members: founders))
         let all = Founding(members: founders + later)
         for node in later {
             let peers = all.members.filter { $0 != node }
@@ -108,7 +107,7 @@ struct FoundingTests {
 
     /// Proposes to a new group of the node alone.
     private func refused(
-        _ net: inout EngineNet, on node: NodeID, _ refusal: Completion.Refusal
+        _ net: TestNet, on node: NodeID, _ refusal: Completion.Refusal
     ) throws {
         let name = try #require(GroupName("g"))
         var outcomes: [Completion.Outcome] = []
@@ -131,20 +130,20 @@ struct FoundingTests {
 
     @Test("Two groups of one name with other first members end up serving nobody")
     func twoGroups() throws {
-        let cluster = try ByteCluster(5, voters: { $0 <= 2 ? [1, 2, 3] : [1, 2, 3, 4, 5] })
-        cluster.run(.seconds(10))
+        let cluster = try TestNet(5, voters: { $0 <= 2 ? [1, 2, 3] : [1, 2, 3, 4, 5] })
+        cluster.run(for: .seconds(10))
         for place in 0..<5 {
             _ = cluster.propose(UInt64(100 + place), on: place)
         }
-        cluster.run(.seconds(10))
+        cluster.run(for: .seconds(10))
         for place in 0..<5 {
             let token = cluster.propose(UInt64(200 + place), on: place)
-            cluster.run(.seconds(2))
-            guard case .refused(.divided, _)? = cluster.nodes[place].done[token] else {
+            cluster.run(for: .seconds(2))
+            guard case .refused(.divided, _)? = cluster.nodes[place].outcomes[token] else {
                 Issue.record(
                     """
                     the other half serves: node \(place + 1), \
-                    \(cluster.nodes[place].done[token] as Any)
+                    \(cluster.nodes[place].outcomes[token] as Any)
                     """)
                 continue
             }
@@ -154,9 +153,9 @@ struct FoundingTests {
 
     @Test("Another group of the name that never had a leader doesn't stop the real one")
     func idleImpostor() throws {
-        let cluster = try ByteCluster(4, voters: { $0 <= 3 ? [1, 2, 3] : [1, 2, 3, 4] })
+        let cluster = try TestNet(4, voters: { $0 <= 3 ? [1, 2, 3] : [1, 2, 3, 4] })
         #expect(cluster.run(atMost: .seconds(10)) { cluster.leader != nil })
-        cluster.run(.seconds(5))
+        cluster.run(for: .seconds(5))
         for place in 0..<3 { #expect(cluster.write(UInt64(10 + place), on: place)) }
     }
 

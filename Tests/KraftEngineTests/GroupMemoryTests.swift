@@ -8,7 +8,7 @@ import Testing
 struct GroupMemoryTests {
     @Test("An idle group has no rarely used state, and shares its members with other groups")
     func idle() throws {
-        let node = try LoneNode(groups: 3, limits: .init())
+        let node = try TestNode(groups: 3, limits: .init())
         var members: Set<UnsafeRawPointer?> = []
         var configurations: Set<UnsafeRawPointer?> = []
         for slot in node.slots.map(\.rawValue) {
@@ -46,7 +46,7 @@ struct GroupMemoryTests {
         let fields = ColdField.all
         let all = Mirror(reflecting: ColdState()).children.map(\.label)
         #expect(Set(all) == Set(fields.map(\.name)), "a test for each")
-        let node = try LoneNode(groups: fields.count, limits: .init())
+        let node = try TestNode(groups: fields.count, limits: .init())
         let slots = node.slots.map(\.rawValue)
         try node.withEngine { engine in
             for (number, field) in fields.enumerated() {
@@ -71,7 +71,7 @@ struct GroupMemoryTests {
     @Test("On a node without peers no group keeps its queues' memory when its requests are over")
     func room() throws {
         let count = 100
-        let node = try LoneNode(groups: count, limits: .init())
+        let node = try TestNode(groups: count, limits: .init())
         func memory(_ number: Int) -> UnsafeRawPointer {
             // The first of its fields is the queue of proposals in the log.
             var proposals = node.engine.groups[node.slots[number].rawValue].proposals
@@ -93,8 +93,8 @@ struct GroupMemoryTests {
 
     @Test("A name's position in the table differs between lives, and lookups still find it")
     func names() throws {
-        let first = try LoneNode(groups: 40, limits: .init())
-        let second = try LoneNode(groups: 40, memory: first.memory, limits: .init(), life: 2)
+        let first = try TestNode(groups: 40, limits: .init())
+        let second = try TestNode(groups: 40, memory: first.memory, limits: .init(), life: 2)
         let names = (0..<40).compactMap { GroupName("g\($0)") }
         #expect(
             names.map { first.engine.groups.hash($0) % 64 }

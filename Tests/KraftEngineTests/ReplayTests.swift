@@ -11,8 +11,8 @@ struct ReplayTests {
     /// has said to it.
     private static func recorded(
         from: Int, to: Int
-    ) throws -> (cluster: ByteCluster, bytes: [UInt8]) {
-        let cluster = try ByteCluster(3)
+    ) throws -> (cluster: TestNet, bytes: [UInt8]) {
+        let cluster = try TestNet(3)
         var bytes: [UInt8] = []
         cluster.tamper = { speaker, listener, said in
             if (speaker, listener) == (cluster.nodes[from].id, cluster.nodes[to].id) {
@@ -21,12 +21,12 @@ struct ReplayTests {
         }
         try #require(cluster.lead(to))
         try #require(cluster.write(7, on: from))
-        cluster.run(.seconds(1))
+        cluster.run(for: .seconds(1))
         cluster.tamper = nil
         return (cluster, bytes)
     }
 
-    private func expectOneEffect(in cluster: ByteCluster) {
+    private func expectOneEffect(in cluster: TestNet) {
         for node in cluster.nodes { #expect(node.machine.ids == [7], "node \(node.id)") }
     }
 
@@ -36,7 +36,7 @@ struct ReplayTests {
         let living = cluster.link(0, 1)
         let link = cluster.connect(to: 1)
         cluster.send(bytes, on: link)
-        cluster.run(.seconds(8))
+        cluster.run(for: .seconds(8))
         expectOneEffect(in: cluster)
         #expect(!cluster.links[link].isOpen)
         #expect(cluster.link(0, 1) == living)
@@ -55,7 +55,7 @@ struct ReplayTests {
         try #require(cluster.run(atMost: .seconds(5)) { isAnswered })
         let link = cluster.links.count - 1
         cluster.send(bytes, on: link)
-        cluster.run(.seconds(1))
+        cluster.run(for: .seconds(1))
         expectOneEffect(in: cluster)
         #expect(!cluster.links[link].isOpen)
         let isBack = cluster.run(atMost: .seconds(8)) { cluster.link(0, 1) != nil }
@@ -71,10 +71,10 @@ struct ReplayTests {
         let hello = Array(bytes.prefix(StandardWireFormat().headerSize + count))
         for _ in 0..<3 {
             cluster.send(hello, on: cluster.connect(to: 1))
-            cluster.run(.seconds(1))
+            cluster.run(for: .seconds(1))
             #expect(cluster.link(0, 1) == living)
         }
-        cluster.run(.seconds(8))
+        cluster.run(for: .seconds(8))
         #expect(cluster.link(0, 1) == living)
         expectOneEffect(in: cluster)
     }

@@ -30,21 +30,21 @@ struct RestoreTests {
     // MARK: One engine
 
     /// A node that has compacted its log, in its next life: its machine is to be restored.
-    private func restarted() throws -> (node: LoneNode, name: SnapshotName) {
+    private func restarted() throws -> (node: TestNode, name: SnapshotName) {
         var limits = EngineConfiguration.LogLimits()
         limits.segmentSizeBytes = 64 << 10
-        let first = try LoneNode(groups: 1, limits: limits)
+        let first = try TestNode(groups: 1, limits: limits)
         for id in UInt64(1)...5 { try first.propose(id, to: 0) }
         try first.run(.seconds(1))
         try first.compact(0)
         try first.run(.seconds(1))
-        let node = try LoneNode(groups: 1, memory: first.memory, limits: limits, life: 2)
+        let node = try TestNode(groups: 1, memory: first.memory, limits: limits, life: 2)
         let name = node.engine.groups[0].restoring
         return (node, try #require(name))
     }
 
     private func fail(
-        _ node: LoneNode, _ name: SnapshotName, _ failure: RestoreFailure
+        _ node: TestNode, _ name: SnapshotName, _ failure: RestoreFailure
     ) throws {
         let now = node.now
         try node.withEngine {

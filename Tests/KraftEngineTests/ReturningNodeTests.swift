@@ -9,12 +9,12 @@ import Testing
 struct ReturningNodeTests {
     private let group = GroupName("g")!
 
-    private func start(_ net: inout EngineNet, _ nodes: [NodeID]) throws {
+    private func start(_ net: TestNet, _ nodes: [NodeID]) throws {
         for node in nodes { try net.start(node, peers: nodes.filter { $0 != node }) }
     }
 
     /// As a program does each time that it starts.
-    private func open(_ net: inout EngineNet, on nodes: [NodeID], voters: [NodeID]) throws {
+    private func open(_ net: TestNet, on nodes: [NodeID], voters: [NodeID]) throws {
         for node in nodes {
             try net.act(node) { engine, now throws(KraftError) in
                 _ = try engine.openGroup(group, voters: voters, token: 100, now: now)
@@ -22,11 +22,11 @@ struct ReturningNodeTests {
         }
     }
 
-    private func leader(_ net: EngineNet, _ nodes: [NodeID]) -> NodeID? {
+    private func leader(_ net: TestNet, _ nodes: [NodeID]) -> NodeID? {
         nodes.first { net.glance(group, on: $0)?.role == .leader }
     }
 
-    private func write(_ net: inout EngineNet, through nodes: [NodeID]) throws {
+    private func write(_ net: TestNet, through nodes: [NodeID]) throws {
         let first = try #require(leader(net, nodes))
         let request = net.propose([1], to: group, on: first)
         net.run(for: .seconds(1))
@@ -37,10 +37,10 @@ struct ReturningNodeTests {
     func `a restarted node calls at once, unless the others would refuse that`(
         format: FormatVersion
     ) throws {
-        var net = EngineNet()
+        let net = TestNet()
         try net.start(1, peers: [2], newest: format)
         try net.start(2, peers: [1])
-        try open(&net, on: [1, 2], voters: [1, 2])
+        try open(net, on: [1, 2], voters: [1, 2])
         net.run(for: .seconds(5))
         net.stop(2)
         net.run(for: .seconds(10))
@@ -50,18 +50,18 @@ struct ReturningNodeTests {
         #expect(net.connected(to: 2) == (format == .newest ? [1] : []))
     }
 
-    private func mayHaveForgotten(_ net: inout EngineNet, _ node: NodeID) throws -> Bool {
+    private func mayHaveForgotten(_ net: TestNet, _ node: NodeID) throws -> Bool {
         var answer = false
         try net.act(node) { engine, _ throws(KraftError) in answer = engine.mayHaveForgotten }
         return answer
     }
 
-    private func stranger(_ net: EngineNet, _ node: NodeID, on other: NodeID) -> Stranger? {
+    private func stranger(_ net: TestNet, _ node: NodeID, on other: NodeID) -> Stranger? {
         net.peers(of: other).first { $0.node == node }?.stranger
     }
 
     /// Whether a node has a sound replica that isn't one of the first.
-    private func isReplaced(_ net: EngineNet, on node: NodeID) -> Bool {
+    private func isReplaced(_ net: TestNet, on node: NodeID) -> Bool {
         guard let replica = net.glance(group, on: node), let first = leader(net, [1, 2, 4, 5]),
             let whole = net.glance(group, on: first), let members = whole.configurations.last
         else { return false }
@@ -73,15 +73,15 @@ struct ReturningNodeTests {
 
     @Test("an emptied node is let in by name, and its replicas are replaced by new ones")
     func emptied() throws {
-        var net = EngineNet()
-        try start(&net, [1, 2, 3])
-        try open(&net, on: [1, 2, 3], voters: [1, 2, 3])
+        let net = TestNet()
+        try start(net, [1, 2, 3])
+        try open(net, on: [1, 2, 3], voters: [1, 2, 3])
         net.run(for: .seconds(3))
         net.wipe(3)
         net.run(for: .seconds(3))
-        try write(&net, through: [1, 2])
+        try write(net, through: [1, 2])
         try net.start(3, peers: [1, 2])
-        try open(&net, on: [3], voters: [1, 2, 3])
+        try open(net, on: [3], voters: [1, 2, 3])
         net.run(for: .seconds(3))
         #expect(net.connected(to: 3) == [])
         let other = try #require(stranger(net, 3, on: 1))
@@ -98,54 +98,54 @@ struct ReturningNodeTests {
         // It knows for ever that it may have forgotten something.
         net.stop(3)
         try net.start(3, peers: [1, 2])
-        let isInDoubt = try mayHaveForgotten(&net, 3)
+        let isInDoubt = try mayHaveForgotten(net, 3)
         #expect(isInDoubt)
     }
 
     @Test("a follower that lost entries unnoticed gets them again if its group can't do without it")
     func neededAlthoughForgetful() throws {
-        var net = EngineNet()
+        let net = TestNet()
         // In this format, nodes don't remember how far each other's logs are durable.
         try net.start(1, peers: [2], newest: .oldest)
         try net.start(2, peers: [1], newest: .oldest)
-        try open(&net, on: [1, 2], voters: [1, 2])
+        try open(net, on: [1, 2], voters: [1, 2])
         net.run(for: .seconds(3))
         let first = try #require(leader(net, [1, 2]))
         let other: NodeID = first == 1 ? 2 : 1
         let folder = net.folder(of: other)
-        try write(&net, through: [first])
+        try write(net, through: [first])
         // It is back before the leader misses it, but without what it has acknowledged since.
         net.stop(other)
         net.setFolder(of: other, folder)
         try net.start(other, peers: [first], newest: .oldest)
-        try open(&net, on: [other], voters: [1, 2])
+        try open(net, on: [other], voters: [1, 2])
         net.run(for: .seconds(10))
         var damagesTold: UInt64 = 0
         try net.act(first) { engine, _ throws(KraftError) in
             damagesTold = engine.rare.damagesTold
         }
         #expect(damagesTold > 0)
-        try write(&net, through: [1, 2])
+        try write(net, through: [1, 2])
         let whole = try #require(net.glance(group, on: first))
         #expect(net.glance(group, on: other)?.lastIndex == whole.lastIndex)
     }
 
     @Test("an emptied node doesn't vote as the replica that it was")
     func silent() throws {
-        var net = EngineNet()
-        try start(&net, [1, 2, 3])
-        try open(&net, on: [1, 2, 3], voters: [1, 2, 3])
+        let net = TestNet()
+        try start(net, [1, 2, 3])
+        try open(net, on: [1, 2, 3], voters: [1, 2, 3])
         net.run(for: .seconds(3))
         // Node 2 misses what the others commit.
         net.isolate([2])
         net.run(for: .seconds(4))
-        try write(&net, through: [1, 3])
+        try write(net, through: [1, 3])
         let end = try #require(net.glance(group, on: 1)).lastIndex
         net.wipe(3)
         net.stop(1)
         net.isolate([])
         try net.start(3, peers: [1, 2])
-        try open(&net, on: [3], voters: [1, 2, 3])
+        try open(net, on: [3], voters: [1, 2, 3])
         try net.act(2) { engine, now throws(KraftError) in
             try engine.leave(3, token: 5, now: now)
             try engine.join(3, address: "node-3", token: 6, now: now)
@@ -156,7 +156,7 @@ struct ReturningNodeTests {
         #expect(net.glance(group, on: 3)?.state == .damaged)
         // With node 1 there is a majority that has forgotten nothing.
         try net.start(1, peers: [2, 3])
-        try open(&net, on: [1], voters: [1, 2, 3])
+        try open(net, on: [1], voters: [1, 2, 3])
         net.run(for: .seconds(25))
         #expect(isReplaced(net, on: 3))
         let last = try #require(net.glance(group, on: 3)).lastIndex
@@ -165,9 +165,9 @@ struct ReturningNodeTests {
 
     @Test("a node that was away while another one left and joined again takes its new folder")
     func away() throws {
-        var net = EngineNet()
-        try start(&net, [1, 2, 3, 4])
-        try open(&net, on: [1, 3, 4], voters: [1, 3, 4])
+        let net = TestNet()
+        try start(net, [1, 2, 3, 4])
+        try open(net, on: [1, 3, 4], voters: [1, 3, 4])
         net.run(for: .seconds(3))
         net.stop(4)
         net.wipe(3)
@@ -180,7 +180,7 @@ struct ReturningNodeTests {
         #expect(net.connected(to: 3) == [1, 2])
         // Its group still counts on the old replica.
         try net.start(4, peers: [1, 2, 3])
-        try open(&net, on: [4], voters: [1, 3, 4])
+        try open(net, on: [4], voters: [1, 3, 4])
         net.run(for: .seconds(25))
         #expect(net.connected(to: 4) == [1, 2, 3])
         #expect(isReplaced(net, on: 3))
@@ -188,8 +188,8 @@ struct ReturningNodeTests {
 
     @Test("a new group begins on nodes most of which have lost their data before")
     func begins() throws {
-        var net = EngineNet()
-        try start(&net, [1, 2, 3])
+        let net = TestNet()
+        try start(net, [1, 2, 3])
         net.run(for: .seconds(1))
         for node in [NodeID(2), 3] {
             net.wipe(node)
@@ -200,9 +200,9 @@ struct ReturningNodeTests {
             try net.start(node, peers: [1, 2, 3].filter { $0 != node })
             net.run(for: .seconds(5))
         }
-        try open(&net, on: [1, 2, 3], voters: [1, 2, 3])
+        try open(net, on: [1, 2, 3], voters: [1, 2, 3])
         net.run(for: .seconds(10))
-        try write(&net, through: [1, 2, 3])
+        try write(net, through: [1, 2, 3])
         let end = try #require(net.glance(group, on: 1)).lastIndex
         #expect(end > .zero)
         for node in [NodeID(2), 3] {
@@ -216,26 +216,26 @@ struct ReturningNodeTests {
 
     @Test("a group that a node creates once more gives way to the one that has followed it")
     func outdated() throws {
-        var net = EngineNet()
-        try start(&net, [1, 2, 3])
+        let net = TestNet()
+        try start(net, [1, 2, 3])
         net.run(for: .seconds(1))
-        try open(&net, on: [1, 2], voters: [1, 2])
+        try open(net, on: [1, 2], voters: [1, 2])
         for node in [NodeID(1), 2] {
             try net.act(node) { engine, now throws(KraftError) in
                 guard let slot = engine.slot(of: group) else { return }
                 engine.removeGroup(slot, token: 5, now: now)
             }
         }
-        try open(&net, on: [1, 2], voters: [1, 2])
-        try open(&net, on: [3], voters: [1, 2, 3])
+        try open(net, on: [1, 2], voters: [1, 2])
+        try open(net, on: [3], voters: [1, 2, 3])
         net.run(for: .seconds(3))
-        try add(3, &net)
+        try add(3, net)
         let id = try #require(net.glance(group, on: 1)).id
         #expect(net.glance(group, on: 3)?.id == id)
     }
 
     /// Makes a node a member.
-    private func add(_ node: NodeID, _ net: inout EngineNet) throws {
+    private func add(_ node: NodeID, _ net: TestNet) throws {
         let first = try #require(leader(net, [1, 2, 4, 5]))
         try net.act(first) { engine, now throws(KraftError) in
             guard let slot = engine.slot(of: group) else { return }
@@ -248,10 +248,10 @@ struct ReturningNodeTests {
 
     @Test("of two living nodes with one id, only the one that was let in last gets replicas")
     func twice() throws {
-        var net = EngineNet()
+        let net = TestNet()
         let others: [NodeID] = [1, 2, 4, 5]
-        try start(&net, [1, 2, 3, 4, 5])
-        try open(&net, on: [1, 2, 5], voters: [1, 2, 5])
+        try start(net, [1, 2, 3, 4, 5])
+        try open(net, on: [1, 2, 5], voters: [1, 2, 5])
         net.run(for: .seconds(3))
         net.isolate([3, 5])
         let successor: NodeID = 33
@@ -273,15 +273,15 @@ struct ReturningNodeTests {
         var hasLeft = false
         try net.act(3) { engine, _ throws(KraftError) in hasLeft = engine.hasLeft }
         #expect(hasLeft)
-        try add(3, &net)
+        try add(3, net)
         #expect(isReplaced(net, on: successor))
         #expect(net.glance(group, on: 3) == nil)
     }
 
     @Test("a node that never met another one doesn't take an empty folder for it")
     func newcomer() throws {
-        var net = EngineNet()
-        try start(&net, [1, 2, 3])
+        let net = TestNet()
+        try start(net, [1, 2, 3])
         net.run(for: .seconds(1))
         net.wipe(3)
         try net.start(4, seeds: ["node-1"])
@@ -295,8 +295,8 @@ struct ReturningNodeTests {
 
     @Test("a node comes back at another address, and is found there", arguments: [NodeID(1), 2, 3])
     func moves(_ node: NodeID) throws {
-        var net = EngineNet()
-        try start(&net, [1, 2, 3])
+        let net = TestNet()
+        try start(net, [1, 2, 3])
         net.run(for: .seconds(1))
         net.stop(node)
         let others = [NodeID(1), 2, 3].filter { $0 != node }
@@ -315,8 +315,8 @@ struct ReturningNodeTests {
 
     @Test("nodes that move one after another find each other, though all are told old addresses")
     func moveInTurn() throws {
-        var net = EngineNet()
-        try start(&net, [1, 2, 3])
+        let net = TestNet()
+        try start(net, [1, 2, 3])
         net.run(for: .seconds(1))
         for node in [NodeID(3), 2, 1] {
             net.stop(node)
@@ -330,8 +330,8 @@ struct ReturningNodeTests {
 
     @Test("a node that was away while another one moved is told where that is")
     func moveWhileAway() throws {
-        var net = EngineNet()
-        try start(&net, [1, 2, 3])
+        let net = TestNet()
+        try start(net, [1, 2, 3])
         net.run(for: .seconds(1))
         net.stop(2)
         net.stop(3)
@@ -344,8 +344,8 @@ struct ReturningNodeTests {
 
     @Test("two nodes that have both moved find each other if one asks the other to let it in")
     func bothMove() throws {
-        var net = EngineNet()
-        try start(&net, [1, 2])
+        let net = TestNet()
+        try start(net, [1, 2])
         net.run(for: .seconds(1))
         for node in [NodeID(1), 2] { net.stop(node) }
         try net.start(1, peers: [2], address: "new-1")
@@ -356,8 +356,8 @@ struct ReturningNodeTests {
 
     @Test("a node that has moved is found at once, even if its old address never answers")
     func silentAddress() throws {
-        var net = EngineNet()
-        try start(&net, [1, 2, 3])
+        let net = TestNet()
+        try start(net, [1, 2, 3])
         net.run(for: .seconds(1))
         net.stop(3)
         net.silentAddresses = ["node-3"]
@@ -378,18 +378,18 @@ struct ReturningNodeTests {
         "two emptied founders don't begin a second cluster beside the third",
         arguments: [[2, 3], [1, 2], [1, 3]] as [[NodeID]])
     func emptiedFounders(_ emptied: [NodeID]) throws {
-        var net = EngineNet()
-        try start(&net, [1, 2, 3])
-        try open(&net, on: [1, 2, 3], voters: [1, 2, 3])
+        let net = TestNet()
+        try start(net, [1, 2, 3])
+        try open(net, on: [1, 2, 3], voters: [1, 2, 3])
         net.run(for: .seconds(3))
-        try write(&net, through: [1, 2, 3])
+        try write(net, through: [1, 2, 3])
         for node in emptied { net.wipe(node) }
         net.run(for: .seconds(3))
         for _ in 1...2 {
             for node in emptied {
                 net.stop(node)
                 try net.start(node, peers: [1, 2, 3].filter { $0 != node })
-                try open(&net, on: [node], voters: [1, 2, 3])
+                try open(net, on: [node], voters: [1, 2, 3])
             }
             for _ in 0..<100 {
                 net.run(for: .milliseconds(100))
@@ -398,15 +398,15 @@ struct ReturningNodeTests {
         }
         // Nor do they trust themselves with other groups.
         for node in emptied {
-            let isInDoubt = try mayHaveForgotten(&net, node)
+            let isInDoubt = try mayHaveForgotten(net, node)
             #expect(isInDoubt)
         }
     }
 
     @Test("a copy of a folder doesn't take over the node's address")
     func copied() throws {
-        var net = EngineNet()
-        try start(&net, [1, 2, 3])
+        let net = TestNet()
+        try start(net, [1, 2, 3])
         net.run(for: .seconds(1))
         let copy = net.folder(of: 3)
         net.stop(3)

@@ -10,7 +10,7 @@ import Testing
 struct RosterTests {
     @Test("a node that knows only a seed is taken in, and all come to know each other")
     func joins() throws {
-        var net = EngineNet()
+        let net = TestNet()
         try net.start(1, peers: [2])
         try net.start(2, peers: [1])
         net.run(for: .seconds(1))
@@ -29,7 +29,7 @@ struct RosterTests {
 
     @Test("a node that others add accepts the cluster, although it knows nobody")
     func takenIn() throws {
-        var net = EngineNet()
+        let net = TestNet()
         try net.start(1, peers: [2])
         try net.start(2, peers: [1])
         try net.start(3)
@@ -46,7 +46,7 @@ struct RosterTests {
 
     @Test("a node that left is refused until it is added again")
     func leaves() throws {
-        var net = EngineNet()
+        let net = TestNet()
         for node in [NodeID(1), 2, 3] {
             try net.start(node, peers: [1, 2, 3].filter { $0 != node })
         }
@@ -75,7 +75,7 @@ struct RosterTests {
         "a node that left while it was away is told so when it comes back",
         arguments: [NodeID(1), NodeID(3)])
     func toldLate(_ away: NodeID) throws {
-        var net = EngineNet()
+        let net = TestNet()
         for node in [NodeID(1), 2, 3] {
             try net.start(node, peers: [1, 2, 3].filter { $0 != node })
         }
@@ -100,7 +100,7 @@ struct RosterTests {
 
     @Test("a node with an empty folder under an old id is refused by all who knew it")
     func wiped() throws {
-        var net = EngineNet()
+        let net = TestNet()
         for node in [NodeID(1), 2, 3] {
             try net.start(node, peers: [1, 2, 3].filter { $0 != node })
         }
@@ -119,7 +119,7 @@ struct RosterTests {
 
     @Test("a node with an older copy of its folder is refused")
     func olderCopy() throws {
-        var net = EngineNet()
+        let net = TestNet()
         for node in [NodeID(1), 2] {
             try net.start(node, peers: [3 - node.rawValue].map { NodeID($0) })
         }
@@ -138,7 +138,7 @@ struct RosterTests {
 
     @Test("a used id isn't given to another node")
     func taken() throws {
-        var net = EngineNet()
+        let net = TestNet()
         for node in [NodeID(1), 2] {
             try net.start(node, peers: [3 - node.rawValue].map { NodeID($0) })
         }
@@ -159,7 +159,7 @@ struct RosterTests {
 
     @Test("an older copy is refused after any number of restarts")
     func olderCopyRestarted() throws {
-        var net = EngineNet()
+        let net = TestNet()
         for node in [NodeID(1), 2] { try net.start(node, peers: [NodeID(3 - node.rawValue)]) }
         net.run(for: .seconds(1))
         let copy = net.folder(of: 2)
@@ -180,7 +180,7 @@ struct RosterTests {
 
     @Test("an older copy is refused also when it is the one that dials")
     func olderCopyDials() throws {
-        var net = EngineNet()
+        let net = TestNet()
         for node in [NodeID(1), 2] { try net.start(node, peers: [NodeID(3 - node.rawValue)]) }
         net.run(for: .seconds(1))
         let copy = net.folder(of: 1)
@@ -201,7 +201,7 @@ struct RosterTests {
 
     @Test("a stranger that calls itself node 0 is not let in, nor told of")
     func nodeZero() throws {
-        var net = EngineNet()
+        let net = TestNet()
         try net.start(1, peers: [2])
         try net.start(2, peers: [1])
         net.run(for: .seconds(1))
@@ -215,7 +215,7 @@ struct RosterTests {
 
     @Test("a replayed request to join doesn't bring back a node that has left")
     func oldJoin() throws {
-        var net = EngineNet()
+        let net = TestNet()
         try net.start(1, peers: [2])
         try net.start(2, peers: [1])
         try net.start(3, seeds: ["node-1"])
@@ -237,7 +237,7 @@ struct RosterTests {
 
     @Test("a node that left and is added again reconnects, whichever id is lower")
     func lowestComesBack() throws {
-        var net = EngineNet()
+        let net = TestNet()
         for node in [NodeID(1), 2, 3] {
             try net.start(node, peers: [1, 2, 3].filter { $0 != node })
         }
@@ -256,7 +256,7 @@ struct RosterTests {
 
     @Test("a node that was announced, but never came, isn't taken for another one")
     func announced() throws {
-        var net = EngineNet()
+        let net = TestNet()
         try net.start(1)
         net.run(for: .milliseconds(100))
         try net.act(1) { engine, now throws(KraftError) in
@@ -278,7 +278,7 @@ struct RosterTests {
 
     @Test("a node's information reaches its peers at once, and later ones when they connect")
     func info() throws {
-        var net = EngineNet()
+        let net = TestNet()
         try net.start(1, peers: [2])
         try net.start(2, peers: [1])
         net.run(for: .seconds(1))

@@ -7,7 +7,7 @@ import Testing
 struct WakeUpTests {
     @Test("consequences of a turn's applied commands need no further event")
     func snapshotByAge() throws {
-        let node = try LoneNode(groups: 1, limits: LogUnderTest.limits)
+        let node = try TestNode(groups: 1, limits: LogUnderTest.limits)
         let slot = node.slots[0]
         var policy = SnapshotPolicy()
         policy.interval = .milliseconds(300)
@@ -26,7 +26,7 @@ struct WakeUpTests {
 
     @Test("a read that came with a write is answered without waiting for the clock")
     func read() throws {
-        let node = try LoneNode(groups: 1, limits: LogUnderTest.limits)
+        let node = try TestNode(groups: 1, limits: LogUnderTest.limits)
         let (slot, now) = (node.slots[0], node.now)
         try node.propose(1, to: 0)
         try node.withEngine { engine in
@@ -38,7 +38,7 @@ struct WakeUpTests {
 
     @Test("an idle node isn't woken at all")
     func rest() throws {
-        let node = try LoneNode(groups: 4, limits: LogUnderTest.limits)
+        let node = try TestNode(groups: 4, limits: LogUnderTest.limits)
         for id in UInt64(1)...20 { try node.propose(id, to: Int(id % 4)) }
         // Until the deadlines of the requests are over.
         try node.run(.seconds(200))

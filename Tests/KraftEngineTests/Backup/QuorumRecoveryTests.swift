@@ -39,7 +39,7 @@ struct QuorumRecoveryTests {
     @Test("it has all entries, leads by itself, and serves; others are left alone")
     func serves() throws {
         let before = try LostLog.memory(groups: 3, entries: 300)
-        let lame = try LoneNode(groups: 3, memory: before, limits: LostLog.limits, life: 2)
+        let lame = try TestNode(groups: 3, memory: before, limits: LostLog.limits, life: 2)
         #expect(lame.ids(0).isEmpty && lame.last(0) == LogIndex(300))
 
         var disk = RecoveryDisk(before)
@@ -51,7 +51,7 @@ struct QuorumRecoveryTests {
         #expect(report.isSound)
         #expect(report.groups.count == 3)
 
-        let node = try LoneNode(groups: 3, memory: disk.memory, limits: LostLog.limits, life: 2)
+        let node = try TestNode(groups: 3, memory: disk.memory, limits: LostLog.limits, life: 2)
         #expect(node.rare.damagesFound == 0)
         for number in [0, 2] {
             #expect(node.ids(number) == LostLog.ids(number, entries: 300))
@@ -62,9 +62,9 @@ struct QuorumRecoveryTests {
         #expect(node.ids(1).isEmpty)
         let token = try node.propose(77, to: 2)
         try node.settle()
-        #expect(node.done.contains(token))
+        #expect(node.outcomes[token] != nil)
         // Once more from the disk: what it has written since is there, too.
-        let again = try LoneNode(groups: 3, memory: node.memory, limits: LostLog.limits, life: 3)
+        let again = try TestNode(groups: 3, memory: node.memory, limits: LostLog.limits, life: 3)
         #expect(again.ids(2) == LostLog.ids(2, entries: 300) + [77])
     }
 
@@ -124,7 +124,7 @@ struct QuorumRecoveryTests {
                 seen.insert(groups.filter { newIDs.contains($0.id) }.count)
 
                 // A node that starts on it has no use for what was left half done.
-                let node = try LoneNode(groups: 2, memory: after, limits: LostLog.limits, life: 2)
+                let node = try TestNode(groups: 2, memory: after, limits: LostLog.limits, life: 2)
                 #expect(node.rare.damagesFound == 0)
                 #expect(node.engine.slots.count == 2)
                 for number in 0..<2 where newIDs.contains(node.engine.id(of: node.slots[number])) {
@@ -134,7 +134,7 @@ struct QuorumRecoveryTests {
                 // And the recovery can be done again.
                 var again = RecoveryDisk(after)
                 _ = try recover(&again, [0, 1])
-                let done = try LoneNode(
+                let done = try TestNode(
                     groups: 2, memory: again.memory, limits: LostLog.limits, life: 2)
                 for number in 0..<2 {
                     #expect(done.ids(number) == LostLog.ids(number, entries: 120))
@@ -151,7 +151,7 @@ struct QuorumRecoveryTests {
         let first = try #require(try recover(&disk, [0]).first)
         let second = try #require(try recover(&disk, [0]).first)
         #expect(second.oldID == first.id && second.incarnation == 3)
-        let node = try LoneNode(groups: 1, memory: disk.memory, limits: LostLog.limits, life: 2)
+        let node = try TestNode(groups: 1, memory: disk.memory, limits: LostLog.limits, life: 2)
         #expect(node.ids(0) == LostLog.ids(0, entries: 50))
     }
 

@@ -38,7 +38,8 @@ final class CrashProof {
         points += 1
         stepsReached[step.rawValue] += 1
         if step == .syncWrite || step == .tellWrite {
-            for kind in life.nodes[CrashableCluster.victim].recordsUnderWay {
+            let write = life.nodes[CrashableCluster.victim].writeInFlight
+            for kind in write.map(CrashProof.records) ?? [] {
                 recordsReached[kind, default: 0] += 1
             }
         }
@@ -59,6 +60,28 @@ final class CrashProof {
                 throw LifeFinding("point \(points), before \(step), \(cut): \(error)")
             }
         }
+    }
+
+    /// The kinds of the records in a write, each once.
+    private static func records(in write: LogWrite) -> [RecordKind] {
+        let bytes = write.joinedBytes
+        var kinds: [RecordKind] = []
+        bytes.withUnsafeBytes { bytes in
+            func load<T: FixedWidthInteger>(_ offset: Int, as: T.Type) -> T {
+                T(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: T.self))
+            }
+            var batch = 0
+            while batch < bytes.count {
+                var offset = batch + LogFormat.batchHeaderSize
+                for _ in 0..<load(batch + 12, as: UInt32.self) {
+                    let kind = RecordKind(rawValue: bytes[offset + 12])
+                    if let kind, !kinds.contains(kind) { kinds.append(kind) }
+                    offset += LogFormat.recordSize(payload: Int(load(offset + 8, as: UInt32.self)))
+                }
+                batch += SectorSums.paddedCount(for: Int(load(batch + 16, as: UInt64.self)))
+            }
+        }
+        return kinds
     }
 
     /// The power fails again while the node recovers, if it does so many operations.
@@ -96,7 +119,7 @@ final class CrashProof {
                 continue
             }
             try check(
-                node.engine.groups[place.rawValue], on: node.disk,
+                node.engine.groups[place.rawValue], on: after.disks[CrashableCluster.victim],
                 against: dead.engine.groups[slot.rawValue])
             try checkPromises(of: node.engine.groups[place.rawValue], life)
         }

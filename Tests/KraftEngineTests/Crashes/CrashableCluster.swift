@@ -8,8 +8,7 @@ import RaftCore
 /// fail in a copy of the cluster, which then has to live on, while the original goes on as if nothing
 /// had happened. So every moment of a long life costs no more than what comes behind it.
 ///
-/// Everything else is as quiet as can be: no delays, and time moves only when nothing else does. What
-/// waits for a disk or the network happens in an order that the dice choose.
+/// It plays the operators and clients of a `TestNet`, and keeps what they were told.
 final class CrashableCluster {
     /// What the operators want of a group, and what clients were told of it.
     struct Wish {
@@ -39,20 +38,6 @@ final class CrashableCluster {
         }
     }
 
-    private struct Link {
-        var ends: [(node: Int, id: ConnectionID)]
-        var isOpen = true
-    }
-
-    private enum Packet {
-        case accepted(link: Int)
-        case connected(link: Int)
-        case bytes(link: Int, to: Int, [UInt8])
-        case sent(link: Int, from: Int, count: Int)
-        case closed(link: Int, end: Int)
-        case refused(node: Int, ConnectionID)
-    }
-
     private enum Request {
         case open(GroupID, NodeID)
         case remove(GroupID, NodeID)
@@ -65,26 +50,21 @@ final class CrashableCluster {
 
     private let size: Int
     private let configuration: EngineConfiguration
-    private(set) var nodes: [CrashableNode] = []
-    private(set) var now: Instant
+    private let net: TestNet
+    private(set) var disks: [SimulatedDisk]
     private(set) var wishes: [Wish] = []
     private(set) var ledger = Ledger()
-    private(set) var coverage = Coverage()
-    private var links: [Link] = []
-    private var packets: [Packet] = []
-    private var nextPacket = 0
-    private var dice: SeededRandom
     private var boots: UInt64
-    private var nextInbound: UInt64 = 1
     private var nextToken: RequestToken = 1
     private var nextID: UInt64 = 1
     private var requests: [RequestToken: Request] = [:]
-    private(set) var outcomes: [RequestToken: Completion.Outcome] = [:]
-    private var isolated: Set<Int> = []
     /// Something is to be found broken.
     var toleratesDamage = false
     /// Called before each step of the first node's disk.
     var onStep: ((LifeStep) throws -> Void)?
+
+    var nodes: [TestNode] { net.nodes }
+    private var now: Instant { net.now }
 
     // MARK: Beginnings
 
@@ -93,31 +73,35 @@ final class CrashableCluster {
         configuration: EngineConfiguration = CrashableCluster.configuration
     ) throws {
         (self.size, self.configuration) = (size, configuration)
-        dice = SeededRandom(seed: seed)
+        net = TestNet(seed: seed)
         boots = seed << 32
-        now = .zero + .seconds(1)
-        for place in 0..<size {
-            let disk = SimulatedDisk(random: SeededRandom(seed: seed, stream: UInt64(place)))
-            try start(place, on: disk)
+        disks = (0..<UInt64(size)).map {
+            SimulatedDisk(random: SeededRandom(seed: seed, stream: $0))
         }
+        watchNet()
+        for place in 0..<size { try start(place) }
     }
 
     /// A copy of a cluster with all processes gone. The first node's disk is as a power cut leaves
     /// it, the others' as they are.
     init(after life: CrashableCluster, _ cut: SimulatedDisk.PowerCut, seed: UInt64) {
         (size, configuration) = (life.size, life.configuration)
-        dice = SeededRandom(seed: seed)
+        net = TestNet(seed: seed, now: life.now)
         boots = seed << 32 | 1 << 31
-        (now, wishes, ledger) = (life.now, life.wishes, life.ledger)
+        (wishes, ledger) = (life.wishes, life.ledger)
         (nextToken, nextID) = (life.nextToken, life.nextID + 1_000_000)
-        disks = life.nodes.map { node in
-            node.disk.copy(random: SeededRandom(seed: seed, stream: UInt64(node.id.rawValue)))
+        disks = zip(life.disks, UInt64(1)...).map {
+            $0.copy(random: SeededRandom(seed: seed, stream: $1))
         }
         disks[CrashableCluster.victim].losePower(cut)
+        watchNet()
     }
 
-    /// Of nodes that have not started yet.
-    private(set) var disks: [SimulatedDisk] = []
+    private func watchNet() {
+        net.resetsOnClose = true
+        net.onCompletion = { [unowned self] in end($0) }
+        net.onNotice = { [unowned self] in try take($0, $1) }
+    }
 
     /// Starts the first node of a copy; false if the power failed again, after so many operations.
     func startVictim(operationsUntilCrash: Int? = nil, _ cut: SimulatedDisk.PowerCut) throws -> Bool
@@ -126,7 +110,7 @@ final class CrashableCluster {
         disk.begin(operationsUntilCrash: operationsUntilCrash)
         defer { disk.begin(operationsUntilCrash: nil) }
         do {
-            try start(CrashableCluster.victim, on: disk)
+            try start(CrashableCluster.victim)
             return true
         } catch {
             guard disk.didCrash else { throw LifeFinding("it can't start: \(error)") }
@@ -136,18 +120,15 @@ final class CrashableCluster {
     }
 
     func startOthers() throws {
-        for place in 1..<disks.count { try start(place, on: disks[place]) }
+        for place in 1..<disks.count { try start(place) }
         for place in nodes.indices { try reconcile(place) }
     }
 
     /// Ends a node's process, and starts it again on what its disk then shows.
     func restart(_ place: Int, powerFails: Bool) throws {
-        for link in links.indices where links[link].isOpen {
-            if links[link].ends.contains(where: { $0.node == place }) { close(link) }
-        }
-        let disk = nodes[place].disk
-        if powerFails { disk.losePower() }
-        try start(place, on: disk)
+        net.disconnect(place)
+        if powerFails { disks[place].losePower() }
+        try start(place)
         try reconcile(place)
     }
 
@@ -165,18 +146,18 @@ final class CrashableCluster {
         return configuration
     }()
 
-    private func start(_ place: Int, on disk: SimulatedDisk) throws {
+    private func start(_ place: Int) throws {
         var configuration = configuration
         configuration.node = NodeID(UInt32(place + 1))
         configuration.peers = (1...size).filter { $0 != place + 1 }.map {
             .init(node: NodeID(UInt32($0)), address: "\($0)")
         }
         boots += 1
-        let node = try CrashableNode(
-            id: configuration.node, disk: disk, configuration: configuration, boot: boots, now: now)
+        let node = try TestNode(
+            configuration, disk: disks[place], boot: boots, seed: boots &* 0x9E37_79B9, now: now)
         node.onApplied = { [unowned self] in try ledger.apply($0, $1) }
         if place == CrashableCluster.victim { node.onStep = { [unowned self] in try onStep?($0) } }
-        if nodes.count > place { nodes[place] = node } else { nodes.append(node) }
+        net.add(node, at: place)
     }
 
     // MARK: Groups
@@ -201,7 +182,10 @@ final class CrashableCluster {
 
     /// Opens and removes groups of a node as is wanted.
     private func reconcile(_ place: Int) throws {
-        let node = nodes[place]
+        try net.turn(place) { try reconcile($0, place) }
+    }
+
+    private func reconcile(_ node: TestNode, _ place: Int) throws {
         for wish in wishes {
             if let slot = node.engine.slot(of: wish.name), node.machines[slot.rawValue] != nil {
                 if !wish.isWanted { try remove(slot, place) }
@@ -212,10 +196,9 @@ final class CrashableCluster {
                 }
             }
         }
-        try collect(place)
     }
 
-    private func isHeld(_ wish: Wish, by node: CrashableNode) -> Bool {
+    private func isHeld(_ wish: Wish, by node: TestNode) -> Bool {
         node.engine.slot(of: wish.name) != nil
     }
 
@@ -229,7 +212,7 @@ final class CrashableCluster {
             requests[token] =
                 isThere ? .other : .open(nodes[place].engine.id(of: slot), nodes[place].id)
             nodes[place].addMachine(slot)
-            try nodes[place].turn(now)
+            try nodes[place].endTurn()
         } catch let error as KraftError where error.code == .conflict {
             // It was removed from this group, and waits to be taken in again.
         }
@@ -240,7 +223,7 @@ final class CrashableCluster {
         requests[token] = .remove(nodes[place].engine.id(of: slot), nodes[place].id)
         nodes[place].removeMachine(slot)
         nodes[place].engine.removeGroup(slot, token: token, now: now)
-        try nodes[place].turn(now)
+        try nodes[place].endTurn()
     }
 
     func slot(_ name: GroupName, _ place: Int) -> GroupSlot? {
@@ -278,14 +261,10 @@ final class CrashableCluster {
         let group = nodes[place].engine.id(of: slot)
         requests[token] = .propose(group, id)
         ledger.proposed[group, default: []].insert(id)
-        var writer = ByteWriter()
-        AuditLog.Command(id: id, padding: padding).encode(into: &writer)
-        writer.bytes.withUnsafeBytes { bytes in
-            nodes[place].engine.propose(
-                slot, bytes, token: token, deadline: now + .seconds(4), now: now)
+        try net.turn(place) {
+            try $0.propose(
+                .init(id: id, padding: padding), to: slot, token: token, timeout: .seconds(4))
         }
-        try nodes[place].turn(now)
-        try collect(place)
         return token
     }
 
@@ -298,8 +277,7 @@ final class CrashableCluster {
         nodes[place].engine.changeSessions(
             slot, .open(session, ttlMilliseconds: 80_000_000), token: token,
             deadline: now + .seconds(4), now: now)
-        try nodes[place].turn(now)
-        try collect(place)
+        try net.turn(place) { try $0.endTurn() }
     }
 
     func change(_ name: GroupName, _ change: MembershipChange, on place: Int) throws {
@@ -308,8 +286,7 @@ final class CrashableCluster {
         requests[token] = .other
         nodes[place].engine.changeMembers(
             slot, change, token: token, deadline: now + .seconds(10), now: now)
-        try nodes[place].turn(now)
-        try collect(place)
+        try net.turn(place) { try $0.endTurn() }
     }
 
     /// The cluster takes a node in, or is told that it left.
@@ -321,180 +298,41 @@ final class CrashableCluster {
         } else {
             try nodes[place].engine.join(node, address: "\(node)", token: token, now: now)
         }
-        try nodes[place].turn(now)
-        try collect(place)
+        try net.turn(place) { try $0.endTurn() }
     }
 
     func forceElection(_ name: GroupName, on place: Int) throws {
         guard let slot = slot(name, place) else { return }
         _ = nodes[place].engine.forceElection(slot, now: now)
-        try nodes[place].turn(now)
-        try collect(place)
+        try net.turn(place) { try $0.endTurn() }
     }
 
-    func isDone(_ token: RequestToken) -> Bool {
-        if case .done? = outcomes[token] { true } else { false }
-    }
+    func isDone(_ token: RequestToken) -> Bool { net.completed.contains(token) }
 
     // MARK: Time
 
-    func run(milliseconds: UInt64) throws { try run(until: now + .milliseconds(milliseconds)) }
+    func run(milliseconds: UInt64) throws { try net.run(until: now + .milliseconds(milliseconds)) }
 
     func run(atMost milliseconds: UInt64, until condition: () throws -> Bool) throws -> Bool {
         let end = now + .milliseconds(milliseconds)
         while now < end {
             if try condition() { return true }
-            try run(until: min(end, now + .milliseconds(20)))
+            try net.run(until: min(end, now + .milliseconds(20)))
         }
         return try condition()
     }
 
-    private func run(until end: Instant) throws {
-        var rounds = 0
-        while true {
-            try settle()
-            let wakeUp = nodes.reduce(Instant.never) { min($0, $1.engine.nextWakeUp) }
-            guard wakeUp <= end else { break }
-            rounds = wakeUp > now ? 0 : rounds + 1
-            guard rounds < 10_000 else { throw LifeFinding("time stands still") }
-            now = max(now, wakeUp)
-            for place in nodes.indices where nodes[place].engine.nextWakeUp <= now {
-                try nodes[place].step(.tick, now: now)
-                try collect(place)
-            }
-        }
-        now = max(now, end)
-    }
-
-    /// Until nothing is under way.
-    func settle() throws {
-        var count = 0
-        while try doSomething() {
-            count += 1
-            guard count < 100_000 else {
-                let log = nodes.map { "\($0.engine.logStatus), \($0.engine.reclaim.stage)" }
-                throw LifeFinding("it never comes to rest: \(log)")
-            }
-        }
-    }
-
-    /// Lets so many things happen that are under way.
-    func advance(_ count: Int) throws {
-        for _ in 0..<count where try !doSomething() { return }
-    }
-
-    private func doSomething() throws -> Bool {
-        let waiting = packets.count - nextPacket
-        let steps = nodes.reduce(0) { $0 + $1.steps.count }
-        guard waiting + steps > 0 else { return false }
-        // The network is quicker than the disks.
-        if waiting > 0, steps == 0 || dice.below(4) > 0 {
-            let packet = packets[nextPacket]
-            nextPacket += 1
-            if nextPacket == packets.count {
-                packets.removeAll(keepingCapacity: true)
-                nextPacket = 0
-            }
-            try deliver(packet)
-            return true
-        }
-        var choice = dice.below(steps)
-        for place in nodes.indices {
-            guard choice >= nodes[place].steps.count else {
-                try nodes[place].perform(choice, now: now)
-                try collect(place)
-                break
-            }
-            choice -= nodes[place].steps.count
-        }
-        return true
-    }
-
-    // MARK: The network
+    func settle() throws { try net.settle() }
+    func advance(_ count: Int) throws { try net.advance(count) }
 
     /// Cuts a node off from the others, or lets it back.
     func isolate(_ place: Int, _ isIsolated: Bool) {
-        if isIsolated { isolated.insert(place) } else { isolated.remove(place) }
-        guard isIsolated else { return }
-        for link in links.indices where links[link].isOpen {
-            if links[link].ends.contains(where: { $0.node == place }) { close(link) }
-        }
+        net.isolate(isIsolated ? [nodes[place].id] : [])
     }
 
-    private func close(_ link: Int) {
-        links[link].isOpen = false
-        for end in 0...1 { packets.append(.closed(link: link, end: end)) }
-    }
-
-    private func deliver(_ packet: Packet) throws {
-        switch packet {
-        case .accepted(let link): try step(link, 1) { .accepted($0) }
-        case .connected(let link): try step(link, 0) { .connected($0) }
-        case .bytes(let link, let end, let bytes):
-            try bytes.withUnsafeBytes { bytes in
-                try step(link, end) { .received($0, bytes) }
-            }
-        case .sent(let link, let end, let count):
-            try step(link, end) { .sent($0, byteCount: count) }
-        case .closed(let link, let end):
-            let (place, id) = links[link].ends[end]
-            try nodes[place].step(.closed(id), now: now)
-            try collect(place)
-        case .refused(let place, let id):
-            try nodes[place].step(.closed(id), now: now)
-            try collect(place)
-        }
-    }
-
-    private func step(_ link: Int, _ end: Int, _ event: (ConnectionID) -> Event) throws {
-        guard links[link].isOpen else { return }
-        let (place, id) = links[link].ends[end]
-        try nodes[place].step(event(id), now: now)
-        try collect(place)
-    }
-
-    /// Takes what a node's turn brought for the rest of the world.
-    private func collect(_ place: Int) throws {
-        var outgoing = CrashableNode.Outgoing()
-        swap(&outgoing, &nodes[place].outgoing)
-        for (id, address) in outgoing.connects {
-            let target = (Int(address) ?? 0) - 1
-            guard nodes.indices.contains(target), isolated.isDisjoint(with: [place, target]) else {
-                packets.append(.refused(node: place, id))
-                continue
-            }
-            links.append(
-                Link(ends: [(place, id), (target, ConnectionID(rawValue: nextInbound))]))
-            nextInbound += 2
-            packets.append(.accepted(link: links.count - 1))
-            packets.append(.connected(link: links.count - 1))
-        }
-        for (id, bytes) in outgoing.sends {
-            guard let (link, end) = find(id, place) else { continue }
-            packets.append(.bytes(link: link, to: 1 - end, bytes))
-            packets.append(.sent(link: link, from: end, count: bytes.count))
-        }
-        for id in outgoing.closes {
-            guard let (link, end) = find(id, place) else { continue }
-            links[link].isOpen = false
-            packets.append(.closed(link: link, end: 1 - end))
-        }
-        for completion in outgoing.completions { end(completion) }
-        for notice in outgoing.notices { try take(notice, place) }
-    }
-
-    private func find(_ id: ConnectionID, _ place: Int) -> (link: Int, end: Int)? {
-        for link in links.indices.reversed() where links[link].isOpen {
-            for end in 0...1
-            where links[link].ends[end].node == place && links[link].ends[end].id == id {
-                return (link, end)
-            }
-        }
-        return nil
-    }
+    // MARK: What the nodes tell
 
     private func end(_ completion: Completion) {
-        outcomes[completion.token] = completion.outcome
         guard case .done = completion.outcome, let request = requests[completion.token] else {
             return
         }
@@ -514,8 +352,7 @@ final class CrashableCluster {
                 nodes[place].engine.slot(of: name) == slot
             else { return }
             // A leader took this node in.
-            try open(name, voters: [], place)
-            try collect(place)
+            try net.turn(place) { _ in try open(name, voters: [], place) }
         case .groupRemoved(let slot, _, let id, let isFormerMember):
             guard isFormerMember else { return }
             ledger.opened[id]?.remove(nodes[place].id)

@@ -6,8 +6,8 @@ import Testing
 
 @Suite("Fuzz: nodes that are sent anything")
 struct EngineFuzzTests {
-    static func led() throws -> ByteCluster {
-        let cluster = try ByteCluster(3)
+    static func led() throws -> TestNet {
+        let cluster = try TestNet(3)
         let isLed = cluster.run(atMost: .seconds(5)) {
             cluster.leader != nil && cluster.link(0, 1) != nil && cluster.link(0, 2) != nil
                 && cluster.link(1, 2) != nil
@@ -82,7 +82,7 @@ struct EngineFuzzTests {
             command += 1
             if !isWritten { throw FuzzFinding("nobody writes any more", mutator.seed) }
         }
-        cluster.run(.seconds(10))
+        cluster.run(for: .seconds(10))
         let open = cluster.links.filter { $0.isOpen && $0.ends.contains { $0.node == nil } }
         #expect(open.isEmpty, "who never says hello is sent away")
     }
@@ -100,7 +100,7 @@ struct EngineFuzzTests {
             }
             for command in 0..<6 as Range<UInt64> {
                 _ = cluster.propose(command, on: dice.random.below(3))
-                cluster.run(.milliseconds(400))
+                cluster.run(for: .milliseconds(400))
             }
         }
     }
@@ -120,7 +120,7 @@ struct EngineFuzzTests {
     static let messages: [[UInt8]] = {
         WireSamples.raft.map { sample in
             sample.entries.withUnsafeBytes {
-                WireSamples.bytes(of: sample.0, entries: $0, .init(group: ByteCluster.groupID))
+                WireSamples.bytes(of: sample.0, entries: $0, .init(group: TestNet.groupID))
             }
         }
     }()

@@ -53,7 +53,7 @@ struct HostileNumberTests {
         var all = raft.map { message in
             WireSamples.bytes(
                 of: message, entries: .init(start: nil, count: 0),
-                RaftEnvelope(group: ByteCluster.groupID))
+                RaftEnvelope(group: TestNet.groupID))
         }
         var roster = ByteWriter()
         roster.write(MessageTag.roster.rawValue)
@@ -76,7 +76,7 @@ struct HostileNumberTests {
     }
 
     /// Has 3 say something else to 1 in the place of its next messages.
-    private static func say(_ body: [UInt8], in cluster: ByteCluster) -> Bool {
+    private static func say(_ body: [UInt8], in cluster: TestNet) -> Bool {
         var isSaid = false
         cluster.tamper = { from, to, bytes in
             guard from == 3, to == 1, !isSaid else { return }
@@ -99,13 +99,13 @@ struct HostileNumberTests {
         let sound = cluster.link(0, 1)
         let refusals = cluster.nodes[0].refusals.count
         try #require(HostileNumberTests.say(HostileNumberTests.messages[number], in: cluster))
-        cluster.run(.milliseconds(50))
+        cluster.run(for: .milliseconds(50))
         #expect(cluster.nodes[0].refusals.count == refusals + 1)
         #expect(cluster.link(0, 1) == sound)
-        cluster.run(.seconds(2))
+        cluster.run(for: .seconds(2))
         #expect(cluster.write(1, on: 0))
         #expect(cluster.write(2, on: 2))
-        cluster.run(.seconds(1))
+        cluster.run(for: .seconds(1))
         for place in cluster.nodes.indices {
             #expect(cluster.nodes[place].machine.ids == [1, 2])
             #expect(cluster.glance(place).map { $0.term < Term(1_000) } == true)
@@ -114,7 +114,7 @@ struct HostileNumberTests {
 
     @Test("no number in any field traps a node")
     func everywhere() throws {
-        let own = ByteCluster.groupID.rawValue
+        let own = TestNet.groupID.rawValue
         let values: [UInt64] = [.max, 1 << 63, 1 << 62, HostileNumberTests.top, 1 << 32, 0]
         let samples =
             EngineFuzzTests.messages

@@ -156,21 +156,12 @@ struct LogMigrationTests {
         // The whole log stays in memory, so nothing has to be read back.
         configuration.log.cacheSizeBytes = 1 << 20
         configuration.limits.commandSizeBytes = 8 << 10
-        var now = Instant.zero
-        var engine = try Engine(configuration, directory: &log.memory, boot: 1, seed: 1, now: now)
-        _ = try engine.openGroup(try #require(GroupName("g")), voters: [1], token: 1, now: now)
+        let node = try TestNode(configuration, disk: log.memory, now: .zero)
         var sum = Sum()
-        for _ in 0..<100 {
-            now = now + .milliseconds(50)
-            engine.step(.tick, now: now)
-            engine.endTurn(now: now) { work, replies in
-                sum.apply(work, replies: &replies)
-                return nil
-            }
-            let writes = engine.effects.logWrites
-            engine.effects.removeAll()
-            for write in writes { engine.step(.logWritten(write.id), now: now) }
-        }
+        node.apply = { sum.apply($0, replies: &$1) }
+        try node.open("g", voters: [1])
+        try node.endTurn()
+        try node.run(.seconds(5))
         return sum.total
     }
 

@@ -55,7 +55,7 @@ private final class ManyGroups {
     private func write(_ name: GroupName, _ padding: ClosedRange<Int>) throws {
         try life.propose(name, on: 0, padding: dice.number(in: padding))
         try life.advance(dice.below(mix.stepsPerWrite))
-        let bytes = life.nodes[0].disk.segments.reduce(0) { $0 + $1.cached.count }
+        let bytes = life.disks[0].segments.reduce(0) { $0 + $1.cached.count }
         mostBytes = max(mostBytes, bytes)
     }
 

@@ -18,7 +18,7 @@ struct ReclaimTests {
     /// Loads the first `hot` groups until the log has gone round a few times. Groups are compacted
     /// when they are asked to be, or hold much, if `compacts`.
     private func load(
-        _ node: LoneNode, hot: Int, writes: Int, compacts: Bool = true
+        _ node: TestNode, hot: Int, writes: Int, compacts: Bool = true
     ) throws {
         for id in 1...UInt64(writes) {
             let number = Int(id) % hot
@@ -36,7 +36,7 @@ struct ReclaimTests {
 
     @Test("the log stays under twice its budget, although some groups are idle")
     func bound() throws {
-        let node = try LoneNode(groups: 60, limits: ReclaimTests.limits)
+        let node = try TestNode(groups: 60, limits: ReclaimTests.limits)
         for number in 3..<60 {
             for id in 1...UInt64(number % 5) + 1 {
                 try node.propose(id, to: number, padding: number % 7 == 0 ? 3_000 : 10)
@@ -47,21 +47,21 @@ struct ReclaimTests {
         #expect(node.rare.entriesRewritten > 100)
         #expect(node.mostSegments < 12)
         // Nothing that counts is gone: the idle groups come back whole.
-        let again = try LoneNode(
+        let again = try TestNode(
             groups: 60, memory: node.memory, limits: ReclaimTests.limits, life: 2)
         for number in 3..<60 where node.engine.groups[number].raft.log.base == .start {
             #expect(again.ids(number) == Array(1...UInt64(number % 5) + 1))
         }
         for number in 0..<60 { #expect(again.last(number) >= node.last(number)) }
         #expect(again.rare.damagesFound == 0)
-        #expect(node.done.count == 4_000 + 60 + (3..<60).reduce(0) { $0 + $1 % 5 + 1 })
+        #expect(node.outcomes.count == 4_000 + 60 + (3..<60).reduce(0) { $0 + $1 % 5 + 1 })
     }
 
     @Test("if nobody takes snapshots, everything is rewritten in time")
     func urgent() throws {
         var limits = ReclaimTests.limits
         limits.budgetSizeBytes = 8 * limits.segmentSizeBytes
-        let node = try LoneNode(groups: 20, limits: limits)
+        let node = try TestNode(groups: 20, limits: limits)
         // One group holds two segments full, and is never compacted.
         for id in 1...150 as ClosedRange<UInt64> { try node.propose(id, to: 19, padding: 1_500) }
         for _ in 0..<20 {
@@ -77,13 +77,13 @@ struct ReclaimTests {
         #expect(node.isWanted(19))
         #expect(node.rare.segmentsReleased > 20)
         #expect(node.mostSegments < 16)
-        let again = try LoneNode(groups: 20, memory: node.memory, limits: limits, life: 2)
+        let again = try TestNode(groups: 20, memory: node.memory, limits: limits, life: 2)
         #expect(again.ids(19) == Array(1...150))
     }
 
     @Test("a group with much in the oldest segment is to be snapshotted, not written again")
     func wanted() throws {
-        let node = try LoneNode(groups: 2, limits: ReclaimTests.limits)
+        let node = try TestNode(groups: 2, limits: ReclaimTests.limits)
         for id in 1...60 as ClosedRange<UInt64> { try node.propose(id, to: 1, padding: 1_500) }
         var compacted = false
         for id in 1...2_000 as ClosedRange<UInt64> {
@@ -104,7 +104,7 @@ struct ReclaimTests {
 
     @Test("a crash at any point loses nothing that was acknowledged")
     func crashes() throws {
-        let node = try LoneNode(groups: 30, limits: ReclaimTests.limits)
+        let node = try TestNode(groups: 30, limits: ReclaimTests.limits)
         for number in 2..<30 {
             for id in 1...4 as ClosedRange<UInt64> { try node.propose(id, to: number) }
         }
@@ -113,7 +113,7 @@ struct ReclaimTests {
         var looks = 0
         var steps = 0
         var released: UInt64 = 0
-        node.onDisk = { memory in
+        node.watchDisk { memory in
             steps += 1
             // All boundaries near a release, some of the others.
             guard node.rare.segmentsReleased != released || steps % 17 == 0 else { return }
@@ -140,13 +140,13 @@ struct ReclaimTests {
 
     @Test("records about the node itself outlive their segments")
     func lists() throws {
-        let node = try LoneNode(groups: 3, limits: ReclaimTests.limits)
+        let node = try TestNode(groups: 3, limits: ReclaimTests.limits)
         let name = try #require(GroupName("gone"))
         let slot = try node.openGone(name)
         try node.removeGone(slot)
         try load(node, hot: 2, writes: 1_500)
         #expect(node.rare.segmentsReleased > 5)
-        let again = try LoneNode(
+        let again = try TestNode(
             groups: 3, memory: node.memory, limits: ReclaimTests.limits, life: 2)
         #expect(again.engine.groups.removedIncarnation(of: name) == 1)
         #expect(again.engine.lives.record.store == node.engine.lives.record.store)
@@ -156,7 +156,7 @@ struct ReclaimTests {
 
     @Test("a damaged group stays damaged after the evidence was freed")
     func damageOutlivesItsPlace() throws {
-        let node = try LoneNode(groups: 3, limits: ReclaimTests.limits)
+        let node = try TestNode(groups: 3, limits: ReclaimTests.limits)
         for number in 0..<3 { try node.propose(1, to: number) }
         try node.settle()
         // All that the log says of the second group's votes stands in a later segment.
@@ -167,7 +167,7 @@ struct ReclaimTests {
         var memory = node.memory
         memory.segments[1] = Array((memory.segments[1] ?? []).prefix(20_000))
 
-        let damaged = try LoneNode(
+        let damaged = try TestNode(
             groups: 3, memory: memory, limits: ReclaimTests.limits, life: 2)
         #expect(damaged.slots.allSatisfy { damaged.engine.groups[$0.rawValue].isDamaged })
         for _ in 0..<1_000 where damaged.memory.segments[1] != nil {
@@ -175,7 +175,7 @@ struct ReclaimTests {
         }
         #expect(damaged.memory.segments[1] == nil)
 
-        let again = try LoneNode(
+        let again = try TestNode(
             groups: 3, memory: damaged.memory, limits: ReclaimTests.limits, life: 3)
         #expect(again.slots.allSatisfy { again.engine.groups[$0.rawValue].isDamaged })
         let isForgetful = again.engine.isForgetful
@@ -183,7 +183,7 @@ struct ReclaimTests {
     }
 }
 
-extension LoneNode {
+extension TestNode {
     /// Something to fill the log with.
     func writeCheckpoint(of number: Int) throws {
         let slot = slots[number].rawValue

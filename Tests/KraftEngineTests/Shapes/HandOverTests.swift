@@ -16,8 +16,8 @@ import Testing
     private static let all = (1...10 as ClosedRange<UInt64>).flatMap { [$0, upperHalf + $0] }
         .sorted()
 
-    private func makeNode() throws -> LoneNode {
-        let node = try LoneNode(groups: 2, limits: LostLog.limits)
+    private func makeNode() throws -> TestNode {
+        let node = try TestNode(groups: 2, limits: LostLog.limits)
         for id in 1...10 as ClosedRange<UInt64> {
             try node.propose(id, to: 0)
             try node.propose(HandOverTests.upperHalf + id, to: 1)
@@ -34,14 +34,14 @@ import Testing
     }
 
     private func order(
-        on node: LoneNode, _ body: (inout Engine, RequestToken, Instant) -> Void
+        on node: TestNode, _ body: (inout Engine, RequestToken, Instant) -> Void
     ) throws {
         let token = node.token()
         try node.withEngine { body(&$0, token, node.now) }
-        #expect(node.done.contains(token))
+        #expect(node.outcomes[token] != nil)
     }
 
-    private func give(_ part: KeyPart, on node: LoneNode) throws {
+    private func give(_ part: KeyPart, on node: TestNode) throws {
         let epochs = node.slots.compactMap { node.engine.owned($0)?.epoch }
         try #require(epochs.count == 2)
         let receiver = node.engine.id(of: node.slots[1])
@@ -53,25 +53,25 @@ import Testing
         #expect(outgoing(on: node)?.part == part)
     }
 
-    private func outgoing(on node: LoneNode) -> Descriptor.Outgoing? {
+    private func outgoing(on node: TestNode) -> Descriptor.Outgoing? {
         node.engine.groups[node.slots[0].rawValue].shape?.descriptor.outgoing
     }
 
-    private func child(on node: LoneNode) -> GroupID? {
+    private func child(on node: TestNode) -> GroupID? {
         node.engine.status(of: node.slots[0]).splitOff
     }
 
-    private func incoming(on node: LoneNode) -> Descriptor.Incoming? {
+    private func incoming(on node: TestNode) -> Descriptor.Incoming? {
         node.engine.groups[node.slots[1].rawValue].shape?.descriptor.incoming
     }
 
     /// Which of the two groups may be removed.
-    private func removable(on node: LoneNode) -> [Bool] {
+    private func removable(on node: TestNode) -> [Bool] {
         node.slots.map { node.engine.mayRemove($0) }
     }
 
     /// Makes each of these a new group with the same log, one after the other.
-    private func recover(_ memory: LogMemory, _ groups: [String] = ["g0"]) throws -> LoneNode {
+    private func recover(_ memory: LogMemory, _ groups: [String] = ["g0"]) throws -> TestNode {
         var disk = RecoveryDisk(memory)
         for group in groups {
             var recovery = try QuorumRecovery(
@@ -82,12 +82,12 @@ import Testing
             }
             #expect(recovered.id != recovered.oldID)
         }
-        return try LoneNode(groups: 2, memory: disk.memory, limits: LostLog.limits, life: 2)
+        return try TestNode(groups: 2, memory: disk.memory, limits: LostLog.limits, life: 2)
     }
 
     /// Each key has one owner, which has its commands.
     private func expectWhole(
-        _ node: LoneNode, sourceLocation: SourceLocation = #_sourceLocation
+        _ node: TestNode, sourceLocation: SourceLocation = #_sourceLocation
     ) {
         let parts = node.slots.compactMap { node.engine.owned($0)?.part }
         #expect(
@@ -107,7 +107,7 @@ import Testing
     func recovered(groups: [String]) throws {
         let node = try makeNode()
         var images: [LogMemory] = []
-        node.onDisk = { images.append($0) }
+        node.watchDisk { images.append($0) }
         try give(HandOverTests.some, on: node)
         try node.run(.seconds(1))
         expectWhole(node)
