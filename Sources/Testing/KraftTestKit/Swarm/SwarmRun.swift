@@ -102,7 +102,8 @@ public final class SwarmRun {
         }
         require(leaders, "no leader within ten election timeouts")
         // The longest deadline of a request from the first phase. A membership change may still
-        // begin until then.
+        // begin until then, and even later: its request ends when the node that forwarded it is
+        // removed or dies. So no check below relies on a list of members that it has read earlier.
         let ended = simulation.run(
             atMost: Nanoseconds(max(plan.load.timeout.upperBound, 5_000_000_000) + 6_000_000_000)
         ) { simulation.pendingRequests == 0 }
@@ -114,6 +115,34 @@ public final class SwarmRun {
         }
         let ill = names.filter { !simulation.isHealed($0) }
         require(healed, "damaged replicas aren't replaced: \(ill)")
+        awaitMembers()
+        let configurations = simulation.coverage[.configurationsCommitted]
+        // With a window of one entry, the clients' last requests may take a while.
+        _ = simulation.run(atMost: .seconds(60), lookingEvery: .milliseconds(50)) {
+            names.allSatisfy { simulation.isInStep($0) }
+        }
+        insist { [workload] in workload.write($0, on: $1, timeout: $2, then: $3) }
+        judgeSessions()
+        awaitSameState()
+        insist { [simulation, workload] group, node, timeout, then in
+            let track = simulation.track(of: group, on: node)
+            workload.read(group, on: node, track: track, id: nil, timeout: timeout, then: then)
+        }
+        judgeExpiry()
+        if simulation.coverage[.configurationsCommitted] != configurations {
+            awaitMembers()
+            awaitSameState()
+        }
+        guard simulation.violations.isEmpty else { return }
+        workload.checkContents()
+        simulation.checkBadFrames()
+        simulation.matchLogs(depth: .max)
+        simulation.inspectDisks()
+    }
+
+    /// Checks that changes of members end, and that removed replicas go.
+    private func awaitMembers() {
+        let names = plan.groupNames
         // Snapshots may be limited to so few bytes per second that whole states take long to
         // arrive.
         let isSlow = plan.options.snapshots.bytesPerSecond < 1 << 20
@@ -138,26 +167,14 @@ public final class SwarmRun {
             a change of members doesn't end, or a removed replica doesn't go: changing \(stuck), \
             left \(strays), \(simulation.isOpen ? "all" : "not all") is open
             """)
-        // With a window of one entry, the clients' last requests may take a while.
-        _ = simulation.run(atMost: .seconds(60), lookingEvery: .milliseconds(50)) {
-            names.allSatisfy { simulation.isInStep($0) }
-        }
-        insist { [workload] in workload.write($0, on: $1, timeout: $2, then: $3) }
-        judgeSessions()
+    }
+
+    private func awaitSameState() {
+        let names = plan.groupNames
         let inStep = simulation.run(atMost: .seconds(120), lookingEvery: .milliseconds(5)) {
             names.allSatisfy { simulation.isInStep($0) }
         }
         require(inStep, "the replicas don't come to the same state")
-        insist { [simulation, workload] group, node, timeout, then in
-            let track = simulation.track(of: group, on: node)
-            workload.read(group, on: node, track: track, id: nil, timeout: timeout, then: then)
-        }
-        judgeExpiry()
-        guard simulation.violations.isEmpty else { return }
-        workload.checkContents()
-        simulation.checkBadFrames()
-        simulation.matchLogs(depth: .max)
-        simulation.inspectDisks()
     }
 
     /// Checks that sessions whose time has passed are over, and that the others still work.
@@ -174,12 +191,12 @@ public final class SwarmRun {
         var waiting = 0
         for session in sessionClients.judged {
             let name = plan.groupNames[session.group]
-            guard let node = simulation.holders(of: name).first else { continue }
             waiting += 1
             let judge = { [sessionClients] (_: Int, node, timeout, then) in
                 sessionClients.judge(session, on: node, timeout: timeout, then: then)
             }
-            tryRequest(judge, session.group, node, timeout, left: 20) { waiting -= 1 }
+            let node = { [simulation] in simulation.holders(of: name).first }
+            tryRequest(judge, session.group, through: node, timeout, left: 20) { waiting -= 1 }
         }
         let isDone = simulation.run(atMost: .seconds(300)) { waiting == 0 }
         require(isDone, "nobody says whether a session is open")
@@ -209,36 +226,48 @@ public final class SwarmRun {
     }
 
     /// Sends a new request to each group through each of its nodes, all at once. A change of
-    /// leaders may cost a few attempts.
+    /// leaders may cost a few attempts. A node that leaves the group meanwhile needn't answer, and
+    /// a node that joins it is asked too.
     private func insist(
         _ request: @escaping (Int, NodeID, Nanoseconds, @escaping (Bool) -> Void) -> Void
     ) {
         let timeout = Nanoseconds(4 * electionTimeout)
+        var asked = [Set<NodeID>](repeating: [], count: plan.groupNames.count)
         var waiting: [(group: String, node: NodeID)] = []
-        for (group, name) in plan.groupNames.enumerated() {
-            for node in simulation.holders(of: name) {
-                waiting.append((name, node))
-                tryRequest(request, group, node, timeout, left: 20) {
-                    waiting.removeAll { $0 == (name, node) }
+        // Each round but the last asks another node, so the rounds end.
+        while simulation.violations.isEmpty {
+            let before = asked
+            for (group, name) in plan.groupNames.enumerated() {
+                for node in simulation.holders(of: name) where asked[group].insert(node).inserted {
+                    waiting.append((name, node))
+                    let holder = { [simulation] in simulation.holders(of: name).first { $0 == node }
+                    }
+                    tryRequest(request, group, through: holder, timeout, left: 20) {
+                        waiting.removeAll { $0 == (name, node) }
+                    }
                 }
             }
+            guard asked != before else { return }
+            _ = simulation.run(atMost: .seconds(300)) { waiting.isEmpty }
+            if let (group, node) = waiting.first {
+                require(false, "no answer from \(group) through node \(node)")
+            }
         }
-        let isDone = simulation.run(atMost: .seconds(300)) { waiting.isEmpty }
-        guard let (group, node) = waiting.first, !isDone else { return }
-        require(false, "no answer from \(group) through node \(node)")
     }
 
+    /// - `holder`: the node for the next attempt, or nil if no answer is owed any more.
     private func tryRequest(
         _ request: @escaping (Int, NodeID, Nanoseconds, @escaping (Bool) -> Void) -> Void,
-        _ group: Int, _ node: NodeID, _ timeout: Nanoseconds, left: Int,
+        _ group: Int, through holder: @escaping () -> NodeID?, _ timeout: Nanoseconds, left: Int,
         done: @escaping () -> Void
     ) {
+        guard let node = holder() else { return done() }
         request(group, node, timeout) { [self] isDone in
-            if isDone {
+            if isDone || holder() == nil {
                 done()
             } else if left > 1 {
                 simulation.after(.milliseconds(500)) { [self] in
-                    tryRequest(request, group, node, timeout, left: left - 1, done: done)
+                    tryRequest(request, group, through: holder, timeout, left: left - 1, done: done)
                 }
             } else {
                 require(false, "no answer from \(plan.groupNames[group]) through node \(node)")
