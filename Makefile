@@ -48,7 +48,8 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
 	chaos-bank chaos-placement example-ledger soak mutants dialogues check clean \
-	example-cluster bench-plot bench-vectors clients releases add-release upgrade package test-package
+	example-cluster bench-plot bench-vectors clients releases add-release added-symbols \
+	upgrade package test-package
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -142,6 +143,10 @@ clients: build ## clients of Redis, SQS and Qdrant, at length: Django, PHP, Cele
 releases: build ## checks that the programs and data of earlier releases still work
 	@scripts/setup jq python3
 	@scripts/check-releases $(BIN)
+
+added-symbols: build ## rewrites Tests/Releases/added.txt: what is public and in no release yet
+	@scripts/setup jq python3
+	@scripts/release-symbols added . $(BIN)
 
 add-release: setup ## adds a release to Tests/Releases: COMMIT=… [PROGRAM=folder]
 	@test -n "$(COMMIT)" || { echo "make add-release: COMMIT=… is missing" >&2; exit 64; }

@@ -1,1 +1,1 @@
-"""The parts of scripts/release-symbols."""
+"""The parts of scripts/release-symbols and scripts/release-data."""

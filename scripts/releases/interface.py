@@ -14,10 +14,6 @@ from releases.declarations import normalized
 
 # No products, but the guides import them.
 SHARED_MODULES = ["KraftEngine", "KraftRouting", "RaftCore"]
-# The engine's insides. Members that mention them aren't offered to users.
-INSIDES = {"Engine", "Effects", "Event", "ApplyWork", "Raft", "RaftEffects"}
-# Offered, although no signature mentions it.
-ALSO_OFFERED = {"StandardWireFormat"}
 # The compiler adds these conformances by itself.
 IMPLICIT = {"Copyable", "Escapable", "BitwiseCopyable", "SendableMetatype"}
 TYPE_KINDS = {"struct", "class", "enum", "protocol"}
@@ -29,8 +25,6 @@ class Symbol:
     path: list[str]
     kind: str
     declaration: str
-    mentions: set[str]
-    """The identifiers of the types in the declaration."""
     condition: str
     """The constraints of its extension, which the declaration may omit."""
     is_inherited: bool
@@ -63,7 +57,6 @@ def parse(symbol: Any, module: str) -> Symbol:
         path=symbol["pathComponents"],
         kind=symbol["kind"]["identifier"].removeprefix("swift."),
         declaration=normalized(text),
-        mentions={part["preciseIdentifier"] for part in fragments if "preciseIdentifier" in part},
         condition=", ".join(sorted(f"{each['lhs']}: {each['rhs']}" for each in constraints)),
         is_inherited="::SYNTHESIZED::" in symbol["identifier"]["precise"],
     )
@@ -71,8 +64,8 @@ def parse(symbol: Any, module: str) -> Symbol:
 
 class Interface:
     def __init__(self, tree: Path, build: Path) -> None:
-        self.tree = tree
         self.flags = run(Path(__file__).parent.parent / "module-flags", build).splitlines()
+        # With a scratch folder of its own, SwiftPM doesn't wait for the lock of the build.
         with tempfile.TemporaryDirectory() as folder:
             dump = ["swift", "package", "--scratch-path", folder, "--package-path", str(tree)]
             self.manifest = json.loads(run(*dump, "dump-package"))
@@ -83,7 +76,8 @@ class Interface:
             if "library" in each["type"]
         }
         self.by_identifier: dict[str, Symbol] = {}
-        self.load(set().union(*self.libraries.values()))
+        self.modules: set[str] = set().union(*self.libraries.values())
+        self.load()
         self.symbols = list(self.by_identifier.values())
         types = {symbol.name for symbol in self.symbols if symbol.kind in TYPE_KINDS}
         self.aliases: dict[str, str] = {}
@@ -91,6 +85,7 @@ class Interface:
             target = symbol.declaration.partition(" = ")[2]
             if symbol.kind == "typealias" and target in types and symbol.name not in types:
                 self.aliases[symbol.name] = target
+        self.alias = re.compile(r"(?<![\w.])(" + "|".join(map(re.escape, self.aliases)) + r")\b")
 
     @staticmethod
     def folder(target: dict[str, str]) -> str:
@@ -105,10 +100,10 @@ class Interface:
                 found |= {target["name"]} | self.needed(below)
         return found
 
-    def load(self, modules: set[str]) -> None:
+    def load(self) -> None:
         triple = json.loads(run("swiftc", "-print-target-info"))["target"]["triple"]
         with tempfile.TemporaryDirectory() as folder:
-            for module in sorted(modules):
+            for module in sorted(self.modules):
                 extract = ["swift-symbolgraph-extract", "-module-name", module, "-target", triple]
                 run(*extract, *self.flags, "-output-dir", folder)
             graphs = [json.loads(path.read_text()) for path in sorted(Path(folder).iterdir())]
@@ -130,18 +125,24 @@ class Interface:
                 name = target.name if target else relation["targetFallback"].partition(".")[2]
                 source.protocols |= {name} - IMPLICIT
 
-    def visible(self, module: str, names: list[str]) -> set[str]:
-        """The top-level names that a file can use if it imports only this module."""
+    def visible(self, imports: set[tuple[str, str]]) -> set[tuple[str, str]]:
+        """The pairs of a module and a top-level name in which importing the one gives the other."""
+        modules = {module for module, _ in imports} & self.modules
         with tempfile.TemporaryDirectory() as folder:
-            file = Path(folder) / "Probe.swift"
-            uses = "".join(f"func use{n}() {{ _ = {name}.self }}\n" for n, name in enumerate(names))
-            file.write_text(f"import {module}\n{uses}")
-            command = ["swiftc", "-typecheck", *self.flags, str(file)]
+            files = [Path(folder) / f"{module}.swift" for module in sorted(modules)]
+            for file in files:
+                names = sorted(name for module, name in imports if module == file.stem)
+                uses = "".join(f"private func use{n}() {{ _ = {n}.self }}\n" for n in names)
+                file.write_text(f"import {file.stem}\n{uses}")
+            quick = ["-wmo", "-diagnostic-style=llvm", "-Xfrontend", "-disable-typo-correction"]
+            command = ["swiftc", "-typecheck", "-module-name", "Probe", *quick, *self.flags]
+            command += map(str, files)
             errors = subprocess.run(command, capture_output=True, text=True, check=False).stderr
-        if re.search(r"^(\S+swift:1:\d+|<unknown>:0): error|^error: ", errors, re.MULTILINE):
-            return set()
+        if re.search(r"(?m)^(\S+swift:1:\d+|<unknown>:0): error|^error: |^Stack dump", errors):
+            sys.exit(f"release-symbols: the modules can't be imported:\n{errors[:4000]}")
         # Other errors say that the name was found: a generic type without arguments, for example.
-        return set(names) - set(re.findall(r"cannot find '(\w+)' in scope", errors))
+        missing = re.findall(r"(\w+)\.swift:[\d:]+ error: cannot find '(\w+)' in scope", errors)
+        return {each for each in imports if each[0] in modules} - set(missing)
 
     def products(self) -> list[str]:
         products = self.manifest["products"]
@@ -184,49 +185,21 @@ class Interface:
                     lines.append(f"{kind} {symbol.name}: {each.declaration}")
         return lines
 
-    def offered_symbols(self) -> list[Symbol]:
-        """What the products declare or export by name, and the types reachable from that."""
-        whole = {*self.libraries, "KraftRouting"}
-        patterns = [f"Sources/**/{name}/*.swift" for name in whole]
-        sources = [path for pattern in patterns for path in self.tree.glob(pattern)]
-        exported = re.compile(r"^@_exported import \w+ \w+\.(\w+)", re.MULTILINE)
-        names = {name for path in sources for name in exported.findall(path.read_text())}
-        names |= ALSO_OFFERED
-        ours = {s.name for s in self.symbols if s.kind in TYPE_KINDS | {"typealias"}}
-        offered: list[Symbol] = []
-        waiting = self.symbols
-        count = -1
-        while count != len(offered):
-            count = len(offered)
-            rest: list[Symbol] = []
-            for symbol in waiting:
-                top = symbol.path[0].partition("(")[0]
-                mentioned = symbol.mentions & self.by_identifier.keys()
-                reached = {self.by_identifier[each].path[0] for each in mentioned}
-                if symbol.kind == "protocol":
-                    reached |= symbol.protocols & ours
-                # Conformances of standard types, such as that of `Int64` to `BinaryCodable`.
-                is_foreign = bool(symbol.owner) and top not in ours
-                if INSIDES & {top, *reached} or (symbol.is_inherited and not is_foreign):
-                    continue
-                if symbol.module in whole or top in names or is_foreign:
-                    offered.append(symbol)
-                    names |= {top, *reached}
-                else:
-                    rest.append(symbol)
-            waiting = rest
-        return offered
+    def public_lines(self) -> list[str]:
+        """The products, and all public declarations of the modules that they bring along."""
+        ours = {each.name for each in self.symbols if each.kind in TYPE_KINDS | {"typealias"}}
+        # What one of our types inherits follows from its conformances. Those of standard types,
+        # such as that of `Int64` to `BinaryCodable`, have no lines.
+        symbols = [s for s in self.symbols if not (s.is_inherited and s.path[0] in ours)]
+        lines = sorted(self.declarations(symbols), key=lambda line: (line.split(" ")[1], line))
+        return list(dict.fromkeys(sorted(self.products()) + lines))
 
-    def offer(self) -> list[str]:
-        """The lines of symbols.txt."""
-        symbols = self.offered_symbols()
-        names = sorted({each.name.partition("(")[0] for each in symbols if not each.owner})
-        names = [name for name in names if name.isidentifier()]
-        lines = self.declarations(symbols)
-        lines.sort(key=lambda line: (line.split(" ")[1], line))
-        imports = [
-            f"import {module}: {name}"
-            for module in sorted({*self.libraries, *SHARED_MODULES})
-            for name in sorted(self.visible(module, names))
-        ]
-        return list(dict.fromkeys(sorted(self.products()) + imports + lines))
+    def import_lines(self) -> list[str]:
+        names = {each.name.partition("(")[0] for each in self.symbols if not each.owner}
+        modules = {*self.libraries, *SHARED_MODULES}
+        imports = {(module, name) for module in modules for name in names if name.isidentifier()}
+        return [f"import {module}: {name}" for module, name in sorted(self.visible(imports))]
+
+    def resolved(self, line: str) -> str:
+        """The line with today's names of types. A type that was renamed has left an alias."""
+        return self.alias.sub(lambda name: self.aliases[name[0]], line) if self.aliases else line

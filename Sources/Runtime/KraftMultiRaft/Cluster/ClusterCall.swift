@@ -102,7 +102,7 @@ extension KraftError.Code {
     /// Nothing was done, and another node may be able to. Never leaves this module.
     static let elsewhere = KraftError.Code(rawValue: "elsewhere")
     /// Nothing was done, because only a node that isn't upgraded yet may be able to.
-    package static let earlierRelease = KraftError.Code(rawValue: "earlier_release")
+    public static let earlierRelease = KraftError.Code(rawValue: "earlier_release")
 }
 
 extension KraftCluster {
@@ -116,9 +116,27 @@ extension KraftCluster {
         _ call: ClusterCall, _ addressee: Addressee, _ deadline: ContinuousClock.Instant,
         answer _: Answer.Type = Answer.self
     ) async throws(KraftError) -> Answer {
+        try unwrap(try await encodedAnswerWithRetries(to: call, addressee, deadline))
+    }
+
+    /// Asks this node, then the others, each once.
+    func attempt<Answer: Codable & Sendable>(
+        _ call: ClusterCall, _ addressee: Addressee, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> Answer {
+        try unwrap(try await encodedAnswer(to: call, addressee, deadline))
+    }
+
+    // Only the decoding is generic, so that the rest is compiled once for all types of answers.
+    private func unwrap<Answer: Codable & Sendable>(_ bytes: [UInt8]) throws(KraftError) -> Answer {
+        (try decode(bytes, as: .reply) as Carried<Answer>).value
+    }
+
+    private func encodedAnswerWithRetries(
+        to call: ClusterCall, _ addressee: Addressee, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> [UInt8] {
         while true {
             do throws(KraftError) {
-                return try await attempt(call, addressee, deadline)
+                return try await encodedAnswer(to: call, addressee, deadline)
             } catch {
                 guard error.code == .unavailable, error.group == .directory, kraft.running != nil,
                     deadline.timeLeft > KraftCluster.pause * 2
@@ -132,18 +150,16 @@ extension KraftCluster {
         do { try await Task.sleep(for: time) } catch { throw .cancelled() }
     }
 
-    /// Asks this node, then the others, each once.
-    func attempt<Answer: Codable & Sendable>(
-        _ call: ClusterCall, _ addressee: Addressee, _ deadline: ContinuousClock.Instant
-    ) async throws(KraftError) -> Answer {
+    private func encodedAnswer(
+        to call: ClusterCall, _ addressee: Addressee, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> [UInt8] {
         _ = try await kraft.started()
         var own = KraftError(.elsewhere, "this node can't answer")
         if case .node(let node) = addressee, node != kraft.node {
             own = KraftError(.elsewhere, "node \(node) can't be asked now")
         } else {
             do throws(KraftError) {
-                let bytes = try await answer(call, deadline)
-                return (try decode(bytes, as: .reply) as Carried<Answer>).value
+                return try await answer(call, deadline)
             } catch {
                 guard error.isElsewhere(addressee) else { throw error }
                 own = error
@@ -164,7 +180,7 @@ extension KraftCluster {
             throw await unanswered(own, addressee)
         }
         switch try decode(reply, as: .reply) as ClusterAnswer {
-        case .done(let bytes): return (try decode(bytes, as: .reply) as Carried<Answer>).value
+        case .done(let bytes): return bytes
         case .failed(let code, let message, let group, let leader):
             throw KraftError(
                 .init(rawValue: code), message, group: group.flatMap { GroupName($0) },

@@ -1,0 +1,197 @@
+"""Stores queues, vectors and tokens in a cluster, and says what a later version must answer.
+
+The groups' clocks go on while the data is stored. So no answer depends on whether a lease has run
+out, and one that depends on a delay is wanted only until the delay is nearly over.
+"""
+
+import json
+import time
+from collections.abc import Callable
+from typing import Any, TypedDict
+
+YEAR_SECONDS = 365 * 86_400
+# A request that timed out would be sent again, and some of these must not be.
+TIMEOUT = "?timeout_ms=60000"
+STATES = ["dead", "delayed", "done", "leased", "ready"]
+POINTS_PER_WRITE = 20
+
+
+class Question(TypedDict):
+    method: str
+    path: str
+    body: str
+    headers: dict[str, str]
+    status: int
+    answer: object
+    """What the answer's JSON must contain."""
+    until: float
+    """After this Unix time, the question isn't asked."""
+
+
+def question(
+    line: str, answer: object, body: object = None, *, headers: dict[str, str] | None = None,
+    status: int = 200, years: int = 1_000,
+) -> Question:
+    method, path = line.split()
+    return Question(
+        method=method, path=path + TIMEOUT, body="" if body is None else json.dumps(body),
+        headers=headers or {}, status=status, answer=answer,
+        until=time.time() + years * YEAR_SECONDS,
+    )
+
+
+def contains(found: object, wanted: object) -> bool:
+    """Whether two JSON values are equal, except that the objects in `found` may have more."""
+    if isinstance(found, dict) and isinstance(wanted, dict):
+        return all(name in found and contains(found[name], wanted[name]) for name in wanted)
+    if isinstance(found, list) and isinstance(wanted, list):
+        return len(found) == len(wanted) and all(map(contains, found, wanted))
+    return found == wanted
+
+
+def sqs(action: str) -> dict[str, str]:
+    return {"X-Amz-Target": f"AmazonSQS.{action}", "Content-Type": "application/x-amz-json-1.0"}
+
+
+class Services:
+    """`send` takes a method, a path, a body and headers, and returns the JSON of a success."""
+
+    def __init__(self, send: Callable[[str, str, str, dict[str, str]], Any]) -> None:
+        self.send = send
+        self.jobs: dict[str, list[dict[str, Any]]] = {state: [] for state in STATES}
+        self.leases: list[dict[str, str]] = []
+        self.points: list[dict[str, Any]] = []
+        self.tokens: list[dict[str, str]] = []
+        self.revoked: list[str] = []
+
+    def ask(self, line: str, body: object = None, headers: dict[str, str] | None = None) -> Any:
+        method, path = line.split()
+        text = "" if body is None else json.dumps(body)
+        return self.send(method, path + TIMEOUT, text, headers or {})
+
+    def write(self) -> None:
+        """Adds a job in each state, points, a token, and a revoked one."""
+        number = len(self.tokens)
+        self.write_jobs(number)
+        self.write_points(number)
+        token = {"name": f"shop {number}", "role": "read", "prefixes": ["key-"]}
+        lifetime = {"ttl_ms": 100 * YEAR_SECONDS * 1_000} if number else {}
+        self.tokens.append(self.ask("POST /v1/tokens", token | lifetime))
+        revoked = self.ask("POST /v1/tokens", {"name": "revoked", "role": "admin"})
+        self.ask(f"DELETE /v1/tokens/{revoked['id']}")
+        self.revoked.append(revoked["token"])
+
+    def write_jobs(self, number: int) -> None:
+        job = {"payload": {"to": number}, "headers": {"lang": "en"}, "priority": 9 - number}
+        options = {"delayed": {"delay_ms": 10 * YEAR_SECONDS * 1_000}, "dead": {"max_retries": 1}}
+        for queue in STATES:
+            body = job | options.get(queue, {}) | {"idempotency_key": f"key {number}"}
+            job_id = self.ask(f"POST /v1/queues/{queue}/enqueue", body)["job_id"]
+            self.jobs[queue].append(job | {"id": job_id})
+
+        def lease(queue: str) -> dict[str, str]:
+            got = self.ask(f"POST /v1/queues/{queue}/lease", {"visibility_ms": 600_000})["jobs"][0]
+            return {"job_id": got["id"], "lease_id": got["lease_id"]}
+
+        self.leases.append(lease("leased"))
+        self.ask("POST /v1/nack", lease("dead") | {"reason": "no such user"})
+        self.ask("POST /v1/ack", lease("done"))
+        self.ask("POST /v1/queues/done/rate_limit", {"capacity": 7, "refill_rate": 0.5})
+        # It gets no messages, because those of SQS are kept for two weeks at most.
+        attributes = {"FifoQueue": "true", "VisibilityTimeout": "77"}
+        fifo = {"QueueName": "orders.fifo", "Attributes": attributes, "tags": {"team": "shop"}}
+        self.ask("POST /", fifo, sqs("CreateQueue"))
+
+    def write_points(self, number: int) -> None:
+        if number == 0:
+            vectors = {"size": 2, "distance": "Euclid"}
+            self.ask("PUT /collections/grid", {"vectors": vectors, "shard_number": 2})
+            index = {"field_name": "parity", "field_schema": "keyword"}
+            self.ask("PUT /collections/grid/index", index)
+        first = number * POINTS_PER_WRITE
+        points = [
+            {"id": n, "vector": [n, 0.5], "payload": {"parity": ["even", "odd"][n % 2]}}
+            for n in range(first, first + POINTS_PER_WRITE)
+        ]
+        self.ask("PUT /collections/grid/points", {"points": points})
+        self.ask("POST /collections/grid/points/delete", {"points": [first]})
+        self.points += points[1:]
+
+    def told(self, *, has_tokens: bool) -> dict[str, list[Question]]:
+        """Reads may be repeated. Writes are asked once, in their order, after all reads."""
+        reads = self.queue_reads() + self.point_reads()
+        return {"reads": reads + self.token_reads(has_tokens), "writes": self.writes()}
+
+    def queue_reads(self) -> list[Question]:
+        count = len(self.leases)
+        dead = [job | {"reason": "no such user"} for job in self.jobs["dead"]]
+        fifo = {"QueueUrl": "orders.fifo"}
+        return [
+            question("GET /v1/queues", {"queues": sorted([*STATES, "orders.fifo"])}),
+            question("GET /v1/queues/ready/stats", {"ready": count, "delayed": 0, "dlq": 0}),
+            question("GET /v1/queues/delayed/stats", {"ready": count}),
+            question("GET /v1/queues/delayed/stats", {"delayed": count}, years=9),
+            question("GET /v1/queues/dead/dead", {"jobs": dead}),
+            question("GET /v1/queues/done/stats", {"ready": 0, "inflight": 0, "dlq": 0}),
+            question("GET /v1/queues/done/rate_limit", {"capacity": 7, "refill_rate": 0.5}),
+            question("POST /", {"Tags": {"team": "shop"}}, fifo, headers=sqs("ListQueueTags")),
+            question(
+                "POST /", {"Attributes": {"FifoQueue": "true", "VisibilityTimeout": "77"}},
+                fifo | {"AttributeNames": ["All"]}, headers=sqs("GetQueueAttributes"),
+            ),
+        ]
+
+    def point_reads(self) -> list[Question]:
+        described = {
+            "config": {"params": {"vectors": {"size": 2, "distance": "Euclid"}}},
+            "payload_schema": {"parity": {"data_type": "keyword"}},
+        }
+        odd = {"must": [{"key": "parity", "match": {"value": "odd"}}]}
+        return [
+            question("GET /collections", {"result": {"collections": [{"name": "grid"}]}}),
+            question("GET /collections/grid", {"result": described}),
+            question(
+                "POST /collections/grid/points/scroll", {"result": {"points": list(self.points)}},
+                {"limit": 1_000, "with_vector": True, "with_payload": True},
+            ),
+            question(
+                "POST /collections/grid/points/query",
+                {"result": {"points": [{"id": 7, "score": 0.5}, {"id": 9, "score": 1.5}]}},
+                {"query": [7.5, 0.5], "filter": odd, "limit": 2},
+            ),
+        ]
+
+    def token_reads(self, has_tokens: bool) -> list[Question]:
+        if not has_tokens:
+            return [question("GET /v1/tokens", [])]
+
+        def use(token: str, line: str, status: int) -> Question:
+            return question(line, None, headers={"Authorization": f"Bearer {token}"}, status=status)
+
+        listed = [{"id": each["id"], "role": "read", "prefixes": ["key-"]} for each in self.tokens]
+        statuses = {"GET /v1/kv/key-2": 200, "GET /v1/kv/large": 403, "PUT /v1/kv/key-2": 403}
+        return [
+            question("GET /v1/tokens", listed, years=99),
+            *(use(each["token"], *pair) for each in self.tokens for pair in statuses.items()),
+            *(use(token, "GET /v1/kv/key-2", 401) for token in self.revoked),
+        ]
+
+    def writes(self) -> list[Question]:
+        """A late ack works as long as nobody else has got the job, but only with its lease."""
+        lease, point = {"max_jobs": 10}, {"id": 1_000, "vector": [0, 0]}
+        return [
+            question("POST /v1/queues/ready/lease", {"jobs": list(self.jobs["ready"])}, lease),
+            question("POST /v1/queues/dead/redrive", {"moved": len(self.leases)}),
+            question("POST /v1/queues/dead/lease", {"jobs": list(self.jobs["dead"])}, lease),
+            *(
+                question("POST /v1/ack", {}, each | {"lease_id": "0000000000000001"}, status=409)
+                for each in self.leases
+            ),
+            *(question("POST /v1/ack", {"success": True}, each) for each in self.leases),
+            question("GET /v1/queues/leased/stats", {"ready": 0, "inflight": 0, "dlq": 0}),
+            question("PUT /collections/grid/points", {"status": "ok"}, {"points": [point]}),
+            question(
+                "POST /collections/grid/points/count", {"result": {"count": len(self.points) + 1}},
+                {},
+            ),
+        ]
