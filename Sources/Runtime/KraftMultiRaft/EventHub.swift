@@ -35,8 +35,12 @@ final class EventHub: Sendable {
     }
 
     func publish(_ event: @autoclosure () -> KraftEvent) {
-        guard hasSubscribers else { return }
-        let event = event()
+        if hasSubscribers { deliver(event()) }
+    }
+
+    /// Not inlined, because each call of `publish` would get a copy.
+    @inline(never)
+    private func deliver(_ event: KraftEvent) {
         for buffer in state.withLock({ Array($0.subscribers.values) }) { buffer.put(event) }
     }
 

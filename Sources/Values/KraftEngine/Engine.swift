@@ -11,9 +11,10 @@ import RaftCore
 /// The engine is assembled from the pieces below. Each keeps its own state and knows none of the
 /// others; only the extensions of `Engine` connect them. `docs/architecture.md` has the picture.
 public struct Engine: ~Copyable {
-    public var effects = Effects()
+    // The ownership checker counts all fields before the one that is used, at every use. So the
+    // most used piece comes first, and those with many fields come last.
+    var groups: GroupTable
 
-    let configuration: EngineConfiguration
     let wire: any WireFormat
     let raftOptions: Raft.SharedOptions
     var dice: Dice
@@ -56,8 +57,7 @@ public struct Engine: ~Copyable {
     /// Where this life's first batch goes.
     package let lifeStart: LogMark
 
-    // Groups.
-    var groups: GroupTable
+    // Work on groups.
     var schedule = Schedule()
     var snapshots = SnapshotTraffic()
     var repairs = Repairs()
@@ -85,6 +85,8 @@ public struct Engine: ~Copyable {
     var clock: ClusterClock
     var isFenced = false
     var isHandingLeadersOver = false
+    public var effects = Effects()
+    let configuration: EngineConfiguration
     var counters = NodeMetrics()
     var rare = RareBranches()
 

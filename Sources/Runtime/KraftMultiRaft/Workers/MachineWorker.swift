@@ -162,19 +162,23 @@ final class Later<Value: Sendable>: @unchecked Sendable {
 
     /// The time is long, because the worker may have to read a whole state.
     func value(within time: Duration = .seconds(600)) async throws(KraftError) -> Value {
-        if !isDone {
-            // Cancelling the task ends the stream too.
-            let (stream, waiting) = AsyncStream.makeStream(of: Void.self)
-            done.notify(queue: .global()) { waiting.finish() }
-            let timer = Task {
-                try await Task.sleep(for: time)
-                waiting.finish()
-            }
-            for await _ in stream {}
-            timer.cancel()
-        }
+        if !isDone { await done.awaitEmpty(within: time) }
         guard isDone else { throw .lateQuery(nil) }
         return try wait().get()
+    }
+}
+
+extension DispatchGroup {
+    /// Returns when the group is empty, the time is over or the task is cancelled.
+    fileprivate func awaitEmpty(within time: Duration) async {
+        let (stream, waiting) = AsyncStream.makeStream(of: Void.self)
+        notify(queue: .global()) { waiting.finish() }
+        let timer = Task {
+            try await Task.sleep(for: time)
+            waiting.finish()
+        }
+        for await _ in stream {}
+        timer.cancel()
     }
 }
 
