@@ -239,7 +239,8 @@ let package = Package(
         .testTarget(
             name: "KraftKeyValueTests",
             dependencies: ["KraftKeyValue", "KraftMachines", "KraftTestKit"],
-            swiftSettings: tests),
+            // Its searches need optimization.
+            swiftSettings: ours),
         .testTarget(
             name: "KraftQueueTests", dependencies: ["KraftQueueMachine", "KraftTestKit"],
             swiftSettings: tests),

@@ -126,7 +126,7 @@ class Scenario:
             alive = {id for id, member in pod.members().items() if member["status"] == "alive"}
             return pod.passes("readinessProbe") and alive == {other.number for other in self.pods}
 
-        wait_until("all are ready and hear each other", lambda: all(map(is_whole, self.pods)))
+        wait_until("all are ready and hear each other", lambda: all(map(is_whole, self.pods)), 30)
 
     def write(self, pods):
         for pod in pods * 10:

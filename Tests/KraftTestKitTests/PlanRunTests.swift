@@ -2,7 +2,7 @@ import KraftSwarm
 import Testing
 
 @Suite struct PlanRunTests {
-    private static let count: UInt64 = _isDebugAssertConfiguration() ? 2 : 50
+    private static let count: UInt64 = isQuickRun ? 2 : 50
     /// Seeds that failed once: members that caught up from the log were given up again and again; a replica
     /// that never got its group's first state wasn't told that the group had gone on without it; a migration
     /// waited for a node that had left; a founder never created its replica; a plan outlived its number of
@@ -27,7 +27,7 @@ import Testing
             done, \(sum("killed")) times the directory's leader was killed
             """)
         #expect(sum(" done") > 0 && sum("killed") > 0)
-        #expect(counts["nodes dead for good"] > 0 || _isDebugAssertConfiguration())
+        #expect(counts["nodes dead for good"] > 0 || isQuickRun)
         // The two seeds of a debug build are too few for that.
         let kinds = ["split", "merge", "leave", "create", "createKeyspace", "deleteKeyspace"]
         let events = [

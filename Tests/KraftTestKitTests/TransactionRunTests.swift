@@ -2,7 +2,7 @@ import KraftSwarm
 import Testing
 
 @Suite struct TransactionRunTests {
-    private static let count: UInt64 = _isDebugAssertConfiguration() ? 10 : 50
+    private static let count: UInt64 = isQuickRun ? 10 : 50
 
     @Test func `a bank keeps its total while groups change and coordinators are lost`() {
         var counts = Counts()

@@ -37,9 +37,6 @@ INTERVAL = "500ms"
 LONGEST_FOR = "1s"
 VARIABLES = {"$cluster": "example", "$instance": ".+", "$__rate_interval": "1m"}
 QUIET_SECONDS = 3
-# On a busy machine, a scrape may outlast the short interval and the disk may be slow.
-OVERLOAD = """min_over_time(up[10s]) == 0 or max_over_time(kraft_disk_slow[10s]) > 0
-    or max_over_time(kraft_disk_stalled[10s]) > 0"""
 
 
 def shipped_rules():
@@ -69,8 +66,6 @@ class SecuredCluster(Cluster):
     def __init__(self, processes, executable, groups):
         super().__init__(processes, executable, [
             "--groups", str(groups), "--log-segment-bytes", "8MiB",
-            # A node that waits for a core must not count as dead.
-            "--election-timeout-ms", "2000",
             "--tls-cert", "certs/node-{node}.pem", "--tls-key", "certs/node-{node}-key.pem",
             "--tls-ca", "certs/ca.pem", "--admin-token-file", "certs/admin-token",
         ], name=f"{groups}-groups")
@@ -198,22 +193,16 @@ class Scenario:
         for path in ["/metrics", "/metrics/summary"]:
             run("promtool", "check", "metrics", input=self.cluster.metrics(path))
 
-    def stays_quiet(self):
-        """Fails at an alert, unless an overloaded machine explains it. Then it returns False."""
+    def a_healthy_cluster_is_quiet(self):
+        # Placement may still be spreading the first leaders.
+        self.cluster.run("member", "rebalance", "--wait")
         self.prometheus.wait_for_alerts(["pending", "firing"], set())
         deadline = time.monotonic() + QUIET_SECONDS
         while time.monotonic() < deadline:
             self.cluster.work()
-            if alerts := self.prometheus.alerts("pending", "firing"):
-                expect(self.prometheus.values(OVERLOAD), f"there is no alert, not {sorted(alerts)}")
-                return False
+            alerts = self.prometheus.alerts("pending", "firing")
+            expect(not alerts, f"there is no alert, not {sorted(alerts)}")
             time.sleep(0.2)
-        return True
-
-    def a_healthy_cluster_is_quiet(self):
-        # Placement may still be spreading the first leaders.
-        self.cluster.run("member", "rebalance", "--wait")
-        wait_until(f"there is no alert for {QUIET_SECONDS} s", self.stays_quiet)
         for rule in alerts_in(self.prometheus.api("rules")):
             expect(rule["health"] == "ok", f"{rule['name']} runs, not: {rule.get('lastError')}")
 
