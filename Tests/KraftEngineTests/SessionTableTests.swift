@@ -17,10 +17,8 @@ private struct NaiveSessions {
         var ttl: UInt64
         var lastUse: UInt64
         var replyBytes: UInt64 = 0
+        /// By sequence. The last 256 are the window.
         var history: [Command] = []
-
-        /// Those with the 256 highest sequences.
-        var window: [Command] { history.sorted { $0.sequence < $1.sequence }.suffix(256) }
     }
 
     var clock: UInt64 = 0
@@ -54,8 +52,7 @@ private struct NaiveSessions {
         guard var session = sessions[tag.session] else { return .expired }
         session.lastUse = clock
         sessions[tag.session] = session
-        let window = session.window
-        if let known = window.first(where: { $0.sequence == tag.sequence }) {
+        if let known = session.history.suffix(256).last(where: { $0.sequence == tag.sequence }) {
             let reply: SessionTable.Reply
             if let bytes = known.reply {
                 reply = session.replyBytes - known.start > 65_536 ? .dropped : .kept(bytes)
@@ -64,16 +61,16 @@ private struct NaiveSessions {
             }
             return .repeated(index: known.index, reply)
         }
-        let left = session.history.map(\.sequence).filter { sequence in
-            !window.contains { $0.sequence == sequence }
-        }
-        return tag.sequence <= left.max() ?? 0 ? .forgotten : .new
+        let highestForgotten = session.history.dropLast(256).last?.sequence ?? 0
+        return tag.sequence <= highestForgotten ? .forgotten : .new
     }
 
     mutating func carryOut(_ tag: SessionTag, at index: LogIndex, reply: [UInt8]?) {
         let start = sessions[tag.session]?.replyBytes ?? 0
-        sessions[tag.session]?.history.append(
-            Command(sequence: tag.sequence, index: index, start: start, reply: reply))
+        let before = sessions[tag.session]?.history.lastIndex { $0.sequence < tag.sequence } ?? -1
+        sessions[tag.session]?.history.insert(
+            Command(sequence: tag.sequence, index: index, start: start, reply: reply),
+            at: before + 1)
         sessions[tag.session]?.replyBytes += UInt64(reply?.count ?? 0)
     }
 }
