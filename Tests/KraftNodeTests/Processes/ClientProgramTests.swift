@@ -33,14 +33,18 @@ extension ProcessTests {
             }
         }
 
-        @Test func `redis-py works with its default settings`() async throws {
-            try await TestCluster.with(flags: RedisProcessTests.redis) { cluster in
-                let ports = try (1...3).map { "\(try cluster.port("redis", of: $0))" }
-                try await Python.finish(Python.start("redis_quick.py", ports))
-                if Python.isThorough {
-                    try await Python.finish(Python.start("redis_frameworks.py", ports))
+        /// The largest commands that Redis' port takes must end within the request timeout, and
+        /// they compute for a good part of it.
+        @Suite struct Timed {
+            @Test func `redis-py works with its default settings`() async throws {
+                try await TestCluster.with(flags: RedisProcessTests.redis) { cluster in
+                    let ports = try (1...3).map { "\(try cluster.port("redis", of: $0))" }
+                    try await Python.finish(Python.start("redis_quick.py", ports))
+                    if Python.isThorough {
+                        try await Python.finish(Python.start("redis_frameworks.py", ports))
+                    }
+                    try await cluster.waitForEqualDigests()
                 }
-                try await cluster.waitForEqualDigests()
             }
         }
 
