@@ -67,7 +67,9 @@ setup-tests: setup-guard
 	@scripts/setup-python Tests/Clients/requirements.txt .build/clients
 
 build: setup ## builds everything, tests and benchmarks too
+	@scripts/setup python3
 	scripts/build $(CONFIG) --build-tests
+	@! scripts/drop-stale .build/release.yaml || scripts/build $(CONFIG) --build-tests
 
 demo: demo-build ## kills a leader, grows, splits, shrinks; 0 lost; DEMO_ARGS="--keep-running"
 	@$(DEMO_BIN)/kraft-node demo $(DEMO_ARGS)
@@ -161,6 +163,7 @@ snippets: build ## checks that the Swift code in the documentation compiles
 	@scripts/snippets $(BIN)
 
 example: setup ## tests Examples/FeatureFlags, runs three nodes and kills one
+	@scripts/setup python3
 	@scripts/example
 
 example-cluster: setup ## runs Examples/Accounts: it grows, loses a node, splits and drains
