@@ -49,7 +49,7 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
 	chaos-bank chaos-placement example-ledger soak mutants dialogues check clean \
 	example-cluster bench-plot bench-vectors clients releases add-release added-symbols \
-	upgrade package test-package
+	upgrade package test-package restore-limits
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -141,6 +141,9 @@ clients: build ## clients of Redis, SQS and Qdrant, at length: Django, PHP, Cele
 	@php -m 2>/dev/null | grep -qx redis || scripts/apt-install php-cli php-redis
 	@scripts/setup-python Tests/Clients/all-requirements.txt .build/all-clients
 	KRAFT_ALL_CLIENTS=1 swift test $(CONFIG) --skip-build --filter ClientPrograms
+
+restore-limits: build ## backs up, restores and merges each service's data at its limits; needs 12 GB
+	KRAFT_FULL_SIZE=1 swift test $(CONFIG) --skip-build --filter RestoreLimits
 
 releases: build ## checks that the programs and data of earlier releases still work
 	@scripts/setup jq python3

@@ -72,6 +72,73 @@ private struct Pair {
             ])
     }
 
+    /// The keyspace `books` was deleted before the directory knew the ids of its groups.
+    private func droppedWhileItBegan() -> Pair {
+        var pair = Pair()
+        pair.directory.take(.foundKeyspace(books(), founders: [[1, 2], [1, 2]]))
+        pair.directory.take(.removeKeyspace("books"))
+        return pair
+    }
+
+    @Test func `groups of a deleted keyspace go, even if their ids were never listed`() throws {
+        var pair = droppedWhileItBegan()
+        pair.seen.groups = [
+            GroupStatus("books.1", 71), GroupStatus("books.2.2", 72), GroupStatus("other.1", 73),
+        ]
+        #expect(
+            try pair.round().filter(\.isDeletion) == [
+                .delete("books.1", GroupID(71), isReplaced: true),
+                .delete("books.2.2", GroupID(72), isReplaced: true),
+            ])
+    }
+
+    @Test func `no group is deleted for its name by a table that may be out of date`() throws {
+        var pair = droppedWhileItBegan()
+        _ = try pair.round()
+        pair.seen.groups = [GroupStatus("books.1", 71)]
+        _ = pair.report()
+        let unanswered = pair.follower.take(answer: nil)
+        #expect(unanswered.filter(\.isDeletion) == [])
+
+        var own = pair.seen
+        own.node = 1
+        own.groups.append(GroupStatus(.directory, 9))
+        let deletion = Conductor.Effect.delete("books.1", GroupID(71), isReplaced: true)
+        let reads: [(Directory?, [Conductor.Effect])] = [(nil, []), (pair.directory, [deletion])]
+        for (directory, deletions) in reads {
+            _ = pair.leader.look(own, at: pair.now)
+            let effects = pair.leader.take(directory, at: pair.now)
+            #expect(effects.filter(\.isDeletion) == deletions)
+        }
+    }
+
+    @Test func `once the name is in use again, only a replica that knows its epoch goes`() throws {
+        var pair = droppedWhileItBegan()
+        pair.directory.take(.foundKeyspace(books(), founders: [[1], [1]]))
+        var applied = GroupStatus("books.1", 71)
+        applied.appliedIndex = LogIndex(3)
+        pair.seen.groups = [applied, GroupStatus("books.2", 72)]
+        #expect(
+            try pair.round().filter(\.isDeletion) == [
+                .delete("books.1", GroupID(71), isReplaced: true)
+            ])
+    }
+
+    @Test func `a listed group stays, although its name points to a deleted keyspace`() throws {
+        var pair = droppedWhileItBegan()
+        pair.directory.take(.createGroup(GroupShape("books.1", id: GroupID(71)), copies: 3))
+        pair.seen.groups = [GroupStatus("books.1", 71)]
+        #expect(try pair.round().filter(\.isDeletion) == [])
+    }
+
+    @Test func `a single group that is made again stays, although it isn't listed yet`() throws {
+        var pair = Pair()
+        pair.directory.take(.createGroup(GroupShape("shop.1", id: GroupID(7)), copies: 3))
+        pair.directory.take(.removeGroup("shop.1", GroupID(7)))
+        (pair.seen.serves, pair.seen.groups) = (["shop.1"], [GroupStatus("shop.1", 8)])
+        #expect(try pair.round().filter(\.isDeletion) == [])
+    }
+
     @Test func `a deleted keyspace is closed, and the table is never empty meanwhile`() throws {
         var pair = Pair()
         pair.directory.take(.foundKeyspace(books(), founders: [[1, 2], [1, 3]]))

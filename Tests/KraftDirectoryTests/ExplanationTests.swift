@@ -33,6 +33,14 @@ import Testing
         #expect(lost.of(group: "kv-0")?.findings.first?.text.hasPrefix("group kv-0 has") == true)
     }
 
+    @Test func `advice about a node that is refused names --join, and keeps its folder`() {
+        for code: Explanation.Code in [.shutOut, .hasLeft, .foundingConflict, .outvoted] {
+            let words = code.remedy.lowercased().split(separator: " ")
+            #expect(code.remedy.contains("--join") && code.remedy.contains("aside"))
+            #expect(!words.contains("empty") && !words.contains("delete"))
+        }
+    }
+
     @Test func `thousands of groups have a comma`() {
         let groups = (0..<1_005).map { group("kv-\($0)", leader: NodeID(rawValue: 1)) }
         #expect(

@@ -128,6 +128,145 @@ struct FoundingTests {
         }
     }
 
+    // MARK: Nodes with and without data
+
+    /// When the nodes without data make their group.
+    enum Beginning: CaseIterable, Sendable {
+        case atStart
+        /// After they have met the node with data.
+        case onInit
+        /// Before the node with data is back.
+        case beforehand
+    }
+
+    private func open(_ net: TestNet, on nodes: [NodeID], voters: [NodeID]) throws {
+        let name = try #require(GroupName("g"))
+        for node in nodes {
+            try net.act(node) { engine, now throws(KraftError) in
+                _ = try engine.openGroup(name, voters: voters, token: 1, now: now)
+            }
+        }
+    }
+
+    private func isWritten(_ net: TestNet, on node: NodeID) throws -> Bool {
+        let name = try #require(GroupName("g"))
+        let token = net.propose([7], to: name, on: node)
+        net.run(for: .seconds(2))
+        return net.completed.contains(token)
+    }
+
+    /// A cluster of one that has taken a write, and is stopped.
+    private func stoppedWithData(_ owner: NodeID) throws -> TestNet {
+        let net = TestNet()
+        try start(net, [owner], Founding(members: [owner]))
+        try open(net, on: [owner], voters: [owner])
+        net.run(for: .seconds(1))
+        #expect(try isWritten(net, on: owner))
+        net.stop(owner)
+        return net
+    }
+
+    @Test(
+        "Two empty nodes don't outvote a cluster of one that has data",
+        arguments: Beginning.allCases, [NodeID(1), NodeID(3)])
+    func grownWithPeers(beginning: Beginning, owner: NodeID) throws {
+        let net = try stoppedWithData(owner)
+        let all = FoundingTests.three.members
+        let empty = all.filter { $0 != owner }
+        try start(net, empty, FoundingTests.three)
+        if beginning != .onInit { try open(net, on: empty, voters: all) }
+        if beginning == .beforehand {
+            net.run(for: .seconds(5))
+            let name = try #require(GroupName("g"))
+            #expect(empty.contains { net.glance(name, on: $0)?.role == .leader })
+        }
+        try start(net, [owner], FoundingTests.three)
+        try open(net, on: [owner], voters: all)
+        net.run(for: .seconds(8))
+        if beginning == .onInit {
+            for node in empty { #expect(net.conflict(on: node)?.isOutvoted == true) }
+            try open(net, on: empty, voters: all)
+            net.run(for: .seconds(8))
+        }
+        for node in empty {
+            let conflict = try #require(net.conflict(on: node))
+            #expect(conflict.isOutvoted && conflict.node == owner)
+            #expect(conflict.description.contains("start this one with --join"))
+            #expect(try !isWritten(net, on: node))
+        }
+        let conflict = try #require(net.conflict(on: owner))
+        #expect(!conflict.isOutvoted)
+        #expect(conflict.description.contains("start that one with --join"))
+        #expect(try isWritten(net, on: owner))
+    }
+
+    @Test("Empty nodes yield to a node that hasn't applied its log yet")
+    func notYetApplied() throws {
+        let net = try stoppedWithData(1)
+        try start(net, [1, 2, 3], FoundingTests.three)
+        try open(net, on: [2, 3], voters: [1, 2, 3])
+        net.run(for: .seconds(8))
+        #expect(net.conflict(on: 1)?.isOutvoted == false)
+        #expect(net.conflict(on: 2)?.isOutvoted == true && net.conflict(on: 3)?.isOutvoted == true)
+    }
+
+    @Test("If both sides have data, the majority goes on, and all are told to keep their folders")
+    func bothWithData() throws {
+        let net = try stoppedWithData(1)
+        try start(net, [2, 3], FoundingTests.three)
+        try open(net, on: [2, 3], voters: [1, 2, 3])
+        net.run(for: .seconds(5))
+        #expect(try isWritten(net, on: 2))
+        try start(net, [1], FoundingTests.three)
+        try open(net, on: [1], voters: [1])
+        net.run(for: .seconds(8))
+        for node in FoundingTests.three.members {
+            let conflict = try #require(net.conflict(on: node))
+            #expect(conflict.isOutvoted == (node == 1))
+            #expect(conflict.description.hasSuffix("keep both folders"))
+        }
+    }
+
+    @Test("The majority decides if the sides hold the same, or one of them doesn't say")
+    func sameHoldings() {
+        let all = FoundingTests.three.members
+        func isOutvoted(_ side: [NodeID], _ own: Holding?, by other: Holding?) -> Bool {
+            var dissent = Dissent()
+            for node in all where !side.contains(node) {
+                _ = dissent.note(node, FoundingTests.three, other)
+            }
+            return dissent.isOutvoted(members: all, agreeing: side, former: [], holding: own)
+        }
+        let holdings: [(Holding?, Holding?)] = [
+            (.nothing, .nothing), (.data, .data), (.data, nil), (nil, .data), (.nothing, nil),
+            (nil, .nothing),
+        ]
+        for (own, other) in holdings {
+            #expect(isOutvoted([1], own, by: other) && !isOutvoted([2, 3], own, by: other))
+        }
+        #expect(!isOutvoted([1], .data, by: .nothing) && isOutvoted([2, 3], .nothing, by: .data))
+    }
+
+    @Test("A node's hello says that it has data once one of its groups has applied a command")
+    func ownHolding() throws {
+        func holding(_ node: TestNode) -> Holding? { node.engine.ownHello(to: 2, nonce: 0).holding }
+        let limits = LostLog.limits
+        let unused = try TestNode(groups: 0, limits: limits)
+        let node = try TestNode(groups: 1, limits: limits)
+        #expect(holding(unused) == .nothing && holding(node) == .nothing)
+        try node.propose(1, to: 0)
+        try node.settle()
+        let unopened = try TestNode(groups: 0, memory: node.memory, limits: limits, life: 2)
+        let restarted = try TestNode(groups: 1, memory: node.memory, limits: limits, life: 2)
+        #expect(holding(node) == .data && holding(restarted) == .data)
+        #expect(holding(unopened) == .undecided)
+        // Its cluster has begun, but users' groups may all be on other nodes.
+        try unused.open("kraft.directory", voters: [1])
+        #expect(holding(unused) == nil)
+    }
+
+    // MARK: Groups
+
     @Test("Two groups of one name with other first members end up serving nobody")
     func twoGroups() throws {
         let cluster = try TestNet(5, voters: { $0 <= 2 ? [1, 2, 3] : [1, 2, 3, 4, 5] })

@@ -231,6 +231,9 @@ private struct ColdField {
             .init(
                 "shape", Shape(descriptor: Descriptor(owned: KeyPart(allOf: .key), epoch: .first)),
                 default: nil, { $0.shape }, { $0.shape = $1 }),
+            ColdField(
+                "rules", KeyPart(allOf: .key), default: nil, { $0.rules.confinement },
+                { $0.rules.confinement = $1 }),
         ]
     }
 }

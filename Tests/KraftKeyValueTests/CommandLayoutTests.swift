@@ -133,9 +133,12 @@ struct CommandLayoutTests {
                 let command = try? Store.Command(from: &reader)
                 return reader.remaining == 0 ? command : nil
             }
-            var marked = decoded.map(encoded) ?? bytes
-            decoded?.markLock(in: &marked)
-            let isSame = marked == bytes || decoded.map(encoded) == bytes
+            let forms = [false, true].map { isLasting in
+                var marked = decoded.map(encoded) ?? bytes
+                decoded?.markLock(in: &marked, isLasting: isLasting)
+                return marked
+            }
+            let isSame = forms.contains(bytes) || decoded.map(encoded) == bytes
             if accepted != (decoded != nil) || !isSame { throw Found(seed: mutator.seed) }
         }
     }

@@ -106,6 +106,36 @@ import Testing
         #expect(copy.keyCount == 1)
     }
 
+    @Test func `a lasting lock stays one however it is replaced, while its value is short`() throws
+    {
+        func put(_ key: Store.Key, count: Int, isLock: Bool = false) -> [UInt8] {
+            let command = Store.Command.put(
+                key, value: Array(repeating: 1, count: count), ifVersion: isLock ? .zero : nil,
+                expiry: .after(milliseconds: 9_000))
+            var bytes = encoded(command)
+            command.markLock(in: &bytes, isLasting: true)
+            return bytes
+        }
+        var store = filled()
+        _ = store.encodedReplies(
+            to: [
+                put("longest", count: 256, isLock: true), put("page", count: 257, isLock: true),
+                put("renewed", count: 5, isLock: true), put("renewed", count: 256),
+                put("grown", count: 5, isLock: true), put("grown", count: 257),
+                put("persisted", count: 5, isLock: true), encoded(.put("persisted", value: [1])),
+                put("copied", count: 5, isLock: true),
+            ], from: 2_000)
+        var copy = Store(tableSeed: 9)
+        try #require(copy.unpack(store.packed()) == true)
+        #expect(copy.digest() == store.digest())
+        _ = copy.encodedReplies(to: [put("copied", count: 6)], from: 3_000)
+        evictAll(&copy)
+        #expect(copy.keyCount == 3)
+        for key: Store.Key in ["longest", "renewed", "copied"] {
+            #expect(copy.value(of: key) != nil)
+        }
+    }
+
     @Test func `only commands that may add data count as such`() {
         func bytes(_ command: TransactionCommand) -> [UInt8] {
             var writer = ByteWriter()

@@ -70,6 +70,19 @@ private struct Group {
 }
 
 @Suite struct QueueShardTests {
+    @Test func `a copy that has skipped its ids gives none out that the original has`() {
+        var original = Group()
+        original.enqueue("before")
+        var copy = original
+        let given = (0..<50).map { _ in original.enqueue("lost") }
+        let counts = copy.counts
+        copy.shard.skipAnyIdentifiers(upTo: GroupTime(milliseconds: copy.now + 1))
+        #expect(copy.counts == counts)
+        let fresh = copy.enqueue("after")
+        #expect(!given.contains(fresh))
+        #expect(copy.texts() == ["before", "after"])
+    }
+
     @Test func `a delayed job of high priority never holds up a due one`() {
         var group = Group()
         group.enqueue("later") { ($0.priority, $0.delayMilliseconds) = (9, 500) }

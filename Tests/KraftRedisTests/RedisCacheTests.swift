@@ -107,6 +107,20 @@ final class ListInterpreter: RedisInterpreter {
             ])
     }
 
+    @Test func `short values that are added are locks through renewals, and long ones are evicted`()
+    {
+        var server = LocalRedis()
+        let page = String(repeating: "x", count: 257)
+        check(&server, ["SET lock a NX PX 5000": "+OK|", "SET page \(page) NX PX 5000": "+OK|"])
+        check(&server, ["SET lock a PX 9000": "+OK|"])
+        server.beforeRun = { stores in
+            let command = stores[0].eviction(perMille: 1_000)
+            #expect(String(decoding: command, as: UTF8.self).contains("page"))
+            #expect(!String(decoding: command, as: UTF8.self).contains("lock"))
+        }
+        check(&server, ["PING": "+PONG|"])
+    }
+
     @Test func `while older nodes are in the cluster, nothing is sent that they can't read`() {
         var server = LocalRedis(isUpgraded: false)
         #expect(server.receive("SELECT 1\r\n").hasPrefix("-ERR conflict"))

@@ -21,7 +21,7 @@ struct KraftNode: AsyncParsableCommand {
             KeyCommand.self, MemberCommand.self, PlanCommand.self, TokenCommand.self,
             CertCommand.self, BackupCommand.self,
             RestoreCommand.self,
-            RecoverCommand.self, LogCommand.self, QueuesCommand.self,
+            RecoverCommand.self, ReassignCommand.self, LogCommand.self, QueuesCommand.self,
             VectorCommand.self, BenchCommand.self,
         ])
 

@@ -37,6 +37,18 @@ package final class File: Sendable {
 
     deinit { if descriptor >= 0 { OpenFiles.close(descriptor) } }
 
+    /// Whether the path leads to no file, or to another one. False if that can't be found out.
+    package var isDeleted: Bool {
+        var (own, named) = (stat(), stat())
+        guard stat(path, &named) == 0 else { return errno == ENOENT || errno == ENOTDIR }
+        return fstat(descriptor, &own) == 0 && own.st_ino != named.st_ino
+    }
+
+    /// False if that can't be found out. Needs no descriptor.
+    package static func isMissing(_ path: String) -> Bool {
+        access(path, F_OK) != 0 && (errno == ENOENT || errno == ENOTDIR)
+    }
+
     package func size() throws(LoopError) -> Int {
         var status = stat()
         guard fstat(descriptor, &status) == 0 else { throw LoopError(-errno, "look at \(path)") }

@@ -66,7 +66,7 @@ extension Completion.Outcome {
     var mayBeHindered: Bool {
         switch self {
         case .refused(.unavailable, _), .refused(.divided, _), .refused(.conflict, _), .unknown,
-            .refused(.overloaded, _), .refused(.tooLarge, _):
+            .refused(.overloaded, _), .refused(.tooLarge, _), .refused(.malformed, _):
             true
         default: false
         }

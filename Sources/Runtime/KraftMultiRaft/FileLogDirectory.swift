@@ -14,6 +14,8 @@ struct FileLogDirectory: LogDirectory {
     let snapshots: SnapshotFolder
     private var mark: MarkFile { FileLogDirectory.mark(of: Folder(folder.parentPath)) }
 
+    var markPaths: [String] { [mark, snapshots.mark].map { $0.folder.path(of: $0.name) } }
+
     /// The file that says that a data folder has been used.
     static func mark(of dataFolder: Folder) -> MarkFile { MarkFile(folder: dataFolder, name: "id") }
 

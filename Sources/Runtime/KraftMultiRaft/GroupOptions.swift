@@ -16,6 +16,14 @@ public struct GroupOptions: Sendable {
     /// Which of `KraftConfiguration.adapters` the group is on; nil means the shared one. Must be
     /// the same on all nodes, for as long as the group exists.
     public var adapter: String?
+    /// For a group of a keyspace: see `KeyspaceTable.firstPart`.
+    var firstPart: (@Sendable (GroupName) -> KeyPart?)?
 
     public init(adapter: String? = nil) { self.adapter = adapter }
+
+    func with(firstPart: @escaping @Sendable (GroupName) -> KeyPart?) -> GroupOptions {
+        var options = self
+        options.firstPart = firstPart
+        return options
+    }
 }

@@ -12,7 +12,7 @@ final class LogFiles {
     private static let retryMilliseconds: UInt64 = 50
 
     private let loop: EventLoop
-    private let directory: FileLogDirectory
+    let directory: FileLogDirectory
     private let io: KraftConfiguration.DiskIO
     /// Made at the first write, because a loop that never starts can't close it.
     private lazy var kernel: KernelWriter? = io == .automatic ? KernelWriter(loop) : nil
@@ -43,6 +43,9 @@ final class LogFiles {
     ) {
         (self.loop, self.directory, self.io) = (loop, directory, io)
     }
+
+    /// The newest segment that is open.
+    var lastWritten: (number: UInt64, file: DurableFile)? { open.max { $0.number < $1.number } }
 
     /// Writes the pieces and syncs them.
     func write(_ write: LogWrite, then: @escaping (LoopError?) -> Void) {

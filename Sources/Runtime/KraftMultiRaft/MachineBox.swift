@@ -60,6 +60,7 @@ class MachineBox: @unchecked Sendable {
     func persist(_ checkpoint: DiskCheckpoint) throws { preconditionFailure("abstract") }
     func close() { preconditionFailure("abstract") }
     var diskFailure: (any Error)? { preconditionFailure("abstract") }
+    var confined: (any ConfinedStateMachine)? { preconditionFailure("abstract") }
 
     /// A box for a machine. If it has keys, transactions can change several of them.
     static func holding<S: StateMachine & Sendable>(_ machine: S) -> MachineBox {
@@ -141,6 +142,7 @@ final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @unchecked 
     }
     override func close() { _ = machine.onDisk { $0.close() } }
     override var diskFailure: (any Error)? { machine.diskFailure }
+    override var confined: (any ConfinedStateMachine)? { machine as? any ConfinedStateMachine }
     override var caching: (any CachingStateMachine)? {
         S.self is AnyObject.Type ? nil : machine as? any CachingStateMachine
     }

@@ -121,6 +121,7 @@ extension NodeDriver {
     }
 
     func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
+        if case .refused(.malformed, _) = outcome { return refusalReasons[group] }
         if case .refused(let refusal, _) = outcome, refusal == .overloaded || refusal == .tooLarge {
             return engine.slot(of: group).flatMap { engine.limit(behind: refusal, in: $0) }
         }

@@ -44,6 +44,7 @@ extension NodeDriver {
             checkCommands(of: slot, box)
             giveWorker(to: box, of: name, in: slot)
             if box.worker == nil, box.caching != nil { caches?.add(name) }
+            engine.setFirstPart(slot, options.firstPart?(name))
             engine.setPriority(slot, options.priority)
             engine.setSnapshotPolicy(slot, options.snapshots)
             opener.entry = GroupRegistry.Entry(name: name, id: id, slot: slot, box: box)

@@ -55,6 +55,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     var caches: CacheKeeper?
     var memory: MemoryWatch?
     @exclusivity(unchecked) var memoryLooks = MemoryLooks()
+    @exclusivity(unchecked) var folderCheck = FolderCheck()
     var isFenced = false
     var shutdown = Shutdown.none
     var whenDown: @Sendable () -> Void = {}
@@ -66,6 +67,8 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     @exclusivity(unchecked) var effects = Effects()
     /// Why a group whose requests just failed can't serve.
     var hindrance: (group: GroupName, reason: String?)?
+    /// Why the last work of a group's machine has refused a command, if it has said so.
+    var refusalReasons: [GroupName: String] = [:]
     private var inbound = SubmissionQueue.Batch()
     /// Whether the engine has received any input since its last turn ended.
     private var hasNews = false
@@ -181,10 +184,11 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         inbound.removeAll()
     }
 
-    /// Reports the wall clock about once a second, but never wakes the loop for it.
+    /// Reports the wall clock and checks the folder about once a second, but never wakes the loop for it.
     private func reportWallClock() {
         guard latest >= nextWallReport else { return }
         nextWallReport = latest + 1_000_000_000
+        checkFolderIfDue(at: now)
         let time = EventLoop.wallClockMilliseconds
         if time > 0 { step(.wallClock(GroupTime(milliseconds: time))) }
     }

@@ -92,7 +92,7 @@ extension Engine {
             return nil
         }
         groups[slot].applyBegins()
-        let versionBase = hasShape ? groups[slot].versionBase : 0
+        let versionBase = groups[slot].versionBase
         if versionBase > 0 {
             CommittedBatch(applyScratch.entries).raise(by: versionBase)
             advance = advance.map {

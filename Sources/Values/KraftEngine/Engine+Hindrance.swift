@@ -18,7 +18,7 @@ extension Engine {
         "this node has lost its data, or runs on an older copy of it, and hasn't been let in again; "
         + shutOutRemedy
     package static let shutOutRemedy =
-        "beside a sound majority, wait for that, or let it leave and join with an empty folder; "
+        "beside a sound majority, wait for that, or let it leave and join with a new folder; "
         + "otherwise see 'kraft-node recover'"
 
     /// Which voters a group lacks for a majority; nil if it has one.

@@ -31,6 +31,8 @@ struct Hello: Hashable {
     var founding = Founding.unknown
     /// The folder of which the sender's is an older copy, if its groups can do without it. Otherwise 0.
     var copyOf: UInt64 = 0
+    /// Nil if the sender doesn't say.
+    var holding: Holding?
 
     /// Whether the sender knows the receiver by another data folder than this one. Such an answer
     /// refuses the receiver.
@@ -57,6 +59,7 @@ struct Hello: Hashable {
             writer.write(known.durable)
             writer.write(copyOf)
         }
+        if formats.upperBound >= .withHoldings { writer.write(holding?.rawValue ?? 0) }
         return writer.bytes
     }
 
@@ -84,11 +87,15 @@ struct Hello: Hashable {
             if high >= .withDurableBatches {
                 (known.durable, copyOf) = (try reader.readNumber(), try reader.read())
             }
+            let code: UInt8 = high >= .withHoldings ? try reader.read() : 0
+            let holding = Holding(rawValue: code)
+            guard code == 0 || holding != nil else { return nil }
             // Later versions may append fields. They are ignored.
             return Hello(
                 formats: low...high, clusterID: clusterID, node: node, expected: expected,
                 boot: boot, store: store, lives: lives, known: known, address: address,
-                info: info, isBulk: isBulk, nonce: nonce, founding: founding, copyOf: copyOf)
+                info: info, isBulk: isBulk, nonce: nonce, founding: founding, copyOf: copyOf,
+                holding: holding)
         } catch { return nil }
     }
 

@@ -61,8 +61,10 @@ package enum PartExchange {
     ///
     /// - `ownLag`, `partLag`: by how much the state and the part are postponed first.
     case unpack([UInt8], ownLag: Duration = .zero, partLag: Duration = .zero)
-    /// Remove all keys. There is no reply.
-    case clear
+    /// Remove these keys. There is no reply.
+    case remove(KeyPart)
+    /// See `NumberingStateMachine`. Also for machines that can't be split. There is no reply.
+    case skipIdentifiers(upTo: GroupTime)
 }
 
 extension StateMachine {
@@ -137,7 +139,10 @@ extension StateMachine {
                 replies.stop()
             }
             return part.diskFailure
-        case .clear: return cut(off: KeyPart(allOf: .key)).diskFailure
+        case .remove(let keys): return cut(off: keys).diskFailure
+        case .skipIdentifiers(let time):
+            skipAnyIdentifiers(upTo: time)
+            return nil
         }
     }
 

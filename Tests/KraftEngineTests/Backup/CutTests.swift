@@ -94,6 +94,20 @@ struct CutTests {
         try fuzz(try phases.map { try mark(1, nil, $0) })
     }
 
+    @Test func `orders of a recovery are read as they were written, and spoilt ones trap nobody`()
+        throws
+    {
+        let orders: [ShapeOrder] = [
+            .confine(all), .skip(upTo: GroupTime(milliseconds: 1_800_000_000_000)),
+            .reassign(all, at: Epoch(2), to: Epoch(1_026)),
+        ]
+        try fuzz(orders)
+        let marks = [try mark(1), try mark(2, Descriptor(owned: all, epoch: Epoch(2)))]
+        let changes = try Reassignment(marks).changes
+        try #require(changes.count == 2)
+        try fuzz(changes)
+    }
+
     private func fuzz<Value: BinaryCodable & Equatable>(_ values: [Value]) throws {
         func bytes(of value: Value) -> [UInt8] {
             var writer = ByteWriter()

@@ -155,6 +155,146 @@ struct QuorumRecoveryTests {
         #expect(node.ids(0) == LostLog.ids(0, entries: 50))
     }
 
+    // MARK: Versions and ids
+
+    private static let now = GroupTime(milliseconds: 1_800_000_000_000)
+
+    /// A node whose only group has `Tickets`.
+    private final class TicketNode {
+        private final class State { var tickets = Tickets() }
+
+        let node: TestNode
+        private let state: State
+        var tickets: [Tickets.Ticket] { state.tickets.all }
+
+        init(_ memory: LogMemory, life: UInt64, newest: FormatVersion = .newest) throws {
+            let state = State()
+            self.state = state
+            node = try TestNode(
+                groups: 1, memory: memory, limits: LostLog.limits, life: life, newest: newest,
+                apply: { work, replies in
+                    if case .exchange(let exchange)? = work.division {
+                        _ = state.tickets.exchange(exchange, replies: &replies)
+                    } else {
+                        state.tickets.apply(work, replies: &replies)
+                    }
+                })
+        }
+
+        func issue(_ key: String) throws {
+            node.submit(encoded(key), to: node.slots[0], token: node.token(), timeout: .seconds(9))
+            try node.endTurn()
+            try node.settle()
+        }
+    }
+
+    /// Recovers the group `g0`, which has no snapshot.
+    private func recover(
+        _ memory: inout LogMemory, configure: (inout QuorumRecovery) -> Void
+    ) throws -> QuorumRecovery.Recovered {
+        var recovery = try QuorumRecovery(
+            &memory, owner: LostLog.owner, segmentSizeBytes: LostLog.segmentSizeBytes, seed: 5)
+        configure(&recovery)
+        return try recovery.recover(try name(0), &memory, transcode: noSnapshot)
+    }
+
+    @Test("the versions and ids of lost entries don't come again, also after a restart")
+    func skips() throws {
+        let old = try TicketNode(LogMemory(), life: 1)
+        try old.issue("kept")
+        var memory = old.node.memory
+        for number in 0..<20 { try old.issue("lost \(number)") }
+        let lost = try #require(old.tickets.last)
+        #expect(lost.id == 21)
+
+        _ = try recover(&memory) { $0.now = QuorumRecoveryTests.now }
+        let recovered = try TicketNode(memory, life: 2)
+        try recovered.issue("later")
+        try #require(recovered.tickets.count == 2)
+        let (kept, later) = (recovered.tickets[0], recovered.tickets[1])
+        #expect(kept == old.tickets[0])
+        #expect(later.id > lost.id && later.version > lost.version)
+        #expect(later.version > QuorumRecoveryTests.now.firstUnusedVersion)
+
+        let restarted = try TicketNode(recovered.node.memory, life: 3)
+        #expect(restarted.tickets == recovered.tickets)
+        // A snapshot, and so a backup, knows how far the versions have come.
+        let index = recovered.node.last(0)
+        let state = recovered.node.engine.appliedState(of: recovered.node.slots[0].rawValue)
+        #expect(state.lastVersion(at: EntryPosition(index: index, term: Term(1))) == later.version)
+    }
+
+    @Test(
+        "the entry that skips is logged only in a format that has it",
+        arguments: [FormatVersion(4), .newest])
+    func skipsByFormat(format: FormatVersion) throws {
+        let old = try TicketNode(LogMemory(), life: 1, newest: format)
+        try old.issue("kept")
+        var memory = old.node.memory
+        let last = try recover(&memory) { $0.now = QuorumRecoveryTests.now }.last.index
+        let logged = try report(memory).groups.first?.last
+        #expect(last == old.node.last(0))
+        #expect(logged == (format == .newest ? last.next : last))
+    }
+
+    // MARK: Machines on disk
+
+    /// The log has 50 entries. Those from 34 on have term 3.
+    @Test(
+        "a folder with an entry that the log lacks is the state of the recovered group",
+        arguments: [60, 45] as [UInt64])
+    func folderAhead(index: UInt64) throws {
+        let position = EntryPosition(index: LogIndex(index), term: Term(4))
+        var memory = try LostLog.memory(groups: 1, entries: 50)
+        var files: [[UInt8]] = []
+        let recovered = try recover(&memory) { recovery in
+            recovery.folderPosition = { _, _ in position }
+            recovery.writeSnapshot = { bytes, _, _ throws(KraftError) in files.append(bytes) }
+        }
+        #expect(recovered.last == position)
+        try #require(files.count == 1)
+        var scan = SnapshotScan()
+        try files[0].withUnsafeBytes { try scan.receive($0) }
+        let stub = try #require(scan.name)
+        #expect(scan.isWhole && stub.isStub)
+        #expect(stub.group == recovered.id && stub.position == position)
+
+        // The folder still has the checkpoint that the old group has made.
+        var writer = ByteWriter()
+        writer.write(recovered.oldID.rawValue)
+        writer.write(position: position)
+        let members = try #require(Membership(voters: [1, 2, 3]))
+        EngineState(
+            name: recovered.name, incarnation: 1, epoch: .first,
+            configuration: .init(index: .zero, membership: members), sessions: nil
+        ).encode(into: &writer)
+        let checkpoint = DiskCheckpoint(index: position.index, bytes: writer.bytes)
+        #expect(checkpoint.origin?.group == recovered.oldID)
+        #expect(checkpoint.origin?.position == position)
+
+        let node = try TestNode(groups: 0, memory: memory, limits: LostLog.limits, life: 2)
+        let now = node.now
+        let slot = try node.engine.openGroup(
+            recovered.name, voters: [1], machine: .onDisk, deadline: nil, token: 1, now: now)
+        let goesOn = node.engine.opened(slot, stub, checkpoint, deadline: nil, now: now)
+        let glance = node.engine.glance(at: slot)
+        #expect(goesOn && glance.appliedIndex == position.index)
+        #expect(node.rare.damagesFound == 0)
+    }
+
+    @Test("a folder that the log is ahead of costs no entry")
+    func folderBehind() throws {
+        var memory = try LostLog.memory(groups: 1, entries: 50)
+        let recovered = try recover(&memory) { recovery in
+            recovery.folderPosition = { _, _ in EntryPosition(index: LogIndex(45), term: Term(3)) }
+        }
+        #expect(recovered.last == EntryPosition(index: LogIndex(50), term: Term(3)))
+        let node = try TestNode(groups: 1, memory: memory, limits: LostLog.limits, life: 2)
+        #expect(node.ids(0) == LostLog.ids(0, entries: 50))
+    }
+
+    // MARK: Other steps
+
     @Test("a forgotten replica is removed, and doesn't come back by itself")
     func forget() throws {
         var disk = RecoveryDisk(try LostLog.memory(groups: 2, entries: 5))

@@ -9,12 +9,15 @@ extension TestNode {
     /// A node without peers that is the only voter of its groups, and has run for a second.
     convenience init(
         groups: Int, memory: LogMemory = LogMemory(), limits: EngineConfiguration.LogLimits,
-        life: UInt64 = 1
+        life: UInt64 = 1, newest: FormatVersion = .newest,
+        apply: ((ApplyWork, inout ReplyBuffer) -> Void)? = nil
     ) throws {
         var configuration = EngineConfiguration(node: 1, clusterID: "lone", peers: [])
+        configuration.newestFormat = newest
         configuration.log = limits
         configuration.limits.commandSizeBytes = limits.segmentSizeBytes / 4
         try self.init(configuration, disk: memory, boot: life, seed: life << 32)
+        self.apply = apply
         for number in 0..<groups { addMachine(try open("g\(number)", voters: [1])) }
         try endTurn()
         try run(.seconds(1))
@@ -75,6 +78,14 @@ extension TestNode {
                 nonce: 1), byteCount: 1)
         engine.writeCheckpoint(of: slot, isReset: false)
         try endTurn()
+    }
+
+    func isDone(_ token: RequestToken) -> Bool {
+        if case .done? = outcomes[token] { true } else { false }
+    }
+
+    func refusal(of token: RequestToken) -> Completion.Refusal? {
+        if case .refused(let refusal, _)? = outcomes[token] { refusal } else { nil }
     }
 
     func isWanted(_ number: Int) -> Bool { engine.groups[slots[number].rawValue].isSnapshotWanted }

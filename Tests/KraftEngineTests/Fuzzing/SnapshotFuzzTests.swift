@@ -42,6 +42,30 @@ struct SnapshotSample {
             sessions: sessions),
     ]
 
+    /// With a skip, with a confinement, with a split that isn't over, and with all three.
+    static var statesOfFormat5: [EngineState] {
+        guard let name = GroupName("g"), let members = WireSamples.membership,
+            let part = KeyPart(.key, from: [7], to: [9])
+        else { return [] }
+        let time = GroupTime(milliseconds: 1_800_000_000_000)
+        var shape = Shape(descriptor: Descriptor(owned: part, epoch: Epoch(7)), child: GroupID(99))
+        shape.isChildSafe = true
+        let plain = EngineState(
+            name: name, incarnation: 3, epoch: Epoch(7), time: time,
+            configuration: .init(index: LogIndex(4), membership: members), sessions: nil)
+        var states = [plain, plain, plain, plain]
+        for index in [0, 3] { states[index].rules.skipVersions(upTo: time, at: LogIndex(5)) }
+        for index in [1, 3] { states[index].rules.confinement = part }
+        for index in [2, 3] { states[index].shape = shape }
+        return states
+    }
+
+    static func bytes(of state: EngineState) -> [UInt8] {
+        var writer = ByteWriter()
+        state.encode(into: &writer)
+        return writer.bytes
+    }
+
     static let sessions: SessionTable = {
         var table = SessionTable()
         _ = table.advance(to: 100)
@@ -111,7 +135,8 @@ struct SnapshotFuzzTests {
 
     @Test("a corrupt engine state is refused, or decoded exactly as it stands")
     func engineStates() throws {
-        let states = SnapshotSample.all.map(\.state)
+        let withRules = SnapshotSample.statesOfFormat5.map { SnapshotSample.bytes(of: $0) }
+        let states = SnapshotSample.all.map(\.state) + withRules
         let position = EntryPosition(index: LogIndex(9), term: Term(2))
         try WireSamples.rounds(100_000).run { mutator in
             var bytes = mutator.random.pick(states)

@@ -34,6 +34,25 @@ extension ProcessTests {
             }
         }
 
+        @Test("a node whose files are deleted under it fences itself", arguments: ["wal", "id"])
+        func deletedWhileRunning(part: String) async throws {
+            try await TestCluster.with(nodes: 1, groups: 1) { cluster in
+                // Marks count once a check has seen them, and checks are two seconds apart.
+                for _ in 0..<(part == "id" ? 35 : 1) {
+                    #expect(try await cluster.put("a", "1", to: 1).status == 200)
+                    try await Task.sleep(for: .milliseconds(100))
+                }
+                let (process, path) = (try cluster.process(1), "\(cluster.directory)/1/\(part)")
+                try FileManager.default.removeItem(atPath: path)
+                _ = try await eventually("a write that isn't acknowledged") {
+                    (try? await cluster.put("b", "2", to: 1).status) == 200 ? nil : true
+                }
+                #expect(try await process.waitForExit() == 74)
+                #expect(process.errors.contains(path), "\(process.errors.suffix(500))")
+                #expect(process.errors.contains("was deleted or replaced"))
+            }
+        }
+
         @Test("nodes wait for init, and an emptied one never begins another cluster")
         func onInit() async throws {
             let flags = ["--founding", "on-init"]

@@ -72,7 +72,7 @@ extension ProcessTests {
                     3,
                     arguments: cluster.elsewhere(3).prefix { $0 != "--peers" } + cluster.joining(3))
                 try await waitFor("the refusal") {
-                    try cluster.process(3).errors.contains("empty it to join")
+                    try cluster.process(3).errors.contains("move the folder aside")
                 }
                 #expect(
                     try await cluster.send(.get, "/v1/cluster/info", to: 1)["member_count"] == "2")

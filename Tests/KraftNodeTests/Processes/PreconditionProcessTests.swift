@@ -14,9 +14,9 @@ extension ProcessTests {
                 try await cluster.start(2)
                 try await cluster.waitUntilReady()
                 for id in 1...2 {
-                    _ = try await eventually("format 4 on node \(id)") {
+                    _ = try await eventually("the newest format on node \(id)") {
                         let info = try await cluster.send(.get, "/v1/cluster/info", to: id)
-                        return info["format"] == "4" ? true : nil
+                        return info["format"] == "5" ? true : nil
                     }
                     try await check(cluster, through: id)
                 }

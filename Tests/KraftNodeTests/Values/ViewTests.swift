@@ -199,6 +199,15 @@ struct HealthTests {
         #expect(logs.obstacle([group]) == nil)
     }
 
+    @Test func `a group that nobody opens doesn't keep a node from being ready for ever`() {
+        var group = group("a", commit: 100, applied: 0)
+        var (unopened, slow) = (StartingLogs([group]), StartingLogs([group]))
+        let later = ContinuousClock.now + StartingLogs.openingTime
+        #expect(slow.obstacle([group], now: later) != nil)
+        group.state = .recovering
+        #expect(unopened.obstacle([group], now: later) == nil)
+    }
+
     @Test func `entries that will never be applied here don't keep a node from being ready`() {
         let begun = group("a", commit: 100, applied: 0)
         // Entries that were never committed were replaced by fewer others.

@@ -221,7 +221,7 @@ struct BackupCommand: AsyncParsableCommand {
 
     static func exit(_ error: KraftError) -> ExitCode {
         switch error.code {
-        case .badRequest, .conflict, .notFound: NodeExit.usage
+        case .badRequest, .conflict, .notFound, .tooLarge: NodeExit.usage
         case .storage: NodeExit.storage
         default: NodeExit.unreachable
         }

@@ -68,7 +68,9 @@ struct ClusterClient {
     var otherKeyspace: String? { sharding.keyspace == "kv" ? nil : sharding.keyspace }
 
     /// Whether all nodes can take a cut and restore one.
-    var knowsCuts: Bool { info.format ?? 0 >= Int(FormatVersion.restores.rawValue) }
+    var knowsCuts: Bool { format >= .restores }
+
+    var format: FormatVersion { FormatVersion(UInt16(clamping: info.format ?? 0)) }
 
     /// A client for another node; nil if its HTTP port isn't known.
     func client(of node: UInt32) -> NodeClient? { members[node] }

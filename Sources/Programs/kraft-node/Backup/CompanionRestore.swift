@@ -15,6 +15,8 @@ struct CompanionRestore {
     /// The backup is of the queues, without keys.
     let isAlone: Bool
     var queues: Contents<QueueShard>?
+    /// Of all their slices.
+    private(set) var largestSliceBytes = 0
     private var collections: [(spec: CollectionSpec, contents: Contents<VectorShard>)] = []
 
     /// Checks all their files.
@@ -22,8 +24,10 @@ struct CompanionRestore {
         let manifest = try CompanionRestore.manifest(in: BackupFolder(path))
         isAlone = manifest.keyspace == TaskQueues.keyspace
         var unread = Set(manifest.companions ?? [])
+        var largest = 0
         func read<Machine>(
-            _ name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
+            _ name: String, _ division: KeyDivision, counting unit: String,
+            by count: (Machine) -> Int, _ make: @escaping @Sendable () -> Machine
         ) throws(KraftError) -> Contents<Machine>? {
             guard isAlone ? name == manifest.keyspace : unread.remove(name) != nil else {
                 return nil
@@ -39,21 +43,27 @@ struct CompanionRestore {
             if let gap = contents.gap {
                 throw KraftError(.storage, "the backup doesn't have all of \(name): \(gap)")
             }
+            let found = try contents.verify { count($0.machine) }
+            largest = max(largest, found.largestSliceBytes)
             tell(
-                "\(name) is sound: \(items.count) groups, \(items.reduce(0) { $0 + $1.bytes }) bytes"
-            )
+                "\(name) is sound: \(items.count) groups, \(items.reduce(0) { $0 + $1.bytes }) bytes, "
+                    + "\(found.itemCount) \(unit)")
             return contents
         }
-        let queues = try read(TaskQueues.keyspace, TaskQueues.division) { QueueShard() }
-        let catalog = try read(VectorService.catalog, .range(borders: [])) { Catalog() }
+        let queues = try read(
+            TaskQueues.keyspace, TaskQueues.division, counting: "jobs", by: { $0.jobCount },
+            { QueueShard() })
+        let catalog = try read(
+            VectorService.catalog, .range(borders: []), counting: "collections",
+            by: { $0.state.collections.count }, { Catalog() })
         var collections = collections
         for spec in try catalog?.loads(for: [KeyPart(allOf: .key)]).first?.machine?.machine.state
             .collections ?? []
         {
             guard
                 let contents = try read(
-                    VectorService.keyspace(spec.number), spec.division,
-                    { VectorShard(spec.vectors) })
+                    VectorService.keyspace(spec.number), spec.division, counting: "points",
+                    by: { $0.stateSize?.keyCount ?? 0 }, { VectorShard(spec.vectors) })
             else {
                 // The backup would have failed if it had still been there in the end.
                 complain(
@@ -63,7 +73,7 @@ struct CompanionRestore {
             }
             collections.append((spec, contents))
         }
-        (self.queues, self.collections) = (queues, collections)
+        (self.queues, self.collections, largestSliceBytes) = (queues, collections, largest)
         // The others are of collections that were being deleted.
         if let name = unread.first(where: {
             catalog == nil || !$0.hasPrefix(VectorService.catalog + "-")
@@ -89,18 +99,20 @@ struct CompanionRestore {
             do throws(KraftError) { _ = try await restore.check(mayCancel: !isDryRun) } catch {
                 guard error.code == .conflict else { throw error }
                 let advice = keyspace == TaskQueues.keyspace ? "all queues" : "its collection"
-                throw KraftError(.conflict, "\(error.message). Delete \(advice) first")
+                throw KraftError(
+                    .conflict,
+                    "\(error.message). Restore into a new cluster, or back up and delete \(advice) first"
+                )
             }
             return { try await restore.run(upTo: $0) }
         }
+        let cluster = try await ClusterClient(options)
+        try cluster.format.checkSlice(of: largestSliceBytes)
         var steps: [Step] = []
         if let queues { steps.append(try await step(queues, into: TaskQueues.keyspace)) }
-        for (spec, contents) in collections {
-            let node = try await ClusterClient(options).entry
-            if try await node.send(.exists, of: spec.name)["exists"] != true {
-                guard !isDryRun else { continue }
-                try await node.send(.create, of: spec.name, spec.creation)
-            }
+        let node = cluster.entry
+        func step(for spec: CollectionSpec, _ contents: Contents<VectorShard>) async throws -> Step
+        {
             // Its shards may be closed, so only the catalog is asked.
             let found = try await node.send(.exists, of: spec.name)
             guard case .string(let keyspace)? = found["keyspace"],
@@ -109,8 +121,24 @@ struct CompanionRestore {
                 throw KraftError(
                     .conflict, "the collection \(spec.name) exists with other settings")
             }
-            steps.append(try await step(contents, into: keyspace))
-            for field in spec.indexes where !isDryRun {
+            return try await step(contents, into: keyspace)
+        }
+        // Nothing is created until all that exists has been checked.
+        var missing: [(CollectionSpec, Contents<VectorShard>)] = []
+        for (spec, contents) in collections {
+            if try await node.send(.exists, of: spec.name)["exists"] == true {
+                steps.append(try await step(for: spec, contents))
+            } else {
+                missing.append((spec, contents))
+            }
+        }
+        guard !isDryRun else { return steps }
+        for (spec, contents) in missing {
+            try await node.send(.create, of: spec.name, spec.creation)
+            steps.append(try await step(for: spec, contents))
+        }
+        for (spec, _) in collections {
+            for field in spec.indexes {
                 try await node.send(
                     .createIndex, of: spec.name,
                     ["field_name": .string(field.path), "field_schema": .string(field.type)])

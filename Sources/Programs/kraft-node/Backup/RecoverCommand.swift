@@ -124,6 +124,7 @@ struct RecoverCommand: ParsableCommand {
         tell(
             "start node \(quorum.node), then others with --join. With --placement manual, "
                 + "also add them to the groups: kraft-node member add …")
+        tell("if groups were ever split or merged, then run 'kraft-node reassign'")
     }
 
     static func exit(_ error: KraftError) -> ExitCode {

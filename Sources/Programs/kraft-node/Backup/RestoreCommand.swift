@@ -67,7 +67,7 @@ struct RestoreCommand: AsyncParsableCommand {
                 return options.tell(
                     dryRun ? "the queues can be restored" : "the queues are restored")
             }
-            var keys = try read()
+            var (keys, largestSliceBytes) = try read()
             if let jobs = others?.queues {
                 others?.queues?.adoptDecisions(of: keys.contents)
                 keys.contents.adoptDecisions(of: jobs)
@@ -82,6 +82,7 @@ struct RestoreCommand: AsyncParsableCommand {
                     "a restore needs format \(FormatVersion.restores): start all nodes of the "
                         + "cluster with this version")
             }
+            try cluster.format.checkSlice(of: largestSliceBytes)
             let known = Set(cluster.info.members.map(\.id))
             if let stranger = memberList?.first(where: { !known.contains($0) }) {
                 throw KraftError(.conflict, "members: node \(stranger) is not in the cluster")
@@ -103,7 +104,7 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     /// Checks all of the backup, and says what it is.
-    private func read() throws(KraftError) -> BackupKeys {
+    private func read() throws(KraftError) -> (BackupKeys, largestSliceBytes: Int) {
         let folder = BackupFolder(from)
         let manifest = try BackupManifest(
             try folder.read(BackupManifest.fileName, limit: BackupManifest.sizeLimitBytes))
@@ -116,9 +117,11 @@ struct RestoreCommand: AsyncParsableCommand {
         var isEarly = false
         for item in manifest.groups { isEarly = try RestoreCommand.check(item, folder).isEarly }
         let keys = try BackupKeys(manifest, folder, isEarly: isEarly)
+        let found = try keys.contents.verify { $0.keyCount }
         options.tell(
             "the backup of cluster '\(manifest.clusterID)' is sound: \(manifest.groups.count) "
-                + "groups, \(manifest.groups.reduce(0) { $0 + $1.bytes }) bytes")
+                + "groups, \(manifest.groups.reduce(0) { $0 + $1.bytes }) bytes, "
+                + "\(found.itemCount) keys")
         if !keys.contents.isOneCut { complain("warning: \(BackupCommand.notOneCut)") }
         if keys.haveMoved, let gap = keys.contents.gap {
             complain("warning: the backup doesn't have all keys: \(gap)")
@@ -129,7 +132,7 @@ struct RestoreCommand: AsyncParsableCommand {
         if keys.haveMoved {
             options.tell("keys had moved: groups that own others here get theirs without sessions")
         }
-        return keys
+        return (keys, found.largestSliceBytes)
     }
 
     private func carryOut(
@@ -138,18 +141,26 @@ struct RestoreCommand: AsyncParsableCommand {
     ) async throws {
         let groups = try await restore.check(mayCancel: !dryRun)
         let members = try await members(of: groups, cluster)
-        let steps = try await others?.steps(options, isDryRun: dryRun) ?? []
-        guard !dryRun else {
-            return try await restore.withLoads(for: groups) { loads in
-                for (group, load) in loads {
-                    let name = group.mark.name.string
-                    let nodes = (members[name]?.nodes ?? []).map { "\($0)" }.joined(separator: ",")
-                    options.tell(
-                        "\(name): \(load.machine?.keyCount ?? 0) keys to node \(group.leader), "
-                            + "then to all of \(nodes)")
-                }
+        // Only this finds keys that are in two files.
+        try await restore.withLoads(for: groups) { loads throws(KraftError) in
+            if cluster.format < .withLastingLocks,
+                loads.contains(where: { $0.1.machine?.hasLastingLocks == true })
+            {
+                throw KraftError(
+                    .conflict,
+                    "the backup has locks of format \(FormatVersion.withLastingLocks): start all nodes "
+                        + "of the cluster with this version")
+            }
+            for (group, load) in loads where dryRun {
+                let name = group.mark.name.string
+                let nodes = (members[name]?.nodes ?? []).map { "\($0)" }.joined(separator: ",")
+                options.tell(
+                    "\(name): \(load.machine?.keyCount ?? 0) keys to node \(group.leader), "
+                        + "then to all of \(nodes)")
             }
         }
+        let steps = try await others?.steps(options, isDryRun: dryRun) ?? []
+        guard !dryRun else { return }
         // Empty groups are cheap to move.
         try await RestoredMembers.carryOut(Array(members.values), in: cluster)
         for phase in steps.isEmpty ? [.opening] : RestorePhase.allCases {

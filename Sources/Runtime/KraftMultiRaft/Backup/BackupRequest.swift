@@ -18,6 +18,11 @@ enum BackupRequest: Codable, BinaryCodable, Sendable {
     case load(group: String, piece: [UInt8])
     case open(group: String, backup: UInt64)
     case cancel(group: String)
+
+    /// The names of all groups that the node has a replica of.
+    case list
+    /// For a group's leader: an encoded `Reassignment.Change`.
+    case reassign(change: [UInt8])
 }
 
 extension BackupService {
@@ -28,7 +33,8 @@ extension BackupService {
         case .close(let group, _, _)?: "begins to restore \(group.prefix(128))"
         case .open(let group, _)?: "has restored \(group.prefix(128))"
         case .cancel(let group)?: "cancels the restore of \(group.prefix(128))"
-        case .look?, .pause?, .read?, .end?, .load?, nil: nil
+        case .reassign?: "reassigns keys"
+        case .list?, .look?, .pause?, .read?, .end?, .load?, nil: nil
         }
     }
 }

@@ -1,3 +1,5 @@
+import KraftLoop
+
 /// A node's share in backups and restores of a set of groups that own keys together.
 package final class BackupService: Sendable {
     /// The longest that anybody can make writes wait.
@@ -62,6 +64,14 @@ package final class BackupService: Sendable {
                 .open(backup: backup, digest: $0.digest)
             }
         case .cancel(let group): try await order(group, node, deadline) { _ in .cancel }
+        case .list:
+            let names = await node.all { [self] driver in
+                driver.engine.slots.map { driver.engine.name(of: $0) }.filter(contains)
+            }
+            guard let names else { throw .notRunning() }
+            return names.joined().map(\.string).encoded
+        case .reassign(let bytes):
+            try await reassign(try Reassignment.Change(encoded: bytes), node, deadline)
         }
         return []
     }
@@ -222,6 +232,18 @@ package final class BackupService: Sendable {
                 return call.fail(KraftError(.staleRoute, "\(name) has changed meanwhile"))
             }
             driver.order(order, slot, deadline: end, call: call)
+        }
+    }
+
+    private func reassign(
+        _ change: Reassignment.Change, _ node: RunningNode, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) {
+        let (name, end) = (try member(change.group.string), Instant.after(deadline.timeLeft))
+        try await node.runtime(of: name).result(of: SplitCall(group: name)) { driver, call in
+            driver.order(name, call) { slot, token in
+                let time = GroupTime(milliseconds: EventLoop.wallClockMilliseconds)
+                driver.engine.order(change, slot, token: token, deadline: end, time: time)
+            }
         }
     }
 

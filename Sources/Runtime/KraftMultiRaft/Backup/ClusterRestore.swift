@@ -39,6 +39,19 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         return groups.filter { !$0.mark.owned.isEmpty }
     }
 
+    /// Prepares what these groups get, and sends nothing. Throws what would end the restore half-way.
+    func rehearse(for groups: [LedGroup], in format: FormatVersion) async throws(KraftError) {
+        try await withLoads(for: groups) { loads throws(KraftError) in
+            for (group, load) in loads {
+                let size = await BackupQueue.run {
+                    var load = load
+                    return load.measureSlices()
+                }
+                try format.checkSlice(of: size, for: group.mark.name)
+            }
+        }
+    }
+
     /// Returns when all groups serve the backup.
     package func run() async throws(KraftError) { try await run(upTo: .opening) }
 

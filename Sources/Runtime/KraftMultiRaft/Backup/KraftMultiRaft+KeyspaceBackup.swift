@@ -47,8 +47,9 @@ extension KraftMultiRaft {
     ///   division of the old one.
     /// - `timeout`: for each step; at most 30 seconds count.
     ///
-    /// Throws `storage` if a file is damaged or missing; `conflict` if a group has data, or the
-    /// cluster doesn't use format 4 yet; `unavailable` if a group has no leader.
+    /// Throws `storage` if a file is damaged or missing; `tooLarge` if a group would get more than
+    /// 2 GiB that can't be divided; `conflict` if a group has data, or the cluster doesn't use
+    /// format 4 yet; `unavailable` if a group has no leader.
     @discardableResult
     public func restore<Machine: KeyedStateMachine & Sendable>(
         _ keyspace: Keyspace<Machine>, from folder: String, timeout: Duration = .seconds(30)
@@ -70,7 +71,9 @@ extension KraftMultiRaft {
                 "the backup isn't one cut: it holds each group at another moment",
                 metadata: ["folder": "\(folder)"])
         }
-        try await ClusterRestore(contents, into: nodes, timeout: timeout).run()
+        let restore = ClusterRestore(contents, into: nodes, timeout: timeout)
+        try await restore.rehearse(for: try await restore.check(mayCancel: true), in: await format)
+        try await restore.run()
         return RestoreReport(
             isOneCut: contents.isOneCut, openTransactionCount: contents.openTransactionCount)
     }

@@ -75,6 +75,13 @@ package struct LostQuorum {
         try change { recovery, directory throws(KraftError) in
             try recovery.leave(lost, &directory)
             let snapshots = directory.snapshots
+            recovery.now = GroupTime(milliseconds: EventLoop.wallClockMilliseconds)
+            recovery.folderPosition = { [folder] in StateFolders.position(of: $0, $1, in: folder) }
+            recovery.writeSnapshot = { bytes, name, owner throws(KraftError) in
+                let work = RestoreWork(Engine.Adoption(name: name, owner: owner), snapshots)
+                try work.write(bytes).get()
+                try work.close().get()
+            }
             for name in names {
                 let recovered = try recovery.recover(name, &directory) {
                     (source, target, owner) throws(KraftError) in

@@ -85,6 +85,7 @@ struct DirectoryCalls {
         _ name: GroupName, in keyspace: GroupName, _ part: KeyPart?, _ replicas: [NodeID]
     ) async throws(KraftError) -> ClusterPlan.Begun {
         let directory = try await read()
+        try kraft.checkUnreserved(name, besides: keyspace)
         try await checkListed(replicas, directory.table)
         try await require(FormatVersion(4), for: "creating a group")
         if directory.table.group(name) == nil, !directory.table.wasRemoved(name),

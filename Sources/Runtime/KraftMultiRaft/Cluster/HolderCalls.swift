@@ -62,6 +62,7 @@ struct HolderCalls {
         guard !child.isInternal, keyspaces[0] == keyspaces[1] else {
             throw KraftError(.badRequest, "name: \(child) doesn't fit the keyspace", group: parent)
         }
+        try kraft.checkUnreserved(child, besides: parent)
         // It may have been removed a moment ago.
         if kraft.agent.table.group(child) != nil {
             await kraft.agent.catchUp(until: min(deadline, .now + .seconds(1)))

@@ -176,12 +176,29 @@ extension NodeDriver {
                 level.isFull
                 ? "has no memory left, and refuses more data"
                 : "has used \(level.percent) % of its memory for data"
-            condition.troubles.append(.init(.memoryFull, text))
+            condition.troubles.append(.init(.memoryFull, text + memoryUsers(evicts: level.evicts)))
         }
         return NodeBulletin(
             condition: condition, disk: engine.diskCondition.rawValue,
             memoryLimitBytes: memory?.limitBytes,
             history: scope == .node ? watching.history.samples : [])
+    }
+
+    /// A clause that says what fills the node.
+    private func memoryUsers(evicts: Bool) -> String {
+        let sizes = groups.compactMap { group in
+            group.flatMap { group in
+                group.box.readiness == .ready ? group.box.size.map { (group.name, $0) } : nil
+            }
+        }
+        let largest = sizes.filter { $0.1.keyCount > 0 }
+            .sorted { $0.1.memoryBytes > $1.1.memoryBytes }.prefix(3)
+            .map { "\($0) (\($1.memoryBytes >> 20) MiB, \($1.keyCount) keys)" }
+        guard !largest.isEmpty else { return "" }
+        let kept =
+            "; jobs, points and locks are never evicted, and each key of up to 256 bytes that was set with NX "
+            + "and an expiry is a lock"
+        return "; its largest groups are " + largest.joined(separator: ", ") + (evicts ? kept : "")
     }
 
     private func slots(in scope: NodeBulletin.Scope) -> [GroupSlot] {

@@ -112,8 +112,13 @@ extension KraftMultiRaft {
         let table = try KeyspaceTable(name, .hash(groups: 1))
         keyspaces.remove(named: name)
         guard await cluster.hasDirectory() else {
-            for group in await status().groups.map(\.name) where table.contains(group) {
-                try await removeGroup(group.string)
+            // A group of another keyspace may have been given such a name.
+            await learnClaims()
+            let others = keyspaces.tables
+            for group in await status().groups
+            where table.contains(group.name) && !others.contains(where: { $0.contains(group.name) })
+            {
+                try await removeGroup(group.name, group.id, isReplaced: false)
             }
             return
         }
@@ -146,6 +151,7 @@ extension KraftMultiRaft {
         let fresh = try KeyspaceTable(name, division, owner: hub)
         let wanted = NewKeyspace(
             try GroupName(checking: name), first: fresh.first, settings: settings)
+        let options = options.with(firstPart: fresh.firstPart)
         let node = try await started()
         let runtime = try node.runtime(adapter: options.adapter)
         let deadline = ContinuousClock.now + configuration.requestTimeout

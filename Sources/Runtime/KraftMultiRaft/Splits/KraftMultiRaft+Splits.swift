@@ -32,6 +32,7 @@ extension KraftMultiRaft {
     ) async throws(KraftError) {
         let name = try GroupName(checking: name)
         let child = try GroupName(checking: child)
+        try checkUnreserved(child, besides: name)
         let deadline = Instant.after(timeout ?? configuration.requestTimeout)
         do throws(KraftError) {
             try await runtime(of: name).result(of: SplitCall(group: name)) { driver, call in
@@ -44,6 +45,12 @@ extension KraftMultiRaft {
                 "the group isn't split", metadata: metadata.merging(error))
             throw error
         }
+    }
+
+    /// Throws `badRequest` if another keyspace will claim a group of this name.
+    func checkUnreserved(_ name: GroupName, besides keyspace: GroupName) throws(KraftError) {
+        guard let reason = agent.table.reservation(of: name, besides: keyspace) else { return }
+        throw KraftError(.badRequest, reason, group: name)
     }
 
     /// Splits a group of a keyspace in two. The new one gets this key and all behind it that the group owns. It

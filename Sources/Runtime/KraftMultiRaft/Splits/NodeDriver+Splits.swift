@@ -119,7 +119,7 @@ extension NodeDriver {
         try usableMachine(of: name).later { $0.borders(in: part, every: SlicedMove.sliceSizeBytes) }
     }
 
-    private func order(
+    func order(
         _ name: GroupName, _ call: SplitCall, _ body: (GroupSlot, RequestToken) -> Void
     ) {
         guard isServing else { return call.fail(.notRunning(name)) }

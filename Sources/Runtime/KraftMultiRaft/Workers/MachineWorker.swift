@@ -129,6 +129,11 @@ final class MachineWorker: @unchecked Sendable {
         _ = try open(box)
     }
 
+    func persist(_ checkpoint: DiskCheckpoint, _ box: MachineBox) throws {
+        try box.persist(checkpoint)
+        lane.notePersisted(checkpoint)
+    }
+
     func close(_ box: MachineBox) {
         if hasFolder { box.close() }
         hasFolder = false
@@ -202,10 +207,10 @@ extension MachineBox {
 
     /// Like `snapshot`, but the first piece may have to wait for the worker.
     func laterSnapshot(after checkpoint: DiskCheckpoint?) -> any StateSnapshot {
-        guard worker != nil else { return snapshot() }
+        guard let worker else { return snapshot() }
         return AwaitedSnapshot(
             later: later(isBounded: false) { box in
-                if let checkpoint { try box.persist(checkpoint) }
+                if let checkpoint { try worker.persist(checkpoint, box) }
                 return box.snapshot()
             })
     }

@@ -79,6 +79,7 @@ extension NodeDriver {
         var replies = ReplyBuffer()
         var deadline: GroupTime?
         var part: MachineBox?
+        var findings: ConfinementFindings?
         var digester: (@Sendable () -> UInt64)?
     }
 
@@ -88,10 +89,15 @@ extension NodeDriver {
             return engine.dropped(detached)
         }
         worker.change(box) {
-            try NodeDriver.apply(detached.work, to: box, of: id, worker)
+            let confined = worker.isOnDisk ? box.confined : nil
+            confined?.confine(to: detached.ownership)
+            var done = try NodeDriver.apply(detached.work, to: box, of: id, worker)
+            done.findings = confined?.takeFindings()
+            return done
         } then: { [self] result in
             onLoop { [self] in
                 guard case .success(let done) = result else { return engine.dropped(detached) }
+                if let findings = done.findings { report(findings, of: id) }
                 if engine.applied(
                     detached, replies: done.replies, deadline: done.deadline, now: now),
                     case .split(let parting) = detached.work.division, let name = parting.name
@@ -102,6 +108,17 @@ extension NodeDriver {
                     digest(by: digester, id, at: detached.work.lastIndex)
                 }
             }
+        }
+    }
+
+    private func report(_ findings: ConfinementFindings, of id: GroupID) {
+        guard let slot = engine.slot(of: id) else { return }
+        let name = engine.name(of: slot)
+        refusalReasons[name] = findings.refusal
+        for text in findings.discarded {
+            logger.warning(
+                "a row was in the wrong group, and is discarded",
+                metadata: ["group": "\(name)", "row": "\(text)"])
         }
     }
 
@@ -131,7 +148,7 @@ extension NodeDriver {
 
     func capture(_ capture: SnapshotCapture, _ box: MachineBox, _ worker: MachineWorker) {
         worker.read(box, isBounded: false) { () -> (any StateSnapshot)? in
-            if let checkpoint = capture.checkpoint { try box.persist(checkpoint) }
+            if let checkpoint = capture.checkpoint { try worker.persist(checkpoint, box) }
             return capture.name.isStub ? nil : box.snapshot()
         } then: { [self] result in
             onLoop { [self] in

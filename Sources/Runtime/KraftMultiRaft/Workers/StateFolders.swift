@@ -29,8 +29,18 @@ final class StateFolders {
             try folder.make(isPrivate: true)
         }
 
+        /// Notes what the machine has persisted, for a recovery, which can't open the machine. If this fails, an
+        /// earlier note stays, which is still true.
+        func notePersisted(_ checkpoint: DiskCheckpoint) {
+            guard let (id, position) = checkpoint.origin else { return }
+            let numbers = [id.rawValue, position.index.rawValue, position.term.rawValue]
+            _ = try? StateFolders.note(beside: folder, in: root.folder).write(
+                numbers.map { "\($0)" })
+        }
+
         func removeFolder() throws {
             try root.claim()
+            try? root.folder.remove(StateFolders.note(beside: folder, in: root.folder).name)
             guard FileManager.default.fileExists(atPath: folder.path) else { return }
             try FileManager.default.removeItem(atPath: folder.path)
         }
@@ -43,7 +53,7 @@ final class StateFolders {
         private let id: [String]
         private let lock = Mutex(())
         /// No group has this name.
-        private var mark: MarkFile { MarkFile(folder: folder, name: "+id") }
+        var mark: MarkFile { MarkFile(folder: folder, name: "+id") }
 
         init(dataFolder: Folder, store: UInt64) {
             folder = Folder(dataFolder.path(of: StateFolders.folderName))
@@ -91,9 +101,27 @@ final class StateFolders {
         }
     }
 
+    var markPath: String { root.folder.path(of: root.mark.name) }
+
     static func hasFiles(of name: GroupName, in dataFolder: Folder) -> Bool {
         let root = Folder(dataFolder.path(of: folderName))
         return (try? folder(of: name, in: root).names())?.isEmpty == false
+    }
+
+    /// The last entry that the folder of a group is known to hold.
+    static func position(of name: GroupName, _ id: GroupID, in dataFolder: Folder) -> EntryPosition?
+    {
+        let root = Folder(dataFolder.path(of: folderName))
+        let lines = try? note(beside: folder(of: name, in: root), in: root).read()
+        guard let numbers = lines?.compactMap({ UInt64($0) }), numbers.count == 3,
+            numbers[0] == id.rawValue, hasFiles(of: name, in: dataFolder)
+        else { return nil }
+        return EntryPosition(index: LogIndex(numbers[1]), term: Term(numbers[2]))
+    }
+
+    /// The folder itself belongs to the machine alone.
+    private static func note(beside folder: Folder, in root: Folder) -> MarkFile {
+        MarkFile(folder: root, name: folder.path.dropFirst(root.path.count + 1) + "+position")
     }
 
     func lane(of name: GroupName) -> Lane {

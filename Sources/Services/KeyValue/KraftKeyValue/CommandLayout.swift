@@ -8,7 +8,8 @@ import RaftCore
 //     1       1     flags: bit 0, an if_version follows (put, delete and expire only); bits 1 and 2,
 //                   the expiry (put and expire only): 0 never, 1 after, 2 at, 3 unchanged; bits 3 to
 //                   5, when it applies (expire only): the raw value of `ExpiryCondition`; bit 6, the
-//                   key is a lock (a put with if_version 0 and `after`; since format 4)
+//                   key is a lock (a put with if_version 0 and `after`; since format 4); bit 7, with
+//                   bit 6: the lock is a lasting one (since format 5)
 //     2       2     key length, 1...4,096
 //     4       4     value length; 0 for all but put and append
 //     8       8     if_version, when bit 0 of the flags is set
@@ -31,7 +32,7 @@ struct CommandView {
     var by: Int64 = 0
     var expiry = KeyValueStore.Expiry.never
     var condition = KeyValueStore.ExpiryCondition.always
-    var isLock = false
+    var lock = StoreRecord.Lock.none
     var key: UnsafeRawBufferPointer
     var value: UnsafeRawBufferPointer
 
@@ -40,6 +41,7 @@ struct CommandView {
     static let expiryShift: UInt8 = 1
     static let conditionShift: UInt8 = 3
     static let lockFlag: UInt8 = 64
+    static let lastingFlag: UInt8 = 128
     static let headerSize = 8
 
     /// Nil for bytes that aren't exactly one command.
@@ -54,7 +56,7 @@ struct CommandView {
             return nil
         }
         let isLock = operation == .put && bytes[1] & lockFlag != 0
-        let flags = isLock ? bytes[1] & ~lockFlag : bytes[1]
+        let flags = isLock ? bytes[1] & ~(lockFlag | lastingFlag) : bytes[1]
         let keyCount = Int(
             UInt16(littleEndian: bytes.loadUnaligned(fromByteOffset: 2, as: UInt16.self)))
         let valueCount = Int(
@@ -91,7 +93,8 @@ struct CommandView {
                 view.by = Int64(bitPattern: number)
             }
         }
-        (view.condition, view.isLock) = (condition, isLock)
+        view.condition = condition
+        if isLock { view.lock = bytes[1] & lastingFlag != 0 ? .lasting : .conditional }
         var time: UInt64 = 0
         if hasTime {
             time = UInt64(
@@ -133,11 +136,13 @@ extension KeyValueStore.Command: BinaryCodable {
         }
     }
 
-    /// If the command puts a missing key with an expiry, marks the key as a lock, so that it is never evicted. Nodes of
-    /// format 3 can't decode that.
-    package func markLock(in encoded: inout [UInt8]) {
-        guard case .put(_, _, .zero?, .after) = self else { return }
-        encoded[1] |= CommandView.lockFlag
+    /// If the command puts a missing key with an expiry and a short value, marks the key as a lock, so that it is never
+    /// evicted. Nodes of format 3 can't decode that, nor those of format 4 a lasting lock.
+    package func markLock(in encoded: inout [UInt8], isLasting: Bool = false) {
+        guard case .put(_, let value, .zero?, .after) = self,
+            value.count <= StoreRecord.Lock.valueLimitBytes
+        else { return }
+        encoded[1] |= CommandView.lockFlag | (isLasting ? CommandView.lastingFlag : 0)
     }
 
     private func writeHeader(

@@ -7,7 +7,7 @@ import RaftCore
 //     0       1     operation, see `EditOperation`
 //     1       1     bits 0 to 3: `EditFlags`, but 0 to 2 of an expire are its `ExpiryCondition`;
 //                   bits 4 and 5, for set and expire: the expiry, as in other commands; bit 6, for set:
-//                   the key is a lock (since format 4)
+//                   the key is a lock (since format 4); bit 7, with bit 6: a lasting one (since format 5)
 //     2       2     key length, 1...4,096; 0 for removeAll
 //     4       4     value length; 0 for delete, increment, expire and removeAll
 //     8       4     length of the expected value; 0 without the flag
@@ -121,6 +121,12 @@ public struct EditFlags: OptionSet, Sendable {
     public static let returnsOld = EditFlags(rawValue: 8)
     /// For a `set` with an expiry: the key is never evicted.
     package static let isLock = EditFlags(rawValue: 64)
+    /// With `isLock`: it stays one however it is replaced.
+    package static let isLasting = EditFlags(rawValue: 128)
+
+    var lock: StoreRecord.Lock {
+        !contains(.isLock) ? .none : contains(.isLasting) ? .lasting : .conditional
+    }
 }
 
 /// An edit read in place. Borrows the log's memory.
@@ -158,7 +164,8 @@ struct EditView {
         value = UnsafeRawBufferPointer(rebasing: rest[keyEnd..<valueEnd])
         expected = UnsafeRawBufferPointer(rebasing: rest[valueEnd...])
         let isLock = operation == .set && bits & EditFlags.isLock.rawValue != 0
-        if isLock { bits &= ~EditFlags.isLock.rawValue }
+        let lockBits = isLock ? bits & EditFlags([.isLock, .isLasting]).rawValue : 0
+        bits &= ~lockBits
         let kind = bits >> EditView.expiryShift
         expiry = .init(kind: kind, milliseconds: UInt64(bitPattern: number))
         let hasTime = kind == 1 || kind == 2
@@ -169,7 +176,7 @@ struct EditView {
             self.condition = condition
             bits &= EditFlags.returnsOld.rawValue
         }
-        flags = EditFlags(rawValue: bits & 15).union(isLock ? .isLock : [])
+        flags = EditFlags(rawValue: bits & 15 | lockBits)
         guard isValid(hasNumber: number != 0 && !hasTime),
             kind == 0 || kind <= 3 && (operation == .set || operation == .expire)
         else { throw ByteReader.Malformed() }
@@ -310,7 +317,8 @@ extension KeyValueStore {
                     write(
                         edit.key, edit.value, hash: hash, place: place, version: index,
                         expiry: expiry(
-                            edit.expiry, at: place, isLock: edit.flags.contains(.isLock),
+                            edit.expiry, at: place, lock: edit.flags.lock,
+                            valueCount: edit.value.count,
                             keepsLock: !edit.flags.isDisjoint(with: [.ifPresent, .ifEqual])))
                 }
                 if hasReplied { return }

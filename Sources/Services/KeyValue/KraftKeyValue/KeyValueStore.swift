@@ -163,18 +163,23 @@ public struct KeyValueStore: StateMachine, Sendable {
         write(
             command.key, command.value, hash: hash, place: place, version: index,
             expiry: expiry(
-                command.expiry, at: place, isLock: command.isLock,
+                command.expiry, at: place, lock: command.lock, valueCount: command.value.count,
                 keepsLock: command.ifVersion != nil))
         return .written(version: index)
     }
 
-    /// - `keepsLock`: a lock stays one, as when its holder renews it.
+    /// - `valueCount`: of the value that replaces the key's.
+    /// - `keepsLock`: a conditional lock stays one, as when its holder renews it.
     func expiry(
-        _ wish: Expiry, at place: RecordTable.Place?, isLock: Bool = false, keepsLock: Bool
+        _ wish: Expiry, at place: RecordTable.Place?, lock: StoreRecord.Lock = .none,
+        valueCount: Int = 0, keepsLock: Bool
     ) -> RecordTable.Expiry {
         let new = expiry(wish, at: place)
-        guard new != .never, !new.isLock else { return new }
-        return new.locking(isLock || keepsLock && place.map { table.expiry(at: $0).isLock } == true)
+        guard new != .never, new.lock != .conditional else { return new }
+        guard lock == .none, let place else { return new.locking(lock) }
+        let old = table.expiry(at: place).lock
+        let stays = old == .lasting ? valueCount <= StoreRecord.Lock.valueLimitBytes : keepsLock
+        return new.locking(stays ? old : .none)
     }
 
     func expiry(_ wish: Expiry, at place: RecordTable.Place?) -> RecordTable.Expiry {

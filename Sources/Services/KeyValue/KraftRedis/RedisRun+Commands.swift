@@ -58,9 +58,11 @@ extension RedisRun {
                 return .set
             }
             let options = try RedisValueOptions(reader, of: command)
-            let isLock = call.isUpgraded && options.flags.contains(.ifMissing) && options.hasTime
+            let isLock =
+                options.flags.contains(.ifMissing) && options.hasTime
+                && reader.withArgument(2) { $0.count } <= KeyValueStore.lockValueLimitBytes
             edit(
-                .set, options.flags.union(isLock ? .isLock : []), value: 2,
+                .set, options.flags.union(isLock ? call.lockFlags : []), value: 2,
                 expected: options.expected, expiry: options.expiry)
             return .set
         case .setex, .psetex:

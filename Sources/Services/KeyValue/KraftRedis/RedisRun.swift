@@ -18,8 +18,8 @@ public struct RedisRun: Sendable {
         public var group: Int
         /// Positions of keys differ between replicas, so all steps of a walk go to the leader.
         public internal(set) var isForLeader = false
-        /// See `RedisRun.isUpgraded`.
-        var isUpgraded = true
+        /// What marks a key as a lock in the cluster's format.
+        var lockFlags: EditFlags = [.isLock, .isLasting]
         /// A command of the store, for writes.
         var edits = EditWriter()
         /// In place of `edits` and `reads`: steps that take effect together, in any groups.
@@ -140,6 +140,8 @@ public struct RedisRun: Sendable {
 
     /// The cluster uses format 4 or a later one, so all nodes know locks, databases and bulk transactions.
     var isUpgraded = true
+    /// Whether all nodes know `EditFlags.isLasting`.
+    var hasLastingLocks = true
     /// Since the owner has last taken them.
     var counts = RedisCounts()
     var information = ""
@@ -320,7 +322,8 @@ public struct RedisRun: Sendable {
     }
 
     mutating func addCall(of group: Int, _ body: (inout Call) -> Void) {
-        calls.append(Call(group: group, isUpgraded: isUpgraded))
+        let lockFlags: EditFlags = hasLastingLocks ? [.isLock, .isLasting] : .isLock
+        calls.append(Call(group: group, lockFlags: isUpgraded ? lockFlags : []))
         open += 1
         body(&calls[calls.count - 1])
     }

@@ -49,6 +49,12 @@ public struct RedisServerStream: ~Copyable {
         set { (run.isUpgraded, session.isUpgraded) = (newValue, newValue) }
     }
 
+    /// False while the cluster uses a format before 5.
+    package var hasLastingLocks: Bool {
+        get { run.hasLastingLocks }
+        set { run.hasLastingLocks = newValue }
+    }
+
     /// What was counted since the last call.
     public mutating func takeCounts() -> RedisCounts {
         defer { run.counts = RedisCounts() }
@@ -397,6 +403,8 @@ public struct RedisServerStream: ~Copyable {
                 $0.error(RedisProblem.needsUpgrade("a command that reads and then writes").text)
             }
         }
+        var computation = computation
+        computation.hasLastingLocks = hasLastingLocks
         computing = RedisComputing(computation)
     }
 

@@ -20,6 +20,7 @@ struct Queue: Sendable {
     }
 
     private static let token: UInt64 = 1_000_000_000
+    private static let idsPerMillisecond: UInt64 = 4_096
     private static let backoffMilliseconds: ClosedRange<UInt64> = 100...60_000
     /// How many jobs one command sets aside, or brings back.
     static let stepLimit = 1_000
@@ -35,7 +36,7 @@ struct Queue: Sendable {
 
     /// Its ids begin at the time, so that those of a deleted queue with this name aren't used again.
     init(_ name: String, _ settings: QueueSettings, at now: UInt64) {
-        let first = now * 4_096 + 1
+        let first = now * Queue.idsPerMillisecond + 1
         self.init(
             Head(
                 name: name, settings: settings, createdAt: now, modifiedAt: now, firstID: first,
@@ -63,6 +64,14 @@ struct Queue: Sendable {
         (head.settings, head.version, head.modifiedAt) = (settings, head.version + 1, now)
         settingsHash = Queue.hash(of: head)
         if hasOtherRate { fillBucket(at: now) }
+    }
+
+    /// Goes on with the ids that a queue would have that is created at this time.
+    mutating func skipIDs(upTo time: UInt64) {
+        let distance = max(head.nextID, time * Queue.idsPerMillisecond + 1) - head.nextID
+        // Their difference is the number of jobs that were enqueued.
+        head.firstID += distance
+        head.nextID += distance
     }
 
     // MARK: Enqueueing
@@ -213,7 +222,9 @@ struct Queue: Sendable {
     /// What a worker's word on a job would do.
     func outcome(of settlement: Settlement) -> Settlement.Outcome {
         guard let job = table.jobs[settlement.job] else {
-            guard (head.firstID..<head.nextID).contains(settlement.job) else { return .unknown }
+            // `skipIDs` raises `firstID` above the ids of earlier jobs.
+            let first = min(head.firstID, head.createdAt &* Queue.idsPerMillisecond &+ 1)
+            guard (first..<head.nextID).contains(settlement.job) else { return .unknown }
             return settlement.verdict == .ack ? .done : .gone
         }
         guard job.lease == settlement.lease, job.lease != 0 else { return .otherLease }

@@ -112,3 +112,14 @@ extension QueueShard: PostponableStateMachine {
         }
     }
 }
+
+extension QueueShard: NumberingStateMachine {
+    package mutating func skipIdentifiers(upTo time: GroupTime) {
+        for name in queues.entries().map(\.key) {
+            change(name) { $0.skipIDs(upTo: time.milliseconds) }
+        }
+    }
+
+    /// The jobs of all queues, in any state.
+    package var jobCount: Int { queues.entries().reduce(0) { $0 + $1.value.table.jobs.count } }
+}

@@ -116,24 +116,25 @@ package struct Conductor: Sendable {
         guard let seen = round?.seen else { return [] }
         (round, isInHaste) = (nil, false)
         var effects: [Effect] = []
+        var isCurrent = false
         answer?.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
             guard let changes = try? DirectoryChanges(from: &reader) else { return }
             var next = table
             needsWholeTable = !next.take(changes)
-            effects = adopt(next)
+            (effects, isCurrent) = (adopt(next), !needsWholeTable)
             // Earlier versions don't tell who leads, or whether there is haste.
             if let leaders = try? LeaderHints(from: &reader) { effects.append(.leaders(leaders)) }
             isInHaste = (try? reader.read(UInt8.self)) == 1
         }
-        return effects + chores(seen)
+        return effects + chores(seen, isCurrent: isCurrent)
     }
 
     /// Takes the directory that its leader has read; nil if that has failed.
     package mutating func take(_ directory: Directory?, at now: Instant) -> [Effect] {
         guard let (seen, news) = round, let term = seen.ledTerm else { return [] }
         round = nil
-        guard let directory else { return chores(seen) }
+        guard let directory else { return chores(seen, isCurrent: false) }
         var effects = adopt(directory.table)
         var steward = (office?.term == term ? office?.steward : nil) ?? Steward(now: now)
         // Otherwise each change would copy what the steward knows.
@@ -151,7 +152,8 @@ package struct Conductor: Sendable {
         }
         office = Office(term: term, directory: directory, steward: steward)
         (isInHaste, needsWholeTable) = (steward.isInHaste, false)
-        effects += [.leaders(steward.leaders)] + errands.reasons.map(Effect.log) + chores(seen)
+        effects += [.leaders(steward.leaders)] + errands.reasons.map(Effect.log)
+        effects += chores(seen, isCurrent: true)
         for command in errands.commands where command.format <= seen.format {
             if case .end(let id, .done) = command, case .leave(let node)? = directory.plan(id)?.goal
             {
@@ -202,9 +204,21 @@ package struct Conductor: Sendable {
     }
 
     /// What the table asks of this node.
-    private mutating func chores(_ seen: Observation) -> [Effect] {
+    ///
+    /// - `isCurrent`: the table was fetched after the observation, so it lists the keyspace of each new group.
+    private mutating func chores(_ seen: Observation, isCurrent: Bool) -> [Effect] {
         guard table.version > Epoch(0) else { return [] }
-        var effects = seen.groups.filter { table.isRemoved($0.id) }.map { group in
+        let gone = seen.groups.filter { group in
+            if table.isRemoved(group.id) { return true }
+            // A single group may have any name.
+            if seen.serves.contains(group.name) { return false }
+            // A replica without a state doesn't know its epoch. It may belong to the keyspace that has the name now.
+            let knowsEpoch = group.appliedIndex > .zero
+            let isNameInUse = group.name.keyspaceInName.flatMap(table.keyspace) != nil
+            return isCurrent && (knowsEpoch || !isNameInUse)
+                && table.isLeftover(group.name, at: group.epoch)
+        }
+        var effects = gone.map { group in
             let isDeleted = table.hasDeleted(group.name.keyspaceInName, at: group.epoch)
             return Effect.delete(
                 group.name, group.id, isReplaced: isDeleted || table.group(group.name) != nil)

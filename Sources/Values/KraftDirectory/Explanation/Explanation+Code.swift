@@ -63,30 +63,30 @@ extension Explanation {
             case .unrestored:
                 "The node's log says why. Install a program that can read the snapshot, or mend the disk."
             case .damaged:
-                "It is replaced by itself while the others are a majority. If it happens again, replace the disk."
+                "It is replaced by itself while the others are a majority. If it happens again, replace the disk once the replica is sound."
             case .divided:
-                "Decide which of the two groups to keep, and remove the other from its nodes."
+                "Decide which of the two groups to keep. Copy the data folders of the other's nodes, then remove it there."
             case .stopped:
                 "The node's program has to start or open the group, unless it is restoring it just now."
             case .noDirectory:
                 "Bring back the cluster's first nodes. Plans and placement wait until then."
-            case .diskSlow: "Find what else uses the disk, or replace it. Others lead meanwhile."
+            case .diskSlow:
+                "Find what else uses the disk, or copy the data folder to a faster one. Others lead meanwhile."
             case .diskFull: "Make space on the disk, but delete nothing in the data folder."
             case .diskStalled: "Check the disk or its volume. Others lead meanwhile."
-            case .diskFailed: "Check the disk, then start the node again."
+            case .diskFailed:
+                "The node's log says why. Check the disk and the data folder, then start the node again."
             case .memoryFull: "Delete data, raise its memory limit, or add nodes."
             case .certificate:
                 "Replace the certificate's files; the node reads them again by itself."
             case .clock:
                 "Run NTP on all nodes. No write is at risk, but keys and leases may expire early or late."
             case .shutOut:
-                "Start it on its true folder, or let it leave and join with an empty one."
+                "Start it on its true folder. Or let it leave, move its folder aside, and start it with --join."
             case .hasLeft:
-                "Ask a member. To bring this node back, empty its folder and start it with --join."
-            case .foundingConflict:
-                "Empty the folder of the node whose settings were wrong, and let it join."
-            case .outvoted:
-                "Correct the settings of the odd node, empty its folder, and let it join."
+                "Ask a member. To bring this node back, move its folder aside and start it with --join."
+            case .foundingConflict, .outvoted:
+                "Keep the side that has your data. Start the other nodes with --join, and move their folders aside first."
             case .notFounded: "If this is a new cluster, run 'kraft-node init' once."
             case .notJoined: "Check the addresses in --join and the cluster id."
             default: "See the node's log."

@@ -135,7 +135,7 @@ extension Directory {
     }
 
     /// Whether a group that isn't listed belonged to a keyspace that was deleted. It was split off at the
-    /// last moment. Nodes keep it, but no plan waits for it to be listed.
+    /// last moment. Nodes delete it, and no plan waits for it to be listed.
     func isOrphan(_ group: GroupReport) -> Bool {
         table.hasDeleted(group.keyspace, at: group.epoch)
     }
@@ -179,5 +179,34 @@ extension DirectoryTable {
     func hasDeleted(_ name: GroupName?, at epoch: Epoch) -> Bool {
         guard let name, name != DirectoryEntries.keyspace else { return false }
         return keyspace(name).map { epoch < $0.firstEpoch } ?? hadKeyspace(name)
+    }
+
+    /// Whether a group belongs to a deleted keyspace, although its id was never listed: it had just begun, or had just
+    /// been split off. A group that gets a removed name later has a higher epoch.
+    func isLeftover(_ name: GroupName, at epoch: Epoch) -> Bool {
+        guard let named = name.keyspaceInName, group(name) == nil, hasDeleted(named, at: epoch),
+            keyspace(named) != nil || isFormerKeyspace(named),
+            let dot = name.string.lastIndex(of: ".")
+        else { return false }
+        return [name, GroupName(String(name.string[..<dot]))].contains { listed in
+            listed.map { wasRemoved($0) && epoch < leastEpoch(for: $0) } ?? false
+        }
+    }
+
+    /// Stricter than `hadKeyspace`: what is split off a group `kv-1` is called `kv-1.7`, and is in no such keyspace.
+    private func isFormerKeyspace(_ name: GroupName) -> Bool {
+        keyspace(name) == nil && hadKeyspace(name) && group(name) == nil && !wasRemoved(name)
+            && !groups.contains { $0.name.keyspaceInName == name }
+    }
+
+    /// Why a group of a keyspace must not have this name; nil if it may. Groups are opened and deleted with the keyspace
+    /// that their name points to, so that must not be one that Kraft's services may make, or a deleted one.
+    ///
+    /// - `keyspace`: its name, or that of one of its groups.
+    package func reservation(of name: GroupName, besides keyspace: GroupName) -> String? {
+        guard let named = name.keyspaceInName, named != keyspace.keyspaceInName ?? keyspace,
+            named.string.hasPrefix("kraft-") || isFormerKeyspace(named)
+        else { return nil }
+        return "name: \(name) is reserved for the keyspace \(named)"
     }
 }

@@ -187,11 +187,41 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
             }
         }
         return parts.indices.map { place in
-            RestoreLoad(
-                machines[place] ?? emptyMachine(), parts[place], time: times[place],
-                version: lastVersion, sessions: isExact[place] ? sessions[place] : united,
-                sliceSizeBytes: sliceSizeBytes)
+            load(
+                of: machines[place].take() ?? emptyMachine(), time: times[place],
+                sessions: isExact[place] ? sessions[place] : united)
         }
+    }
+
+    /// The old cluster may have gone on after the backup, and its clients remember its versions and ids.
+    private func load(
+        of machine: consuming Machine, time: GroupTime, sessions: SessionTable?
+    ) -> RestoreLoad<Machine> {
+        var version = lastVersion
+        if let now = now.map({ max($0, time) }) {
+            machine.skipAnyIdentifiers(upTo: now)
+            version = max(version, now.firstUnusedVersion)
+        }
+        return RestoreLoad(
+            machine, time: time, version: version, sessions: sessions,
+            sliceSizeBytes: sliceSizeBytes)
+    }
+
+    /// Takes all steps of a restore that need no cluster, one file at a time. Throws `storage` and `tooLarge`.
+    ///
+    /// - `count`: how many items a state has.
+    package func verify(
+        count: (Machine) -> Int
+    ) throws(KraftError) -> (itemCount: Int, largestSliceBytes: Int) {
+        var (itemCount, largest) = (0, 0)
+        for summary in files {
+            let file = try resolved(summary)
+            itemCount += count(file.machine)
+            var load = load(of: file.machine, time: summary.time, sessions: file.state.sessions)
+            largest = max(largest, load.measureSlices())
+        }
+        try FormatVersion.newest.checkSlice(of: largest)
+        return (itemCount, largest)
     }
 
     /// A group goes on with the latest clock of its files. If that is ahead of the true time, the keys of

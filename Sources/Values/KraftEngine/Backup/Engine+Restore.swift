@@ -12,6 +12,12 @@ extension Engine {
         _ order: RestoreOrder, _ slot: GroupSlot, token: RequestToken, deadline: Instant
     ) {
         guard format >= .restores else { return refuse(.local(token), .badChange) }
+        if case .load(let piece) = order,
+            let staged = groups[slot.rawValue].shape?.restoration?.staged,
+            staged.reduce(piece.bytes.count, { $0 + $1.count }) > format.partLimitBytes
+        {
+            return refuse(.local(token), .tooLarge)
+        }
         self.order(ShapeOrder.restore(order), slot, .local(token), deadline: deadline)
     }
 
@@ -41,7 +47,7 @@ extension Engine {
         case .close(let backup, let attempt, let owned, let previous):
             guard index == previous.next else { throw .stale }
             try close(slot, owning: owned, backup: backup, attempt: attempt)
-            return .clear
+            return .remove(KeyPart(allOf: .key))
         case .load(let piece): return try load(piece, slot, index)
         case .open(let backup, let digest):
             guard let restoration = groups[slot].shape?.restoration, restoration.backup == backup

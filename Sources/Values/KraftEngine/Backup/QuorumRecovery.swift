@@ -35,6 +35,15 @@ public struct QuorumRecovery {
     /// Whether a group was left by an interrupted recovery. Such a group doesn't count.
     package static func isDraft(_ name: GroupName) -> Bool { name.string.hasPrefix(draftPrefix) }
 
+    /// The true time. With it, recovered groups skip the versions and ids that lost entries may have given out.
+    package var now: GroupTime?
+    /// For a machine on disk, the last entry that its folder is known to hold. The log may have lost that entry.
+    package var folderPosition: (GroupName, GroupID) -> EntryPosition? = { _, _ in nil }
+    /// Makes a snapshot with these bytes durable under its name. Needed with `folderPosition`.
+    package var writeSnapshot: ([UInt8], SnapshotName, SnapshotOwner) throws(KraftError) -> Void = {
+        _, _, _ in
+    }
+
     private let node: NodeID
     private var recovered: RecoveredLog
     private var log: SharedLog
@@ -137,33 +146,26 @@ public struct QuorumRecovery {
         guard !recovered.groups.contains(where: { $0.id == id }) else {
             throw KraftError(.conflict, "the ids of \(name) and of another collide", group: name)
         }
-        let base = old.snapshot?.name.position ?? .start
-        // The log of a group that was split off never has the keys with which it began.
-        guard old.snapshot != nil || old.terms.base == .start && old.origin == nil else {
-            throw KraftError(
-                .storage,
-                "the state of \(name) isn't in a snapshot yet: recover the group that it was split off, "
-                    + "start the node, so that it gives the state back, and then recover \(name)",
-                group: name)
+        // A folder holds only committed entries. So if it is ahead of the log, it has all that counts.
+        let ahead = folderPosition(name, old.id).flatMap {
+            $0.index > old.terms.base.index && old.terms.term(at: $0.index) != $0.term ? $0 : nil
         }
-        guard base.index >= old.terms.base.index, old.terms.term(at: base.index) == base.term else {
-            throw KraftError(
-                .storage, "the state of \(name) up to \(old.terms.base.index) is lost here",
-                group: name)
-        }
+        let base = if let ahead { ahead } else { try QuorumRecovery.base(of: old) }
+        let last = ahead ?? old.terms.last
         let configuration = Raft.Configuration(index: base.index, membership: alone)
+        let owner = SnapshotOwner(
+            name: name, incarnation: record.incarnation, epoch: nil, configuration: configuration)
         var snapshot: SnapshotReference?
-        if let source = old.snapshot?.name {
+        if ahead != nil {
+            snapshot = try writeStub(of: id, at: base, owner)
+        } else if let source = old.snapshot?.name {
             let nonce = source.isStub ? SnapshotName.stubNonce(dice.next()) : dice.next()
             let target = SnapshotName(group: id, position: base, nonce: nonce)
-            let owner = SnapshotOwner(
-                name: name, incarnation: record.incarnation, epoch: nil,
-                configuration: configuration)
             let byteCount = try transcode(source, target, owner)
             snapshot = SnapshotReference(name: target, byteCount: byteCount)
         }
         // All entries here are valid from now on, so continue with the highest known term.
-        let hardState = HardState(term: max(old.hardState.term, old.terms.last.term), vote: .none)
+        let hardState = HardState(term: max(old.hardState.term, last.term), vote: .none)
         var checkpoint = Checkpoint(
             record: record, hardState: hardState, base: base, configuration: configuration,
             snapshot: snapshot, isReset: true)
@@ -172,7 +174,8 @@ public struct QuorumRecovery {
         write(.groupCreated, record, id)
         write(checkpoint, id)
         var entries = RecoveredEntries(of: old, on: node, alone: alone)
-        try copy(&entries, of: old, after: base.index, to: id, &directory)
+        if ahead == nil { try copy(&entries, of: old, after: base.index, to: id, &directory) }
+        writeSkip(to: id, at: EntryPosition(index: last.index.next, term: hardState.term))
         // A child that had this one member already keeps its id.
         for child in entries.children
         where !isUnborn(child) && child.oldID != Engine.groupID(child.record) {
@@ -188,7 +191,53 @@ public struct QuorumRecovery {
         recovered.lists.note(tombstone: old.incarnation, of: name)
         return Recovered(
             name: name, oldID: old.id, id: id, incarnation: checkpoint.record.incarnation,
-            last: old.terms.last)
+            last: last)
+    }
+
+    /// The position of the group's snapshot. Throws `storage` unless that and the log give its state.
+    private static func base(of old: RecoveredGroup) throws(KraftError) -> EntryPosition {
+        let (name, base) = (old.name, old.snapshot?.name.position ?? .start)
+        // The log of a group that was split off never has the keys with which it began.
+        guard old.snapshot != nil || old.terms.base == .start && old.origin == nil else {
+            throw KraftError(
+                .storage,
+                "the state of \(name) isn't in a snapshot yet: recover the group that it was split off, "
+                    + "start the node, so that it gives the state back, and then recover \(name)",
+                group: name)
+        }
+        guard base.index >= old.terms.base.index, old.terms.term(at: base.index) == base.term else {
+            throw KraftError(
+                .storage, "the state of \(name) up to \(old.terms.base.index) is lost here",
+                group: name)
+        }
+        return base
+    }
+
+    private mutating func writeStub(
+        of id: GroupID, at position: EntryPosition, _ owner: SnapshotOwner
+    ) throws(KraftError) -> SnapshotReference {
+        let name = SnapshotName(
+            group: id, position: position, nonce: SnapshotName.stubNonce(dice.next()))
+        var (state, file, encoder) = (ByteWriter(), ByteWriter(), SnapshotEncoder(name: name))
+        EngineState(
+            name: owner.name, incarnation: owner.incarnation, epoch: .first,
+            configuration: owner.configuration, sessions: nil
+        ).encode(into: &state)
+        encoder.begin(engineState: state.bytes, into: &file)
+        encoder.end(into: &file)
+        try writeSnapshot(file.bytes, name, owner)
+        return SnapshotReference(name: name, byteCount: encoder.byteCount)
+    }
+
+    private mutating func writeSkip(to id: GroupID, at position: EntryPosition) {
+        guard let now, recovered.lists.format >= .withGroupRules, position.term > .zero
+        else { return }
+        var (order, entry) = (ByteWriter(), ByteWriter())
+        ShapeOrder.skip(upTo: now).encode(into: &order)
+        entry.write(UInt32(order.count))
+        entry.write(EntryKind.shape.rawValue)
+        entry.write(raw: order.bytes)
+        write(.entries, entry.bytes, group: id, position, count: 1)
     }
 
     /// Whether this node should have the group, and never had it.

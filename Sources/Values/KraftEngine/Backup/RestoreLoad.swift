@@ -10,7 +10,6 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
 
     /// What hasn't been packed yet, the next last.
     private var rests: [Rest]
-    private let placement: KeyPart.Placement
     private let time: GroupTime
     private let version: UInt64
     /// Encoded with the last slice.
@@ -19,13 +18,13 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
     private var pieceCount: UInt64 = 0
 
     init(
-        _ machine: Machine, _ part: KeyPart, time: GroupTime, version: UInt64,
-        sessions: SessionTable?, sliceSizeBytes: Int
+        _ machine: Machine, time: GroupTime, version: UInt64, sessions: SessionTable?,
+        sliceSizeBytes: Int
     ) {
-        let borders = machine.borders(in: part, every: sliceSizeBytes)
+        // By the keys themselves, because any number of them may have the same hash.
+        let borders = machine.borders(in: KeyPart(allOf: .key), every: sliceSizeBytes)
         rests = [Rest(machine: machine, borders: borders[...])]
-        (placement, self.time) = (part.placement, time)
-        (self.version, self.sessions) = (version, sessions)
+        (self.time, self.version, self.sessions) = (time, version, sessions)
     }
 
     /// All keys of the group, until the first piece is taken.
@@ -37,19 +36,9 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
         for group: BackupMark, _ plan: RestorePlan
     ) throws(KraftError) -> RestorePiece? {
         if unsent.isEmpty {
-            guard let content = nextSlice()?.packed() else { return nil }
-            unsent =
-                RestoreSlice(
-                    time: time, version: version, sessions: rests.isEmpty ? sessions : nil,
-                    content: content
-                ).bytes[...]
-            guard unsent.count <= Parcel.sizeLimitBytes else {
-                throw KraftError(
-                    .tooLarge,
-                    "a slice has \(unsent.count) bytes, and may have \(Parcel.sizeLimitBytes): "
-                        + "implement borders(in:every:), or restore into more groups",
-                    group: group.name)
-            }
+            guard let slice = nextEncodedSlice() else { return nil }
+            try FormatVersion.newest.checkSlice(of: slice.count, for: group.name)
+            unsent = slice[...]
         }
         let bytes = Array(unsent.prefix(group.pieceSizeBytes))
         unsent = unsent.dropFirst(bytes.count)
@@ -59,17 +48,46 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
             ends: !unsent.isEmpty ? .nothing : rests.isEmpty ? .group : .slice, bytes: bytes)
     }
 
+    /// Cuts and encodes all slices, which uses the load up. Returns the size of the largest.
+    package mutating func measureSlices() -> Int {
+        var largest = 0
+        while let slice = nextEncodedSlice() { largest = max(largest, slice.count) }
+        return largest
+    }
+
+    private mutating func nextEncodedSlice() -> [UInt8]? {
+        guard let content = nextSlice()?.packed() else { return nil }
+        return RestoreSlice(
+            time: time, version: version, sessions: rests.isEmpty ? sessions : nil, content: content
+        ).bytes
+    }
+
     /// A split looks at all keys, so the state is halved again and again.
     private mutating func nextSlice() -> Machine? {
         guard var rest = rests.popLast() else { return nil }
         while !rest.borders.isEmpty {
             let middle = rest.borders.startIndex + rest.borders.count / 2
-            if let upper = KeyPart(placement, from: rest.borders[middle]) {
+            if let upper = KeyPart(.key, from: rest.borders[middle]) {
                 let machine = rest.machine.split(off: upper)
                 rests.append(Rest(machine: machine, borders: rest.borders[(middle + 1)...]))
             }
             rest.borders = rest.borders[..<middle]
         }
         return rest.machine
+    }
+}
+
+extension FormatVersion {
+    /// Throws `tooLarge` unless a cluster of this format takes such a slice of a backup.
+    package func checkSlice(of byteCount: Int, for group: GroupName? = nil) throws(KraftError) {
+        guard byteCount > partLimitBytes else { return }
+        let remedy =
+            byteCount <= FormatVersion.newest.partLimitBytes
+            ? "start all nodes of the cluster with this version"
+            : "implement borders(in:every:), or restore into more groups"
+        throw KraftError(
+            .tooLarge,
+            "the backup has \(byteCount) bytes that can't be divided, and a group takes "
+                + "\(partLimitBytes) at once: \(remedy)", group: group)
     }
 }

@@ -14,7 +14,7 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     public init(_ rawValue: UInt16) { self.rawValue = rawValue }
 
     /// The newest format that this version of Kraft reads and writes.
-    public static var newest: FormatVersion { FormatVersion(4) }
+    public static var newest: FormatVersion { FormatVersion(5) }
     /// The oldest format in which it works together with other nodes.
     public static var oldest: FormatVersion { FormatVersion(3) }
 
@@ -27,6 +27,19 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     static var withDurableBatches: FormatVersion { FormatVersion(4) }
     /// The first format in which beats tell how full a node is, and keys can be evicted.
     static var withMemoryLevels: FormatVersion { FormatVersion(4) }
+
+    /// The first format with `GroupRules`, with `ShapeOrder.reassign`, and with snapshots of a group whose
+    /// last split isn't over.
+    package static var withGroupRules: FormatVersion { FormatVersion(5) }
+    /// The first format in which parts and slices may have `Parcel.sizeLimitBytes`.
+    static var withLargeParts: FormatVersion { FormatVersion(5) }
+    /// The first format in which a key stays a lock however it is replaced.
+    package static var withLastingLocks: FormatVersion { FormatVersion(5) }
+    /// The first format in which a hello says whether its sender has users' data.
+    static var withHoldings: FormatVersion { FormatVersion(5) }
+
+    /// The most bytes that a group takes with one entry, from another group or from a backup.
+    package var partLimitBytes: Int { self >= .withLargeParts ? Parcel.sizeLimitBytes : 256 << 20 }
 
     public static func < (a: FormatVersion, b: FormatVersion) -> Bool { a.rawValue < b.rawValue }
 

@@ -3,15 +3,16 @@ import RaftCore
 /// The nodes that were founded differently from this one, and whether this one may continue to
 /// serve.
 struct Dissent {
-    private(set) var nodes: [(node: NodeID, founding: Founding)] = []
+    private(set) var nodes: [(node: NodeID, founding: Founding, holding: Holding?)] = []
 
     /// Returns whether this is news.
-    mutating func note(_ node: NodeID, _ founding: Founding) -> Bool {
+    mutating func note(_ node: NodeID, _ founding: Founding, _ holding: Holding? = nil) -> Bool {
         if let place = nodes.firstIndex(where: { $0.node == node }) {
+            nodes[place].holding = holding
             guard nodes[place].founding != founding else { return false }
             nodes[place].founding = founding
         } else {
-            nodes.append((node, founding))
+            nodes.append((node, founding, holding))
         }
         return true
     }
@@ -20,12 +21,23 @@ struct Dissent {
     mutating func forget(_ node: NodeID) { nodes.removeAll { $0.node == node } }
 
     /// Whether too few nodes are known to agree with this one. It needs more than half of all nodes
-    /// that either side names, so that only one side can continue.
+    /// that either side names, so that only one side can continue. But nodes without users' data yield
+    /// to a node that has some, and don't count against it.
     ///
     /// - `members`: the cluster as this node knows it, including this node.
     /// - `agreeing`: those of them that have ever agreed with this node, including this node.
     /// - `former`: nodes that have left the cluster.
-    func isOutvoted(members: [NodeID], agreeing: [NodeID], former: [NodeID]) -> Bool {
+    /// - `holding`: this node's.
+    func isOutvoted(
+        members: [NodeID], agreeing: [NodeID], former: [NodeID], holding: Holding? = nil
+    ) -> Bool {
+        var nodes = nodes
+        if let holding {
+            if holding == .nothing, nodes.contains(where: { $0.holding ?? holding > holding }) {
+                return true
+            }
+            if holding > .nothing { nodes.removeAll { $0.holding == .nothing } }
+        }
         guard !nodes.isEmpty else { return false }
         var named = members
         for other in nodes {
@@ -36,4 +48,14 @@ struct Dissent {
         let friends = agreeing.count { node in !nodes.contains { $0.node == node } }
         return friends * 2 <= named.count { !former.contains($0) }
     }
+}
+
+/// Whether a node has users' data.
+enum Holding: UInt8, Comparable {
+    case nothing = 1
+    /// It hasn't applied its log yet.
+    case undecided
+    case data
+
+    static func < (a: Holding, b: Holding) -> Bool { a.rawValue < b.rawValue }
 }

@@ -16,7 +16,7 @@ extension Engine {
         let reason =
             "conflict: node \(hello.node) was founded with \(hello.founding), "
             + "this one with \(lives.record.founding)"
-        let isNew = dissent.note(hello.node, hello.founding)
+        let isNew = dissent.note(hello.node, hello.founding, hello.holding)
         judgeDissent()
         if isNew {
             rare.foundingsRefused += 1
@@ -64,14 +64,41 @@ extension Engine {
             // Only of nodes that were accepted once, this one knows a life.
             if member.identity.lives > 0 { agreeing.append(member.node) }
         }
-        isOutvoted = dissent.isOutvoted(members: members, agreeing: agreeing, former: former)
+        isOutvoted = dissent.isOutvoted(
+            members: members, agreeing: agreeing, former: former, holding: holding)
+    }
+
+    /// Nil if this node can't speak for its cluster, whose data may be on other nodes.
+    var holding: Holding? {
+        var found: Holding? = hasBegun ? nil : .nothing
+        for slot in groups.indices
+        where groups.isLive(slot) && !groups[slot].name.string.hasPrefix("kraft.") {
+            if hasData(slot) { return .data }
+            // Each term begins with an entry that holds nothing.
+            let last = groups[slot].raft.log.lastIndex
+            let mayHaveCommands = groups[slot].appliedIndex < last && last > LogIndex(1)
+            found = max(found ?? .nothing, mayHaveCommands ? .undecided : .nothing)
+        }
+        let hasJoined = founding.isKnown && !founding.members.contains(configuration.node)
+        return hasJoined ? nil : found
+    }
+
+    /// Keys also arrive without commands: from a backup, a split or another group. A machine on disk persists the
+    /// first entry of its log, which holds nothing.
+    private func hasData(_ slot: Int) -> Bool {
+        if groups[slot].commandsApplied > 0 || groups[slot].raft.snapshot.index > LogIndex(1) {
+            return true
+        }
+        return groups[slot].shape.map { $0.restoration != nil || $0.descriptor.epoch > .first }
+            ?? false
     }
 
     /// A node that was founded differently from this one; nil if none is known.
     public var foundingConflict: FoundingConflict? {
-        guard let (node, founding) = dissent.nodes.first else { return nil }
+        guard let (node, founding, other) = dissent.nodes.first else { return nil }
         return FoundingConflict(
-            own: lives.record.founding, other: founding, node: node, isOutvoted: isOutvoted)
+            own: lives.record.founding, other: founding, node: node, isOutvoted: isOutvoted,
+            holdings: .init(own: holding, other: other))
     }
 
     // MARK: Beginning

@@ -76,9 +76,26 @@ public struct FoundingConflict: Hashable, Sendable, CustomStringConvertible {
     public var node: NodeID
     /// Too few nodes are known to agree with this one, so it serves nothing.
     public var isOutvoted: Bool
+    var holdings = Holdings()
+
+    struct Holdings: Hashable {
+        var own: Holding?
+        var other: Holding?
+    }
 
     public var description: String {
         "this node was founded with \(own), but node \(node) with \(other)"
-            + (isOutvoted ? "; this node serves nothing" : "")
+            + (isOutvoted ? "; this node serves nothing" : "") + whereabouts
+    }
+
+    private var whereabouts: String {
+        switch (holdings.own, holdings.other) {
+        case (.nothing, .data):
+            "; node \(node) has data and this one has none: start this one with --join, on a new folder"
+        case (.data, .nothing):
+            "; this node has data and node \(node) has none: start that one with --join, on a new folder"
+        case (.data, .data): "; both have data, so keep both folders"
+        default: ""
+        }
     }
 }

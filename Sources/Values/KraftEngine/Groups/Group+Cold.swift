@@ -34,6 +34,7 @@ struct ColdState {
     var division: String?
     var divergence: Divergence?
     var shape: Shape?
+    var rules = GroupRules()
     var worker = WorkerState()
 }
 
@@ -307,6 +308,14 @@ extension Group {
         }
     }
 
+    var rules: GroupRules {
+        get { cold.state?.pointee.rules ?? GroupRules() }
+        set {
+            guard newValue != GroupRules() || hasCold else { return }
+            cold.made().pointee.rules = newValue
+        }
+    }
+
     /// Nil unless the group's clock shows a later time than this node's.
     var clockLead: ClockLead? {
         @inline(__always)
@@ -370,12 +379,19 @@ extension Group {
     var hasShape: Bool { cold.state?.pointee.shape != nil }
     /// What is added to log indexes for the group's state machine: see `Descriptor.versionBase`.
     @inline(__always)
-    var versionBase: UInt64 { cold.state?.pointee.shape?.descriptor.versionBase ?? 0 }
+    var versionBase: UInt64 {
+        guard let state = cold.state else { return 0 }
+        return max(
+            state.pointee.shape?.descriptor.versionBase ?? 0, state.pointee.rules.versionBase)
+    }
     /// More is under way to another group than a snapshot may hold. No group takes so much, so it will be
     /// back soon.
     var hasLargeParcel: Bool {
         cold.state?.pointee.shape?.parcel.count ?? 0 > Parcel.sizeLimitBytes
     }
     @inline(__always)
-    var hasUnsafeChild: Bool { cold.state.map { $0.pointee.shape?.child != nil } ?? false }
+    var hasUnsafeChild: Bool {
+        guard let state = cold.state, state.pointee.shape?.child != nil else { return false }
+        return state.pointee.shape?.isChildSafe != true
+    }
 }

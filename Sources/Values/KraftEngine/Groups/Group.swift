@@ -162,7 +162,7 @@ struct Group: ~Copyable {
         if let halt, halt.index <= index { self.halt = nil }
         epoch = state.epoch
         time = state.time
-        shape = state.shape
+        (shape, rules) = (state.shape, state.rules)
         sessions = state.sessions.map { GroupSessions($0) }
         appliedIndex = index
         isStateAwaited = false

@@ -17,6 +17,8 @@ extension Engine {
     mutating func tickLinks(now: Instant) {
         for place in peers.indices { tick(place, now: now) }
         tickJoining(now: now)
+        // What this node holds changes without a hello.
+        judgeDissent()
         endWaitForClocks(now: now)
         tickSnapshots(now: now)
         effects.closes += handshakes.expire(after: timing.handshakeTimeout, now: now)
@@ -175,7 +177,8 @@ extension Engine {
             node: configuration.node, expected: node, boot: lives.boot,
             store: lives.record.store, lives: lives.record.lives,
             known: roster.identity(of: node), address: configuration.address, info: info,
-            nonce: nonce, founding: lives.record.founding, copyOf: originalToReplace)
+            nonce: nonce, founding: lives.record.founding, copyOf: originalToReplace,
+            holding: holding)
     }
 
     /// The dialled node has answered with a hello that is bound to this node's.

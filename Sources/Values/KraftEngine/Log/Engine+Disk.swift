@@ -62,6 +62,14 @@ extension Engine {
         diskIsFull(now: now)
     }
 
+    /// The segments that exist, and that a restart would read.
+    package var neededSegments: Range<UInt64> { log.neededSegments }
+
+    /// Somebody has deleted or replaced a file that a restart needs.
+    package mutating func fileDeleted(_ path: String, now: Instant) {
+        fence("\(path) was deleted or replaced while the node was running", now: now)
+    }
+
     mutating func segmentFailed(
         _ number: UInt64, _ reason: String, isOutOfSpace: Bool, now: Instant
     ) {

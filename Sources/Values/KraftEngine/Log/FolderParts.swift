@@ -56,6 +56,6 @@ extension KraftError {
         KraftError(
             .storage,
             "the data folder has been used, but \(what). Mount that part or put it back. If it is "
-                + "lost for good, empty the whole folder")
+                + "lost for good, move the whole folder aside")
     }
 }

@@ -50,6 +50,8 @@ struct SharedLog {
     private var firstSequences: [UInt64]
     private(set) var firstSegment: UInt64
     private var preparedUpTo: UInt64
+    /// The segments that exist, and that a restart would read.
+    var neededSegments: Range<UInt64> { firstSegment..<preparedUpTo + 1 }
     private var askedUpTo: UInt64
     /// The segment that was requested last reuses the file of a freed one.
     private(set) var isLastRecycled = false

@@ -47,10 +47,9 @@ extension Engine {
             guard !disk.isReadOnly, hasLogRoom else {
                 return refuse(origin, disk.isFull ? .diskFull : .overloaded)
             }
-            if groups[slot].machine != .onLoop, kind != .shape, kind != .session,
-                hasFullBacklog(slot)
-            {
-                return refuse(origin, .overloaded)
+            if groups[slot].machine != .onLoop, kind != .shape, kind != .session {
+                guard !hasFullBacklog(slot) else { return refuse(origin, .overloaded) }
+                confineIfDue(slot)
             }
             guard canDecode(command, kind, slot) else {
                 let objection = kind == .shape ? objection(toOrder: command, slot) : nil

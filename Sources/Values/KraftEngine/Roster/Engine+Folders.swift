@@ -56,7 +56,7 @@ extension Engine {
     var objectionToAll: String? {
         guard roster.succession.staysApart else { return nil }
         return "node \(configuration.node) has lost its data folder and begun another cluster; "
-            + "empty its folder to let it back in"
+            + "to let it back in, move its folder aside and start it with --join"
     }
 
     /// See `Hello.copyOf`.

@@ -60,7 +60,8 @@ extension Engine {
         if let objection { return objection }
         if onlyFinds, !roster.isMember(hello.node) {
             return
-                "node \(hello.node) is not a member, and its folder has founded a cluster; empty it to join"
+                "node \(hello.node) is not a member, and its folder has founded a cluster; "
+                + "move the folder aside, and start the node with --join"
         }
         if roster.hasLeft { return "this node has left the cluster itself" }
         if let objection = roster.objection(

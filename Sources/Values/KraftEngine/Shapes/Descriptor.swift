@@ -85,6 +85,17 @@ struct Descriptor: Hashable, Sendable {
         epoch = max(epoch, later)
     }
 
+    /// Owns these keys from a later epoch on. Returns the keys that it no longer owns.
+    mutating func reassign(
+        _ part: KeyPart, at expected: Epoch, to later: Epoch
+    ) throws(Obstacle) -> KeyPart {
+        guard epoch == expected else { throw .stale }
+        guard outgoing == nil else { throw .busy }
+        guard part.placement == owned.placement else { throw .notOwned }
+        defer { (owned, epoch, incoming) = (part, later, nil) }
+        return owned.subtracting(part)
+    }
+
     // MARK: Splitting
 
     /// Cuts off a part that becomes a new group. Returns that group's descriptor.

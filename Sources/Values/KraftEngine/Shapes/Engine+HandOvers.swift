@@ -44,7 +44,7 @@ extension Engine {
         guard shape.child == nil else { throw .busy }
         try shape.descriptor.give(
             part, by: giver, at: epoch, to: receiver, at: receiverEpoch,
-            version: index.rawValue + shape.descriptor.versionBase)
+            version: index.rawValue + groups[slot].versionBase)
         shape.staged = []
         groups[slot].reshaped(shape)
         withdrawReads(slot)
@@ -192,7 +192,8 @@ extension Engine {
                 continue
             }
             let next = handOvers.next(
-                giver, stream: groups[slot].raft.term, byteCount: shape.parcel.count, now: now)
+                giver, stream: groups[slot].raft.term, byteCount: shape.parcel.count,
+                limitBytes: format.partLimitBytes, now: now)
             guard let next else { continue }
             if case .settle(let settlement) = next.step {
                 order(

@@ -99,6 +99,12 @@ extension Engine {
         guard !order.movesKeys || !groups[slot].isClosed else { throw .busy }
         switch order {
         case .restore(let order): return try applyRestore(order, slot, index).map { .exchange($0) }
+        case .confine(let part): groups[slot].rules.confinement = part
+        case .skip(let time):
+            groups[slot].rules.skipVersions(upTo: time, at: index)
+            return .exchange(.skipIdentifiers(upTo: time))
+        case .reassign(let part, let epoch, let later):
+            return try reassign(slot, part, at: epoch, to: later).map { .exchange($0) }
         case .own(let part, let epoch): try own(slot, part, at: epoch)
         case .raise(let part, let epoch, let later):
             try own(slot, part, at: epoch)
@@ -159,7 +165,7 @@ extension Engine {
             origin: GroupOrigin(parent: parent, index: index))
         let id = Engine.groupID(record)
         let child = knownChild(record) ?? id
-        shape.child = id
+        (shape.child, shape.isChildSafe) = (id, false)
         shape.staged = []
         groups[slot].reshaped(shape)
         withdrawReads(slot)
@@ -178,7 +184,8 @@ extension Engine {
                 name: record.name, incarnation: record.incarnation, epoch: descriptor.epoch,
                 time: groups[slot].time,
                 configuration: .init(index: .zero, membership: firstMembers(of: child) ?? members),
-                sessions: groups[slot].sessions?.table, shape: first)
+                sessions: groups[slot].sessions?.table, shape: first,
+                rules: groups[slot].rules)
             name = beginBirth(child, index, state, slot)
         }
         return ApplyWork.Parting(part: part, child: child, name: name)
@@ -291,6 +298,14 @@ extension Engine {
         }
     }
 
+    /// Ends the last split of a group whose state comes from a snapshot, unless that is over.
+    mutating func watchSplit(_ slot: Int, now: Instant) {
+        guard let child = groups[slot].shape?.child else { return }
+        births.watch(
+            .init(parent: groups[slot].id, child: child, here: child, index: .zero), now: now)
+        updateNodeDeadline()
+    }
+
     mutating func tickBirths(now: Instant) {
         guard births.deadline <= now else { return }
         for child in births.children where !isUnsaved(child.id) {
@@ -307,7 +322,13 @@ extension Engine {
                 births.forget(split)
                 continue
             }
-            guard split.nextLook <= now, isSafe(split) else { continue }
+            let isKnown = groups[parent].shape?.isChildSafe == true
+            guard split.nextLook <= now, isKnown || isSafe(split) else { continue }
+            if !isKnown, format >= .withGroupRules {
+                groups[parent].shape?.isChildSafe = true
+                considerCapture(parent)
+                touch(parent)
+            }
             births.postpone(split, until: now + Engine.safetyPause)
             order(
                 .safe(child: split.child), GroupSlot(rawValue: parent), .engine,

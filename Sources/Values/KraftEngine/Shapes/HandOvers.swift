@@ -113,16 +113,22 @@ struct HandOvers {
     ///
     /// - `stream`: the term in which this node leads the group.
     /// - `byteCount`: the size of the part's state.
+    /// - `limitBytes`: the most that all replicas of the receiver take.
     mutating func next(
-        _ giver: GroupID, stream: Term, byteCount: Int, now: Instant
+        _ giver: GroupID, stream: Term, byteCount: Int, limitBytes: Int = Parcel.sizeLimitBytes,
+        now: Instant
     ) -> Order? {
         guard let place = all.firstIndex(where: { $0.giver == giver }) else { return nil }
         if all[place].stream != stream {
             all[place] = HandOver(
                 giver: giver, mayHaveDeadlines: all[place].mayHaveDeadlines, stream: stream,
                 due: now)
-            // No receiver ever takes that much, so there is no need to ask.
-            if byteCount > Parcel.sizeLimitBytes { all[place].step = .settle(.takeBack) }
+            if byteCount > limitBytes {
+                // No receiver ever takes more than the last limit, so there is no need to ask. Below it, a leader
+                // that knows a later format may have delivered the part.
+                all[place].step = byteCount > Parcel.sizeLimitBytes ? .settle(.takeBack) : .decline
+                all[place].refusal = .tooLarge
+            }
         }
         guard all[place].due <= now else { return nil }
         if all[place].request != 0 {

@@ -47,7 +47,7 @@ extension KeyChange {
                 self = .returned(
                     outgoing.part, from: outgoing.receiver, reason: KeyChange.reason(refusal))
             }
-        case .own, .raise, .piece, .decline, .restore: return nil
+        case .own, .raise, .piece, .decline, .restore, .confine, .skip, .reassign: return nil
         }
     }
 
@@ -58,7 +58,8 @@ extension KeyChange {
         case .malformed: "its state machine is of another type"
         case .some(.clocksDiffer):
             "the groups' clocks differ, and the state machine isn't a PostponableStateMachine"
-        case .badChange, .tooLarge: "it can't take them"
+        case .badChange: "it can't take them"
+        case .tooLarge: "they have more bytes than a group takes at once"
         default: "it has declined them"
         }
     }

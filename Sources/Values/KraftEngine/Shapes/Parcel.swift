@@ -12,8 +12,8 @@ struct Parcel {
     var content: [UInt8]
 
     /// Receivers refuse larger ones. Parts should be far smaller, because nobody serves them while they
-    /// travel.
-    static let sizeLimitBytes = 256 << 20
+    /// travel, but a single key can't be divided. Senders keep to `FormatVersion.partLimitBytes`.
+    static let sizeLimitBytes = 2 << 30
 
     static func pack(
         _ content: UnsafeRawBufferPointer, _ sessions: SessionTable?, _ time: GroupTime

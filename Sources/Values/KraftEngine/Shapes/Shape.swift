@@ -9,6 +9,9 @@ struct Shape {
     /// Until then, replicas keep the snapshot from before the split and the log since. A replica that
     /// loses the new group's first state can then repeat the split.
     var child: GroupID?
+    /// This replica knows that a majority has the child's first state, although no entry has said so yet. That
+    /// entry may need a replica that first needs a snapshot.
+    var isChildSafe = false
     /// The state of the part in `descriptor.outgoing`, as `Parcel` packs it; empty if there is none.
     var parcel: [UInt8] = []
     /// The pieces that have arrived of the part in `descriptor.incoming`.
@@ -22,7 +25,7 @@ struct Shape {
     }
 }
 
-/// For snapshots. `child` is left out, because no snapshot is taken while it is set.
+/// For snapshots. `EngineState` stores `child`.
 extension Shape: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         descriptor.encode(into: &writer)

@@ -32,10 +32,19 @@ enum ShapeOrder: Hashable {
     /// A backup is restored into the group.
     case restore(RestoreOrder)
 
+    // These need `FormatVersion.withGroupRules`.
+
+    /// Later commands may write only keys that the group owns: these, until it keeps track of its keys.
+    case confine(KeyPart)
+    /// The group was recovered at this time. It skips the versions and ids that lost entries may have given out.
+    case skip(upTo: GroupTime)
+    /// The group owns these keys from a later epoch on, and forgets any others. See `Reassignment`.
+    case reassign(KeyPart, at: Epoch, to: Epoch)
+
     /// Whether it would move keys into or out of the group.
     var movesKeys: Bool {
         switch self {
-        case .raise, .split, .give, .piece, .absorb: true
+        case .raise, .split, .give, .piece, .absorb, .reassign: true
         default: false
         }
     }
@@ -66,6 +75,7 @@ extension ShapeOrder: BinaryCodable {
     private enum Kind: UInt8 {
         case own = 1
         case split, safe, give, piece, absorb, decline, settle, absorbWithClocks, raise
+        case confine, skip, reassign
         case restore = 16
     }
 
@@ -88,6 +98,15 @@ extension ShapeOrder: BinaryCodable {
         case .raise(let part, let epoch, let later):
             begin(.raise, part, at: epoch)
             writer.write(later.rawValue)
+        case .reassign(let part, let epoch, let later):
+            begin(.reassign, part, at: epoch)
+            writer.write(later.rawValue)
+        case .confine(let part):
+            writer.write(Kind.confine.rawValue)
+            part.encode(into: &writer)
+        case .skip(let time):
+            writer.write(Kind.skip.rawValue)
+            writer.write(time.milliseconds)
         case .split(let part, let parent, let name, let incarnation, let epoch):
             begin(.split, part, at: epoch)
             writer.write(parent.rawValue)
@@ -129,9 +148,14 @@ extension ShapeOrder: BinaryCodable {
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         guard let kind = Kind(rawValue: try reader.read()) else { throw ByteReader.Malformed() }
         switch kind {
-        case .own, .raise, .split, .give:
+        case .own, .raise, .reassign, .split, .give:
             let epoch = Epoch(try reader.readNumber())
             self = try ShapeOrder(kind, try KeyPart(from: &reader), at: epoch, from: &reader)
+        case .confine: self = .confine(try KeyPart(from: &reader))
+        case .skip:
+            let milliseconds = try reader.readNumber()
+            guard milliseconds < 1 << 48 else { throw ByteReader.Malformed() }
+            self = .skip(upTo: GroupTime(milliseconds: milliseconds))
         case .safe: self = .safe(child: GroupID(try reader.read(UInt64.self)))
         case .piece:
             let epoch = Epoch(try reader.readNumber())
@@ -165,10 +189,12 @@ extension ShapeOrder: BinaryCodable {
             self = .own(part, at: epoch)
             return
         }
-        guard kind != .raise else {
+        guard kind != .raise, kind != .reassign else {
             let later = Epoch(try reader.readNumber())
             guard later > epoch else { throw ByteReader.Malformed() }
-            self = .raise(part, at: epoch, to: later)
+            self =
+                kind == .raise
+                ? .raise(part, at: epoch, to: later) : .reassign(part, at: epoch, to: later)
             return
         }
         let group = GroupID(try reader.read(UInt64.self))

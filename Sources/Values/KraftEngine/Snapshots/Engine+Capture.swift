@@ -151,7 +151,8 @@ extension Engine {
             name: groups[slot].name, incarnation: groups[slot].incarnation,
             epoch: groups[slot].epoch, time: groups[slot].time,
             configuration: groups[slot].raft.configuration(at: groups[slot].appliedIndex),
-            sessions: groups[slot].sessions?.table, shape: groups[slot].shape)
+            sessions: groups[slot].sessions?.table, shape: groups[slot].shape,
+            rules: groups[slot].rules)
     }
 
     // MARK: Results

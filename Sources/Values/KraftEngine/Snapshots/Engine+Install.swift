@@ -135,7 +135,8 @@ extension Engine {
     ) {
         groups[slot].restored(state, deadline: deadline, at: index, now: now)
         stampsApplied(slot, now: now)
-        if groups[slot].hasShape { watchHandOver(slot, now: now) }
+        watchHandOver(slot, now: now)
+        watchSplit(slot, now: now)
         campaignIfFirst(slot, now: now)
         if let finished = state.configuration.membership.finished {
             noteFinished(finished, slot)
@@ -198,12 +199,16 @@ extension Engine {
         writeCheckpoint(of: slot, isReset: false)
         touch(slot)
         for place in peers.indices where peers[place].isReady { reportDamage(slot, to: place) }
-        for child in births.children where child.parent == groups[slot].id {
-            guard let child = groups.slot(of: child.id), groups[child].isStateAwaited,
-                !groups[child].isDamaged
-            else { continue }
+        for child in awaitingChildren(of: slot) {
             stateLost(child, reason: "the group that it was split off is damaged", now: now)
         }
+    }
+
+    /// The replicas here that have no state until this one repeats a split.
+    func awaitingChildren(of slot: Int) -> [Int] {
+        births.children.filter { $0.parent == groups[slot].id }
+            .compactMap { groups.slot(of: $0.id) }
+            .filter { groups[$0].isStateAwaited && !groups[$0].isDamaged }
     }
 
     // MARK: Removal

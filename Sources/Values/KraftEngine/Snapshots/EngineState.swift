@@ -4,7 +4,9 @@ import RaftCore
 /// The engine's own state of a group, as stored in a snapshot beside the user's state. It is the
 /// result of all entries up to the snapshot's position.
 struct EngineState {
-    private static let version: UInt8 = 2
+    /// Of format 5. It is written only if there are rules, or a split isn't over.
+    private static let version: UInt8 = 3
+    private static let plainVersion: UInt8 = 2
     /// Of format 2. It has neither a clock nor a shape.
     static let earlyVersion: UInt8 = 1
 
@@ -19,10 +21,13 @@ struct EngineState {
     var sessions: SessionTable?
     /// Nil unless the group keeps track of the keys that it owns.
     var shape: Shape?
+    var rules = GroupRules()
 
     /// Must not be called while the machine is working: see `SessionTable.encode`.
     func encode(into writer: inout ByteWriter) {
-        writer.write(EngineState.version)
+        let child = shape?.isChildSafe == true ? shape?.child : nil
+        let isPlain = child == nil && rules == GroupRules()
+        writer.write(isPlain ? EngineState.plainVersion : EngineState.version)
         writer.writeString(name.string)
         writer.write(incarnation)
         writer.write(epoch.rawValue)
@@ -31,6 +36,11 @@ struct EngineState {
         configuration.membership.encode(into: &writer)
         writer.write(UInt8(sessions == nil ? 0 : 1))
         sessions?.encode(into: &writer)
+        if !isPlain {
+            rules.encode(into: &writer)
+            writer.write(UInt8(child == nil ? 0 : 1))
+            if let child { writer.write(child.rawValue) }
+        }
         shape?.encode(into: &writer)
     }
 
@@ -40,7 +50,7 @@ struct EngineState {
     ) throws(ByteReader.Malformed) {
         let version = try reader.read(UInt8.self)
         let isEarly = version == EngineState.earlyVersion
-        guard isEarly || version == EngineState.version,
+        guard (EngineState.earlyVersion...EngineState.version).contains(version),
             let name = GroupName(try reader.readString(limit: GroupName.lengthLimit))
         else { throw ByteReader.Malformed() }
         self.name = name
@@ -53,17 +63,26 @@ struct EngineState {
         if try reader.readFlag() { sessions = try SessionTable(from: &reader, isEarly: isEarly) }
         // Only the entries of sessions had stamps. A replica that applies them comes to this time.
         if isEarly { time = GroupTime(milliseconds: sessions?.clock ?? 0) }
+        var child: GroupID?
+        if version > EngineState.plainVersion {
+            rules = try GroupRules(from: &reader)
+            if try reader.readFlag() { child = GroupID(try reader.read(UInt64.self)) }
+            guard child != nil || rules != GroupRules() else { throw ByteReader.Malformed() }
+        }
         // Only groups that keep track of their keys have a shape, at the end.
         if reader.remaining > 0, !isEarly {
             shape = try Shape(from: &reader)
             guard shape?.descriptor.epoch == epoch else { throw ByteReader.Malformed() }
+            shape?.child = child
+            shape?.isChildSafe = child != nil
         }
-        guard reader.remaining == 0 else { throw ByteReader.Malformed() }
+        guard reader.remaining == 0, child == shape?.child else { throw ByteReader.Malformed() }
     }
 
     init(
         name: GroupName, incarnation: UInt64, epoch: Epoch, time: GroupTime = .zero,
-        configuration: Raft.Configuration, sessions: SessionTable?, shape: Shape? = nil
+        configuration: Raft.Configuration, sessions: SessionTable?, shape: Shape? = nil,
+        rules: GroupRules = GroupRules()
     ) {
         self.name = name
         self.incarnation = incarnation
@@ -72,6 +91,7 @@ struct EngineState {
         self.configuration = configuration
         self.sessions = sessions
         self.shape = shape
+        self.rules = rules
     }
 
     static func decode(

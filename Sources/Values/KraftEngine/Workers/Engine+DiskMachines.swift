@@ -63,6 +63,36 @@ extension Engine {
         }
     }
 
+    // MARK: Confining
+
+    /// Says which keys the group owns until it keeps track of them.
+    package mutating func setFirstPart(_ slot: GroupSlot, _ part: KeyPart?) {
+        guard groups[slot.rawValue].machine == .onDisk else { return }
+        groups[slot.rawValue].worker.firstPart = part
+    }
+
+    /// The leader calls this before it logs a command. From the entry that it orders on, all replicas refuse
+    /// commands that write keys of other groups. Earlier entries replay as they did.
+    @inline(never)
+    mutating func confineIfDue(_ slot: Int) {
+        guard groups[slot].machine == .onDisk, groups[slot].rules.confinement == nil,
+            format >= .withGroupRules, turnTime >= groups[slot].worker.nextConfinement,
+            let part = groups[slot].shape?.descriptor.owned ?? groups[slot].worker.firstPart
+        else { return }
+        let deadline = turnTime + .seconds(1)
+        groups[slot].worker.nextConfinement = deadline
+        order(.confine(part), GroupSlot(rawValue: slot), .engine, deadline: deadline)
+    }
+
+    /// For the work that has just been prepared. Nil unless the machine is on disk and its keys are known.
+    func ownership(of slot: Int) -> KeyOwnership? {
+        guard groups[slot].machine == .onDisk else { return nil }
+        let confinement = groups[slot].rules.confinement
+        return (groups[slot].shape?.descriptor.owned ?? confinement).map {
+            KeyOwnership(part: $0, isEnforced: confinement != nil)
+        }
+    }
+
     // MARK: Persisting
 
     /// Whether a restart could go on from the machine's present state. True for machines in memory.
@@ -139,12 +169,20 @@ extension Engine {
         stepDown(slot, now: now)
         settleProposals(place, upTo: groups[place].raft.commitIndex)
         postponeReplacement(of: place, now: now)
+        // Their states aren't lost: after a restart the folder may open. But this replica is kept for them, so they
+        // must be replaced first.
+        for child in awaitingChildren(of: place) {
+            let reason = "the group that it was split off has failed: \(reason)"
+            machineFailed(GroupSlot(rawValue: child), reason: reason, now: now)
+        }
     }
 
     /// Reports the replica as damaged, so that its leader replaces it. It still votes until then, because it may not
     /// know of a change that makes the group depend on it. A restart takes the report back.
     mutating func askForReplacement(_ slot: Int, now: Instant) {
         postponeReplacement(of: slot, now: now)
+        // Its repair couldn't end yet, and would hold up that of the child.
+        guard !keepsForChild(slot) else { return }
         var others = aliveMembers(of: slot)
         let (membership, leader) = (groups[slot].raft.membership, groups[slot].raft.leader)
         if let own = membership.position(of: configuration.node) { others.remove(own) }
@@ -183,4 +221,14 @@ extension SnapshotName {
     package var isStub: Bool { nonce >> 24 == SnapshotName.stubMark }
 
     static func stubNonce(_ random: UInt64) -> UInt64 { stubMark << 24 | random >> 40 }
+}
+
+extension DiskCheckpoint {
+    /// The group and the entry at which `Engine.diskCheckpoint` has made it.
+    package var origin: (group: GroupID, position: EntryPosition)? {
+        bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            return try? (GroupID(reader.read(UInt64.self)), reader.readPosition())
+        }
+    }
 }

@@ -52,7 +52,8 @@ extension Engine {
 
     private mutating func detach(_ work: ApplyWork) {
         let slot = work.slot.rawValue
-        let detached = DetachedWork(work, serial: groups[slot].serial, begun: turnTime)
+        let detached = DetachedWork(
+            work, ownership: ownership(of: slot), serial: groups[slot].serial, begun: turnTime)
         groups[slot].worker.lastIndex = work.lastIndex
         groups[slot].worker.isDividing = work.division != nil
         // The part doesn't exist yet.

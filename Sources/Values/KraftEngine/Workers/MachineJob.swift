@@ -29,6 +29,8 @@ package enum MachineJob: Sendable {
 /// `@unchecked Sendable`: it belongs to the worker until it is handed back.
 package final class DetachedWork: @unchecked Sendable {
     package let work: ApplyWork
+    /// Give it to the machine before the work.
+    package let ownership: KeyOwnership?
     let serial: UInt64
     let begun: Instant
     /// The group that waits for the part that this work splits off.
@@ -36,7 +38,8 @@ package final class DetachedWork: @unchecked Sendable {
     private let entries: UnsafeMutableBufferPointer<CommittedBatch.Entry>
     private let bytes: UnsafeMutableRawBufferPointer
 
-    init(_ work: ApplyWork, serial: UInt64, begun: Instant) {
+    init(_ work: ApplyWork, ownership: KeyOwnership?, serial: UInt64, begun: Instant) {
+        self.ownership = ownership
         let batch = work.batch
         entries = .allocate(capacity: batch.count)
         bytes = .allocate(byteCount: batch.byteCount(upTo: batch.count), alignment: 8)
@@ -71,6 +74,10 @@ struct WorkerState: Equatable {
     var hasFolder = false
     /// Another replica needs a snapshot that has the machine's state.
     var isCopyWanted = false
+    /// What the group owns until it has a shape; nil outside keyspaces.
+    var firstPart: KeyPart?
+    /// When `ShapeOrder.confine` may be ordered again.
+    var nextConfinement = Instant.zero
 
     /// Replies and queries wait for a whole run, and each run costs two wake-ups. So it should take some
     /// milliseconds.

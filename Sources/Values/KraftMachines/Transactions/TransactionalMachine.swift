@@ -276,6 +276,12 @@ extension TransactionalMachine: PostponableStateMachine where Machine: Postponab
     }
 }
 
+extension TransactionalMachine: NumberingStateMachine where Machine: NumberingStateMachine {
+    package mutating func skipIdentifiers(upTo time: GroupTime) {
+        machine.skipIdentifiers(upTo: time)
+    }
+}
+
 /// Its own state goes into the machine's checkpoints, in front of the engine's.
 extension TransactionalMachine: DiskStateMachine where Machine: DiskStateMachine {
     package mutating func open(in folder: String) throws -> DiskCheckpoint? {

@@ -367,6 +367,13 @@ struct RecordTable: Sendable {
         }
     }
 
+    /// Looks at all records.
+    var hasLastingLocks: Bool {
+        (0..<recordCount).contains { raw in
+            withRecord(Number(rawValue: UInt32(raw))) { !$0.isFree && $0.expiry.lock == .lasting }
+        }
+    }
+
     // MARK: Expiry
 
     /// When the next record expires; nil if none does.

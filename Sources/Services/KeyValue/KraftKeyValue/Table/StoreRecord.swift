@@ -9,34 +9,51 @@ struct StoreRecord {
 
     /// Packed, because there may be millions of records.
     struct Head: Sendable {
-        /// The key's length in the low 15 bits, then whether it is a lock, then the expiry.
+        /// The key's length in the low 14 bits, then its `Lock`, then the expiry.
         private var packed: UInt64
         var version: LogIndex
 
         init(keyCount: Int, version: LogIndex, expiry: Expiry) {
-            packed = expiry.rawValue << 16 | (expiry.isLock ? 0x8000 : 0) | UInt64(keyCount)
+            packed = expiry.rawValue << 16 | expiry.lock.rawValue << 14 | UInt64(keyCount)
             self.version = version
         }
 
         static var free: Head { Head(keyCount: 0, version: .zero, expiry: .never) }
 
-        var keyCount: Int { Int(packed & 0x7FFF) }
-        var expiry: Expiry { Expiry(rawValue: packed >> 16, isLock: packed & 0x8000 != 0) }
+        var keyCount: Int { Int(packed & 0x3FFF) }
+        var expiry: Expiry { Expiry(rawValue: packed >> 16, lock: Lock(bits: packed >> 14)) }
+    }
+
+    /// Whether a key was set on the condition that it was missing, and expires. Then it is never evicted.
+    struct Lock: Hashable {
+        /// The longest value of a key that nodes make a lock. Longer ones are entries of a cache.
+        static let valueLimitBytes = 256
+
+        let rawValue: UInt64
+
+        init(bits: UInt64) { rawValue = bits & 2 == 0 ? 0 : bits & 3 }
+
+        static var none: Lock { Lock(bits: 0) }
+        /// It stays a lock when it is replaced on a condition. Since format 4.
+        static var conditional: Lock { Lock(bits: 2) }
+        /// It stays a lock however it is replaced, as long as its value is short. Since format 5.
+        static var lasting: Lock { Lock(bits: 3) }
     }
 
     /// When a record expires: milliseconds on the group's clock, in 48 bits; 0 for never.
     struct Expiry: Hashable {
         private(set) var rawValue: UInt64
-        /// The key was set on the condition that it was missing, and expires. It is never evicted.
-        private(set) var isLock = false
+        private(set) var lock = Lock.none
 
-        static var never: Expiry { Expiry(rawValue: 0, isLock: false) }
+        var isLock: Bool { lock != .none }
+
+        static var never: Expiry { Expiry(rawValue: 0, lock: .none) }
         static let limit: UInt64 = 1 << 48
-        /// Only commands of format 4 make locks, so older nodes never see this bit.
-        private static let lockBit: UInt64 = 1 << 62
+        /// Where the `Lock` is in `stored`. Nodes see only those that their format has.
+        private static let lockShift: UInt64 = 61
 
-        fileprivate init(rawValue: UInt64, isLock: Bool) {
-            (self.rawValue, self.isLock) = (rawValue, isLock)
+        fileprivate init(rawValue: UInt64, lock: Lock) {
+            (self.rawValue, self.lock) = (rawValue, lock)
         }
 
         init(_ time: GroupTime) {
@@ -44,24 +61,26 @@ struct StoreRecord {
         }
 
         /// The same time. A record that doesn't expire is no lock.
-        func locking(_ isLock: Bool) -> Expiry {
-            Expiry(rawValue: rawValue, isLock: isLock && rawValue != 0)
+        func locking(_ lock: Lock) -> Expiry {
+            Expiry(rawValue: rawValue, lock: rawValue != 0 ? lock : .none)
         }
 
         func postponed(by span: Duration) -> Expiry {
-            time.map { Expiry($0 + span).locking(isLock) } ?? self
+            time.map { Expiry($0 + span).locking(lock) } ?? self
         }
 
         /// As in snapshots, and in the locks of transactions. Nil if the record never expires.
         var stored: GroupTime? {
-            rawValue == 0 ? nil : GroupTime(milliseconds: rawValue | (isLock ? Expiry.lockBit : 0))
+            rawValue == 0
+                ? nil : GroupTime(milliseconds: rawValue | lock.rawValue << Expiry.lockShift)
         }
 
         init(stored: GroupTime?) {
             self =
                 stored.map {
-                    Expiry(GroupTime(milliseconds: $0.milliseconds & ~Expiry.lockBit))
-                        .locking($0.milliseconds & Expiry.lockBit != 0)
+                    let lock = Lock(bits: $0.milliseconds >> Expiry.lockShift)
+                    let time = $0.milliseconds & ~(lock.rawValue << Expiry.lockShift)
+                    return Expiry(GroupTime(milliseconds: time)).locking(lock)
                 } ?? .never
         }
 
@@ -78,4 +97,12 @@ struct StoreRecord {
     var expiry: Expiry { head.expiry }
     var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: bytes[..<keyCount]) }
     var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: bytes[keyCount...]) }
+}
+
+extension KeyValueStore {
+    /// The longest value of a key that is made a lock.
+    package static var lockValueLimitBytes: Int { StoreRecord.Lock.valueLimitBytes }
+
+    /// Whether nodes before format 5 can't read its snapshot. Looks at all keys.
+    package var hasLastingLocks: Bool { table.hasLastingLocks }
 }

@@ -40,7 +40,7 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
         }
         var command = encoded.bytes
         if case .write(let write) = work, keyspace.format >= FormatVersion(4) {
-            write.markLock(in: &command)
+            write.markLock(in: &command, isLasting: keyspace.format >= .withLastingLocks)
         }
         // Each connection would keep the memory of its longest value.
         if command.count > 4 << 10 { encoded = ByteWriter() }

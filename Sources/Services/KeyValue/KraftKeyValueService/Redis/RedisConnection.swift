@@ -60,7 +60,7 @@ final class RedisConnection: PortClient {
         lastRead = port.loop.now
         tokens = port.loop.gate.map { RedisTokens($0, port.loop, socket) }
         stream = RedisServerStream(seed: .random(in: 0...UInt64.max), door: tokens)
-        stream.isUpgraded = false
+        (stream.isUpgraded, stream.hasLastingLocks) = (false, false)
         tokens?.whenPauseEnds = { [weak self] in self.map { $0.port.touch($0) } }
     }
 
@@ -162,8 +162,10 @@ final class RedisConnection: PortClient {
     /// Carries out the received commands as far as possible now.
     private func advance() {
         guard !mustWaitForRouting() else { return regulate(needsMore: false) }
-        if !stream.isUpgraded {
-            stream.isUpgraded = port.keyspace?.format ?? .oldest >= FormatVersion(4)
+        if !stream.hasLastingLocks {
+            let format = port.keyspace?.format ?? .oldest
+            stream.isUpgraded = format >= FormatVersion(4)
+            stream.hasLastingLocks = format >= .withLastingLocks
         }
         while !isClosed, !stream.isRunning, mayGoOn() {
             let hasBegun = stream.next(

@@ -33,6 +33,8 @@ public struct RedisComputation: Sendable {
 
     var items: [Item]
     var isExec = false
+    /// See `RedisRun.hasLastingLocks`.
+    var hasLastingLocks = false
     var watched: [Transaction.Condition] = []
     /// Of the protocol.
     var version: Int
@@ -75,7 +77,7 @@ public struct RedisComputation: Sendable {
             out.nullArray()
             return Outcome(answer: out.bytes)
         }
-        var scratch = RedisScratch(copies, time: time)
+        var scratch = RedisScratch(copies, time: time, hasLastingLocks: hasLastingLocks)
         _ = scratch.use(watched.map(\.key.bytes))
         if isExec { out.array(items.count) }
         for item in items {

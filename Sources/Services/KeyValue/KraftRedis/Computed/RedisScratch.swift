@@ -8,6 +8,7 @@ struct RedisScratch {
     private var copies: [[UInt8]: RedisComputation.Copy]  // ordered: looked up only
     private var store = KeyValueStore()
     private let context: ApplyContext
+    private let hasLastingLocks: Bool
     /// A condition for each key that was used, and a step for each write.
     private(set) var transaction = Transaction()
     private var writtenBytes = 0
@@ -16,8 +17,8 @@ struct RedisScratch {
     private(set) var missing: [[UInt8]] = []
 
     /// - `time`: before the expiry of each copy.
-    init(_ copies: [[UInt8]: RedisComputation.Copy], time: GroupTime) {
-        self.copies = copies
+    init(_ copies: [[UInt8]: RedisComputation.Copy], time: GroupTime, hasLastingLocks: Bool) {
+        (self.copies, self.hasLastingLocks) = (copies, hasLastingLocks)
         context = ApplyContext(index: LogIndex(1), time: time)
         transaction.allowsBulk = true
     }
@@ -66,7 +67,7 @@ struct RedisScratch {
         }
         guard use(command.keys(in: words)) else { return }
         var run = RedisRun()
-        run.version = out.version
+        (run.version, run.hasLastingLocks) = (out.version, hasLastingLocks)
         run.add(queued: command, reader)
         if let part = run.calls.first?.transaction {
             if part.conditions.allSatisfy(store.meets) {
@@ -188,7 +189,7 @@ struct RedisScratch {
         let (kept, keys) = (
             transaction.steps[..<stepCount], transaction.conditions.map(\.key.bytes)
         )
-        self = RedisScratch(copies, time: context.time)
+        self = RedisScratch(copies, time: context.time, hasLastingLocks: hasLastingLocks)
         _ = use(keys)
         for step in kept { _ = apply(step, isWrite: true) }
     }

@@ -1,0 +1,107 @@
+import KraftRouting
+import RaftCore
+
+/// Gives each key of a keyspace exactly one owner again, after a recovery has lost one side of a hand-over or split.
+///
+/// Of several owners, the one with the highest epoch keeps a key, because it got the key last. Keys without an owner go
+/// to the group with the lowest epoch, which has most likely missed them.
+package struct Reassignment: Sendable {
+    /// What one group is to own. It is refused unless the group is still at `epoch`.
+    package struct Change: Hashable, Sendable {
+        package let group: GroupName
+        package let before: KeyPart
+        package fileprivate(set) var after: KeyPart
+        let epoch: Epoch
+        let later: Epoch
+    }
+
+    /// Routers may remember epochs that were lost, and believe only a higher one.
+    private static let epochStep: UInt64 = 1_024
+
+    /// To be carried out one after the other, until one is refused. Only the last adds keys. By then the others have
+    /// shown that their marks were current, so no key gets a second owner.
+    package private(set) var changes: [Change] = []
+
+    /// Throws `conflict` while keys are on their way, or a backup is being restored.
+    ///
+    /// - `marks`: of all groups of the keyspace.
+    package init(_ marks: [BackupMark]) throws(KraftError) {
+        if let busy = marks.first(where: { $0.descriptor.outgoing != nil || $0.isClosed }) {
+            throw KraftError(
+                .conflict, "keys are on their way from or to \(busy.name): try again later",
+                group: busy.name)
+        }
+        let owners = marks.filter { !$0.owned.isEmpty }
+        let ordered = (owners.isEmpty ? marks : owners).sorted {
+            ($1.epoch, $0.name) < ($0.epoch, $1.name)
+        }
+        guard let latest = marks.map(\.epoch).max(),
+            let placement = ordered.first?.owned.placement
+        else { return }
+        guard marks.allSatisfy({ $0.owned.placement == placement }) else {
+            throw KraftError(.conflict, "the groups are of different kinds")
+        }
+        var free = KeyPart(allOf: placement)
+        for mark in ordered {
+            changes.append(
+                Change(
+                    group: mark.name, before: mark.owned, after: mark.owned.intersection(free),
+                    epoch: mark.epoch, later: Epoch(latest.rawValue + Reassignment.epochStep)))
+            free = free.subtracting(mark.owned)
+        }
+        changes[changes.count - 1].after = changes[changes.count - 1].after.union(free)
+        if latest == .first, changes.allSatisfy({ $0.before == $0.after }) { changes = [] }
+    }
+}
+
+extension Reassignment.Change: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.writeString(group.string)
+        before.encode(into: &writer)
+        after.encode(into: &writer)
+        writer.write(epoch.rawValue)
+        writer.write(later.rawValue)
+    }
+
+    package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+        guard let group = GroupName(try reader.readString(limit: GroupName.lengthLimit)) else {
+            throw ByteReader.Malformed()
+        }
+        self.group = group
+        (before, after) = (try KeyPart(from: &reader), try KeyPart(from: &reader))
+        (epoch, later) = (Epoch(try reader.readNumber()), Epoch(try reader.readNumber()))
+        guard later > epoch else { throw ByteReader.Malformed() }
+    }
+}
+
+extension Engine {
+    /// Proposes one change of a `Reassignment`. Refused with `staleRoute` if the group has gone on, and with `conflict`
+    /// while its keys are changing or the cluster doesn't use `FormatVersion.withGroupRules`.
+    ///
+    /// - `time`: the true time. With it, the group skips the versions and ids that lost groups may have given out.
+    package mutating func order(
+        _ change: Reassignment.Change, _ slot: GroupSlot, token: RequestToken, deadline: Instant,
+        time: GroupTime? = nil
+    ) {
+        guard format >= .withGroupRules else { return refuse(.local(token), .conflict) }
+        if let time { order(.skip(upTo: time), slot, .engine, deadline: deadline) }
+        if !groups[slot.rawValue].hasShape {
+            order(.own(change.before, at: change.epoch), slot, .engine, deadline: deadline)
+        }
+        order(
+            .reassign(change.after, at: change.epoch, to: change.later), slot, .local(token),
+            deadline: deadline)
+    }
+
+    mutating func reassign(
+        _ slot: Int, _ part: KeyPart, at epoch: Epoch, to later: Epoch
+    ) throws(Descriptor.Obstacle) -> PartExchange? {
+        guard var shape = groups[slot].shape else { throw .notOwned }
+        guard shape.child == nil else { throw .busy }
+        let lost = try shape.descriptor.reassign(part, at: epoch, to: later)
+        shape.staged = []
+        groups[slot].reshaped(shape)
+        withdrawReads(slot)
+        return lost.isEmpty ? nil : .remove(lost)
+    }
+}

@@ -1,0 +1,15 @@
+/// A machine that gives out ids from a counter. A restore or a recovery sets the counter back, although clients
+/// remember the later ids.
+package protocol NumberingStateMachine {
+    /// Skips all ids that any copy of this state can have given out by this time.
+    mutating func skipIdentifiers(upTo time: GroupTime)
+}
+
+extension StateMachine {
+    /// Does nothing unless this is a `NumberingStateMachine`.
+    package mutating func skipAnyIdentifiers(upTo time: GroupTime) {
+        guard var machine = self as? any NumberingStateMachine else { return }
+        machine.skipIdentifiers(upTo: time)
+        if let changed = machine as? Self { self = changed }
+    }
+}
