@@ -256,7 +256,7 @@ let package = Package(
             swiftSettings: tests),
         .testTarget(
             name: "KraftMultiRaftTests",
-            dependencies: ["Kraft", "KraftKeyValue", "KraftClient", "KraftHarness"],
+            dependencies: ["Kraft", "KraftKeyValue", "KraftClient", "KraftHarness", "KraftSQLite"],
             exclude: ["README.md"], swiftSettings: tests),
         .testTarget(
             name: "KraftClientTests",

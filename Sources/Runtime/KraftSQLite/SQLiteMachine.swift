@@ -25,6 +25,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     /// Set while the tables hold only some rows of a snapshot.
     private var isHalfRestored = false
     public private(set) var failure: (any Error)?
+    private var ownership: KeyOwnership?
+    private var findings = ConfinementFindings()
 
     /// - `cacheSizeBytes`: the memory for pages of this group's database, at least 64 KiB. The operating system caches
     ///   the file too.
@@ -76,7 +78,14 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     private func outcome(of command: Command, at context: ApplyContext) throws -> Result<
         Reply, any Error
     > {
-        try withStore { try $0.command { try model.apply(command, at: context, in: $0) } }
+        try withStore { store in
+            let owned = ownership?.isEnforced == true ? ownership?.part : nil
+            let result = try store.command(confinedTo: owned) {
+                try model.apply(command, at: context, in: $0)
+            }
+            if let refusal = store.foreignWrite { findings.refusal = refusal.message }
+            return result
+        }
     }
 
     /// Nil if the command is refused, or the machine has failed.
@@ -216,6 +225,10 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
             let taken = try makeStore(at: place)
             try taken.copyRows(from: store, in: part)
             try store.deleteRows(in: part)
+            // The group has given its last key away, and will be removed.
+            if ownership?.part.isEmpty == true {
+                try store.describeRows { note("\($0), whose key the group didn't own") }
+            }
             return taken
         }
         other.failure = failure
@@ -225,8 +238,16 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     public func absorb(_ part: SQLiteMachine) {
         try? withStore { store in
             if let failure = part.failure { throw failure }
-            if let rows = part.store { try store.copyRows(from: rows) }
+            guard let rows = part.store else { return }
+            try store.absorbRows(from: rows) { old, new in
+                note("\(old), for \(new) of the group that owned its key")
+            }
         }
+    }
+
+    private func note(_ discarded: String) {
+        let (count, limit) = (findings.discarded.count, Store.describedRowLimit)
+        if count <= limit { findings.discarded.append(count < limit ? discarded : "and others") }
     }
 
     /// Reads the rows of the part.
@@ -244,5 +265,14 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     /// The size of the pages in use. The number of keys is a guess from that, and 0 only without rows.
     public var stateSize: StateSize? {
         try? latching { try store?.size() ?? StateSize(keyCount: 0, byteCount: 0) }
+    }
+}
+
+extension SQLiteMachine: ConfinedStateMachine {
+    package func confine(to ownership: KeyOwnership?) { self.ownership = ownership }
+
+    package func takeFindings() -> ConfinementFindings {
+        defer { findings = ConfinementFindings() }
+        return findings
     }
 }

@@ -2,8 +2,9 @@ import KraftMachines
 
 /// The tables of a service, and what its commands and queries do with them. `SQLiteMachine` replicates it.
 ///
-/// A command reads and changes only rows of its own key, because others may be in other groups. All state is in the
-/// database: the model's properties must be constants.
+/// A command reads and changes only rows of its own key, because others may be in other groups. In a keyspace, a
+/// command that inserts or updates a row of another group is refused. All state is in the database: the model's
+/// properties must be constants.
 ///
 /// ```swift
 /// struct Visits: SQLiteModel {

@@ -18,7 +18,7 @@ final class Connection {
     init(path: String, isReadOnly: Bool = false) throws {
         let mode = isReadOnly ? SQLITE_OPEN_READONLY : SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE
         var opened: OpaquePointer?
-        let code = sqlite3_open_v2(path, &opened, mode | SQLITE_OPEN_NOMUTEX, nil)
+        let code = sqlite3_open_v2(path, &opened, mode | SQLITE_OPEN_NOMUTEX, ScratchFiles.vfs)
         guard code == SQLITE_OK, let opened else {
             sqlite3_close_v2(opened)
             throw DatabaseError("\(path): \(String(cString: sqlite3_errstr(code)))", code: code)
@@ -38,6 +38,12 @@ final class Connection {
 
     func check(_ code: Int32) throws {
         guard code != SQLITE_OK else { return }
+        if code == SQLITE_INTERRUPT {
+            let error = DatabaseError(ScratchFiles.failure, code: code)
+            // A query has changed nothing, and would fail on the next replica too.
+            if restrictions.caller != .query, failure == nil { failure = error }
+            throw error
+        }
         let error = DatabaseError(
             restrictions.takeDenial() ?? String(cString: sqlite3_errmsg(handle)), code: code)
         if !error.isDeterministic, failure == nil { failure = error }

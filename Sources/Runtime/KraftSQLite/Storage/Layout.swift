@@ -30,9 +30,11 @@ struct Table {
     let key: String
     /// Without generated columns.
     let columns: [String]
+    let primaryKey: [String]
     let insertion: String
 
-    init(name: String, key: String, columns: [String]) {
+    init(name: String, key: String, columns: [String], primaryKey: [String]) {
+        self.primaryKey = primaryKey.map(SQLTokens.quoted)
         (self.name, self.key) = (SQLTokens.quoted(name), SQLTokens.quoted(key))
         // The key comes first, so that a reader of rows finds it.
         self.columns = [self.key] + columns.filter { $0 != key }.map(SQLTokens.quoted)
@@ -69,7 +71,10 @@ struct Layout {
                     "table \(name) must be WITHOUT ROWID: row ids differ between replicas")
             }
             try checkForeignKeys(of: name, key: key)
-            return Table(name: name, key: key, columns: columns)
+            let primaryKey: [String] = try db.rows(
+                "SELECT name FROM pragma_table_xinfo(?) WHERE pk > 0 ORDER BY pk", name,
+                as: String.self)
+            return Table(name: name, key: key, columns: columns, primaryKey: primaryKey)
         }
     }
 

@@ -17,12 +17,18 @@ final class Restrictions {
     private static let timeFunctions = [
         "date", "time", "datetime", "julianday", "unixepoch", "strftime", "timediff",
     ]
+    /// Of the triggers that call `kraft_check_key`.
+    static let keyTriggerPrefix = "kraft_key_"
     private static let hiddenPrefixes = ["kraft_", "sqlite_", "pragma_", "dbstat"]
 
     /// Whose statement is running. Unchecked: it is only read and set, many times for each command.
     @exclusivity(unchecked) var caller = Caller.kraft
     /// The keys for which the SQL function `kraft_is_in_part` is true.
     var part = KeyPart(noneOf: .key)
+    /// The keys whose rows a command may write; nil for all.
+    var owned: KeyPart?
+    /// The first row outside `owned` that the command has written.
+    var foreignRow: (table: String, key: String)?
     private var denial: String?
     /// A connection that still has SQLite's own time functions.
     private var calendar: OpaquePointer?
@@ -71,13 +77,29 @@ final class Restrictions {
             let key = UnsafeRawBufferPointer(start: start, count: count)
             sqlite3_result_int(call, Function.of(call).owner.part.contains(key) ? 1 : 0)
         }
+        define("kraft_check_key", flags: 0) { call, _, values in
+            let owner = Function.of(call).owner
+            guard owner.caller == .command, owner.foreignRow == nil, let owned = owner.owned else {
+                return
+            }
+            let start = sqlite3_value_blob(values?[0])
+            let count = Int(sqlite3_value_bytes(values?[0]))
+            guard start != nil || count == 0 else { return sqlite3_result_error_nomem(call) }
+            let key = UnsafeRawBufferPointer(start: start, count: count)
+            guard !owned.contains(key) else { return }
+            let table = sqlite3_value_text(values?[1]).map { String(cString: $0) } ?? ""
+            owner.foreignRow = (table, String(decoding: key.prefix(100), as: UTF8.self))
+        }
         if let code = codes.first(where: { $0 != SQLITE_OK }) { return code }
         return sqlite3_set_authorizer(
             handle,
-            { context, action, first, second, _, _ in
+            { context, action, first, second, _, trigger in
                 guard let context else { return SQLITE_DENY }
                 let owner = Unmanaged<Restrictions>.fromOpaque(context).takeUnretainedValue()
                 guard owner.caller != .kraft else { return SQLITE_OK }
+                if let trigger, String(cString: trigger).hasPrefix(Restrictions.keyTriggerPrefix) {
+                    return SQLITE_OK
+                }
                 let name = (action == SQLITE_FUNCTION ? second : first).map { String(cString: $0) }
                 guard let reason = owner.objection(to: action, on: name?.lowercased() ?? "") else {
                     return SQLITE_OK

@@ -103,33 +103,47 @@ final class RowCursor {
     /// Inserts an encoded row. Throws `ByteReader.Malformed` if it doesn't fit the tables.
     static func insert(
         _ row: UnsafeRawBufferPointer, into tables: [Table], on connection: Connection
-    )
-        throws
-    {
+    ) throws {
+        let table = try RowCursor.table(of: row, among: tables)
+        try connection.withStatement(table.insertion, nil) { statement in
+            try bind(row, of: table, to: statement, on: connection)
+            _ = try connection.step(statement)
+        }
+    }
+
+    /// Throws `ByteReader.Malformed` if the encoded row belongs to none of them.
+    static func table(of row: UnsafeRawBufferPointer, among tables: [Table]) throws -> Table {
         var reader = ByteReader(row)
         let number = Int(try reader.read(UInt16.self))
         guard number < tables.count else { throw ByteReader.Malformed() }
-        try connection.withStatement(tables[number].insertion, nil) { statement in
-            for place in 1...Int32(tables[number].columns.count) {
-                let type = Int32(try reader.read(UInt8.self))
-                let code =
-                    switch type {
-                    case SQLITE_INTEGER:
-                        statement.bind(.integer(try reader.read(Int64.self)), at: place)
-                    case SQLITE_FLOAT:
-                        statement.bind(
-                            .real(Double(bitPattern: try reader.read(UInt64.self))), at: place)
-                    case SQLITE_NULL: statement.bind(.null, at: place)
-                    case SQLITE_TEXT, SQLITE_BLOB:
-                        statement.bind(
-                            try reader.read(count: Int(try reader.read(UInt32.self))),
-                            isText: type == SQLITE_TEXT, at: place)
-                    default: throw ByteReader.Malformed()
-                    }
-                try connection.check(code)
-            }
-            guard reader.remaining == 0 else { throw ByteReader.Malformed() }
-            _ = try connection.step(statement)
+        return tables[number]
+    }
+
+    /// Binds the values of an encoded row to a statement with a parameter for each column.
+    static func bind(
+        _ row: UnsafeRawBufferPointer, of table: Table, to statement: Statement,
+        on connection: Connection
+    ) throws {
+        var reader = ByteReader(row)
+        _ = try reader.read(UInt16.self)
+        for place in 1...Int32(table.columns.count) {
+            let type = Int32(try reader.read(UInt8.self))
+            let code =
+                switch type {
+                case SQLITE_INTEGER:
+                    statement.bind(.integer(try reader.read(Int64.self)), at: place)
+                case SQLITE_FLOAT:
+                    statement.bind(
+                        .real(Double(bitPattern: try reader.read(UInt64.self))), at: place)
+                case SQLITE_NULL: statement.bind(.null, at: place)
+                case SQLITE_TEXT, SQLITE_BLOB:
+                    statement.bind(
+                        try reader.read(count: Int(try reader.read(UInt32.self))),
+                        isText: type == SQLITE_TEXT, at: place)
+                default: throw ByteReader.Malformed()
+                }
+            try connection.check(code)
         }
+        guard reader.remaining == 0 else { throw ByteReader.Malformed() }
     }
 }

@@ -16,6 +16,9 @@ final class Store {
     /// Counting rows would take a scan.
     private static let assumedRowSizeBytes = 128
 
+    /// SQLite takes 10^9 bytes in a row. A checkpoint has more while a large part is on its way, which needs format 5.
+    @TaskLocal static var checkpointRowSizeBytes: Int = 900_000_000
+
     let connection: Connection
     let place: Place
     let tables: [Table]
@@ -27,6 +30,8 @@ final class Store {
     private let pageSizeBytes: Int
     private var changesAtCommit: Int64?
     private var areEntriesSynced = false
+    /// Whether triggers check the keys of rows that are written.
+    var checksKeys = false
 
     private var db: Database { connection.database }
 
@@ -78,13 +83,17 @@ final class Store {
             return nil
         }
         let stored = try db.row(
-            "SELECT schema, log_index, bytes FROM kraft_checkpoint",
+            "SELECT schema, log_index, bytes FROM kraft_checkpoint WHERE schema IS NOT NULL",
             as: (Int64, Int64?, [UInt8]?).self)
         guard let (fingerprint, index, bytes) = stored, fingerprint == schema.fingerprint else {
             throw DatabaseError(
                 "\(path) has another schema than this program: run the one that made it")
         }
-        guard let index, let bytes else { return nil }
+        guard let index, var bytes else { return nil }
+        try db.forEachRow(
+            "SELECT bytes FROM kraft_checkpoint WHERE schema IS NULL ORDER BY rowid",
+            as: [UInt8].self
+        ) { piece in bytes += piece }
         return DiskCheckpoint(index: LogIndex(UInt64(bitPattern: index)), bytes: bytes)
     }
 
@@ -92,9 +101,16 @@ final class Store {
 
     func commit(_ checkpoint: DiskCheckpoint?) throws {
         if let checkpoint {
+            let (bytes, size) = (checkpoint.bytes, Store.checkpointRowSizeBytes)
+            try db.execute("DELETE FROM kraft_checkpoint WHERE schema IS NULL")
             try db.execute(
                 "UPDATE kraft_checkpoint SET log_index = ?, bytes = ?",
-                Int64(bitPattern: checkpoint.index.rawValue), checkpoint.bytes)
+                Int64(bitPattern: checkpoint.index.rawValue), Array(bytes.prefix(size)))
+            for start in stride(from: size, to: bytes.count, by: size) {
+                try db.execute(
+                    "INSERT INTO kraft_checkpoint (bytes) VALUES (?)",
+                    Array(bytes[start...].prefix(size)))
+            }
         }
         try db.execute("COMMIT")
         if case .folder(let folder) = place, !areEntriesSynced {
@@ -119,10 +135,16 @@ final class Store {
     }
 
     /// Runs a command of the model, and undoes it if it throws. Throws only errors of the disk or of memory.
-    func command<Reply>(_ body: (Database) throws -> Reply) throws -> Result<Reply, any Error> {
+    ///
+    /// - `owned`: the keys whose rows it may insert and update; nil for all.
+    func command<Reply>(
+        confinedTo owned: KeyPart? = nil, _ body: (Database) throws -> Reply
+    ) throws -> Result<Reply, any Error> {
+        try confine(to: owned)
         try db.execute("SAVEPOINT command")
         let result = try run(as: .command) { db in
             let reply = try body(db)
+            if let foreignWrite { throw foreignWrite }
             var (broken, highest): (Int32, Int32) = (0, 0)
             sqlite3_db_status(connection.handle, SQLITE_DBSTATUS_DEFERRED_FKS, &broken, &highest, 0)
             // It would make the commit fail, with all other commands.

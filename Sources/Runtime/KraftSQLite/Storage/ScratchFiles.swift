@@ -1,0 +1,70 @@
+import CSQLite
+import Synchronization
+
+/// SQLite's default file system, except for the temporary files in which statements sort and collect rows.
+///
+/// If a write finds the disk full, SQLite rolls the whole transaction back, with all commands since the last checkpoint.
+/// It doesn't if a statement that only reads is interrupted. So errors of these files are reported as interruptions.
+enum ScratchFiles {
+    static let failure =
+        "a statement can't write to the temporary folder: make room there, or set SQLITE_TMPDIR"
+
+    /// Writes beyond this offset fail, as on a full disk.
+    @TaskLocal static var sizeLimitBytes: Int64 = .max
+
+    /// The name under which it is registered.
+    static let vfs: String? = {
+        guard let base else { return nil }
+        let own = UnsafeMutablePointer<sqlite3_vfs>.allocate(capacity: 1)
+        own.initialize(to: base.pointee)
+        own.pointee.zName = UnsafePointer(strdup("kraft"))
+        own.pointee.xOpen = { ScratchFiles.open($1, $2, $3, $4) }
+        return sqlite3_vfs_register(own, 0) == SQLITE_OK ? "kraft" : nil
+    }()
+
+    /// Unsafe: SQLite never frees it, and changes only its place in the list.
+    nonisolated(unsafe) private static let base = sqlite3_vfs_find(nil)
+
+    /// The methods of a file with another `xWrite`, and behind them the usual ones.
+    private typealias Methods = (own: sqlite3_io_methods, usual: UnsafePointer<sqlite3_io_methods>)
+
+    /// The addresses of `Methods` by those of the usual ones, of which SQLite has a handful.
+    private static let methods = Mutex<[Int: Int]>([:])
+
+    private static func open(
+        _ name: UnsafePointer<CChar>?, _ file: UnsafeMutablePointer<sqlite3_file>?, _ flags: Int32,
+        _ granted: UnsafeMutablePointer<Int32>?
+    ) -> Int32 {
+        let code = base?.pointee.xOpen(base, name, file, flags, granted) ?? SQLITE_CANTOPEN
+        guard flags & (SQLITE_OPEN_TEMP_JOURNAL | SQLITE_OPEN_TRANSIENT_DB) != 0 else {
+            return code
+        }
+        guard code == SQLITE_OK, let file, let usual = file.pointee.pMethods else {
+            return SQLITE_INTERRUPT
+        }
+        let key = Int(bitPattern: usual)
+        let address = methods.withLock { known in
+            let address = known[key] ?? Int(bitPattern: replacement(of: usual))
+            known[key] = address
+            return address
+        }
+        file.pointee.pMethods = UnsafePointer(bitPattern: address)
+        return SQLITE_OK
+    }
+
+    private static func replacement(
+        of usual: UnsafePointer<sqlite3_io_methods>
+    ) -> UnsafeMutablePointer<Methods> {
+        let methods = UnsafeMutablePointer<Methods>.allocate(capacity: 1)
+        methods.initialize(to: (usual.pointee, usual))
+        methods.pointee.own.xWrite = { file, bytes, count, offset in
+            guard offset < ScratchFiles.sizeLimitBytes,
+                let methods = UnsafeRawPointer(file?.pointee.pMethods)?
+                    .assumingMemoryBound(to: Methods.self),
+                methods.pointee.usual.pointee.xWrite(file, bytes, count, offset) == SQLITE_OK
+            else { return SQLITE_INTERRUPT }
+            return SQLITE_OK
+        }
+        return methods
+    }
+}

@@ -1,0 +1,144 @@
+import CSQLite
+import KraftMachines
+import KraftRouting
+
+/// Rows whose keys belong to other groups.
+extension Store {
+    static let describedRowLimit = 100
+    private static let describedRowSizeLimit = 1_000
+    private static let describedColumnLimit = 100
+
+    // MARK: Commands
+
+    /// Why the last command was refused, if it has written such a row.
+    var foreignWrite: DatabaseError? {
+        guard let row = connection.restrictions.foreignRow else { return nil }
+        return DatabaseError(
+            """
+            the command writes a row of the table \(row.table) with the key \(row.key.debugDescription), \
+            which another group owns: a command may write only rows of its own key
+            """, code: SQLITE_AUTH)
+    }
+
+    /// Makes `foreignWrite` report rows that are inserted or updated outside this part. Deleting them stays allowed.
+    ///
+    /// Call it outside a command's savepoint, or a rollback would undo the triggers.
+    func confine(to owned: KeyPart?) throws {
+        connection.restrictions.foreignRow = nil
+        connection.restrictions.owned = owned
+        // A trigger can change the order in which a statement visits rows. So a replica must not keep triggers that
+        // another one, which has restarted, doesn't have.
+        let needsChecks = owned.map { $0 != KeyPart(allOf: $0.placement) } ?? false
+        guard needsChecks != checksKeys else { return }
+        for (number, table) in tables.enumerated() {
+            let literal = table.name.replacing("'", with: "''")
+            for event in ["INSERT", "UPDATE"] {
+                let trigger = "\(Restrictions.keyTriggerPrefix)\(event)_\(number)"
+                let creation = """
+                    CREATE TEMP TRIGGER \(trigger) AFTER \(event) ON main.\(table.name)
+                    BEGIN SELECT kraft_check_key(new.\(table.key), '\(literal)'); END
+                    """
+                try connection.run(script: needsChecks ? creation : "DROP TRIGGER temp.\(trigger)")
+            }
+        }
+        checksKeys = needsChecks
+    }
+
+    // MARK: Rows that were written without the check
+
+    /// Copies the rows of a group that has owned their keys. A row here that is in their way was in the wrong group,
+    /// and is deleted. `replaced` gets its description, and that of the row that takes its place.
+    func absorbRows(from other: Store, replaced: (String, String) -> Void) throws {
+        let cursor = RowCursor(other.connection, other.tables)
+        try movingRows {
+            while try cursor.advance() {
+                try cursor.row.bytes.withUnsafeBytes { try absorb($0, replaced: replaced) }
+            }
+        }
+    }
+
+    /// Describes the first rows of each table.
+    func describeRows(_ body: (String) -> Void) throws {
+        for table in tables {
+            let rows: [String] = try connection.database.rows(
+                "SELECT \(Store.description(of: table)) FROM \(table.name) LIMIT ?",
+                Store.describedRowLimit + 1, as: String.self)
+            for row in rows { body(row) }
+        }
+    }
+
+    private func absorb(_ row: UnsafeRawBufferPointer, replaced: (String, String) -> Void) throws {
+        var deleted: [String] = []
+        // Each unique index may have another row in the way.
+        while true {
+            do {
+                if deleted.isEmpty { return try insert(row) }
+                let inserted = try insertAndDescribe(row)
+                for old in deleted { replaced(old, inserted) }
+                return
+            } catch let error as DatabaseError where error.isConstraintViolation {
+                deleted.append(try deleteRow(conflictingWith: row))
+            }
+        }
+    }
+
+    private func insertAndDescribe(_ row: UnsafeRawBufferPointer) throws -> String {
+        let table = try RowCursor.table(of: row, among: tables)
+        let sql = "\(table.insertion) RETURNING \(Store.description(of: table))"
+        return try connection.withStatement(sql, nil) { (statement: Statement) -> String in
+            try RowCursor.bind(row, of: table, to: statement, on: connection)
+            let description = try stepToDescription(statement)
+            _ = try connection.step(statement)
+            return description
+        }
+    }
+
+    /// Returns the description of the deleted row.
+    private func deleteRow(conflictingWith row: UnsafeRawBufferPointer) throws -> String {
+        let table = try RowCursor.table(of: row, among: tables)
+        // An upsert that changes nothing finds the row, whichever index has the conflict.
+        let search = """
+            \(table.insertion) ON CONFLICT DO UPDATE SET \(table.key) = \(table.key)
+            RETURNING \(Store.description(of: table)), \(table.primaryKey.joined(separator: ","))
+            """
+        let condition = table.primaryKey.map { "\($0) = ? COLLATE BINARY" }.joined(
+            separator: " AND ")
+        let deletion = try connection.prepare("DELETE FROM \(table.name) WHERE \(condition)")
+        let description = try connection.withStatement(search, nil) {
+            (found: Statement) -> String in
+            try RowCursor.bind(row, of: table, to: found, on: connection)
+            let description = try stepToDescription(found)
+            for column in 1..<found.columnCount {
+                let value = sqlite3_column_value(found.handle, column)
+                try connection.check(sqlite3_bind_value(deletion.handle, column, value))
+            }
+            _ = try connection.step(found)
+            return description
+        }
+        _ = try connection.step(deletion)
+        guard sqlite3_changes64(connection.handle) == 1 else {
+            throw DatabaseError(
+                "an index has a row that its table lacks: \(description)", code: SQLITE_CORRUPT)
+        }
+        return description
+    }
+
+    /// Runs a statement that returns one row, with a description in its first column.
+    private func stepToDescription(_ statement: Statement) throws -> String {
+        guard try connection.step(statement) else {
+            throw DatabaseError(
+                "SQLite has returned no row for an insertion", code: SQLITE_INTERNAL)
+        }
+        return String(decoding: try connection.bytes(of: statement, at: 0), as: UTF8.self)
+    }
+
+    /// An expression with the table's name, and the row's values as SQL literals. Long ones are cut.
+    private static func description(of table: Table) -> String {
+        let limit = describedRowSizeLimit
+        let values = table.columns.prefix(describedColumnLimit).map {
+            "quote(iif(length(\($0)) > \(limit), substr(\($0), 1, \(limit)), \($0)))"
+        }.joined(separator: " || ', ' || ")
+        let literal = table.name.replacing("'", with: "''")
+        return "'\(literal) (' || substr(\(values), 1, \(limit)) || ')'"
+    }
+}
