@@ -40,6 +40,18 @@ import Testing
         #expect(coverage[.staleRoutes] > 0)
     }
 
+    @Test func `groups on disk serve without a minority that dies during a split`() {
+        var deadNodeCount = 0
+        // `kraft-sim --machines` runs these seeds as keyspaces, too. Not all of them lose nodes.
+        for seed in stride(from: UInt64(92), to: 152, by: 3)
+        where deadNodeCount < (isQuickRun ? 1 : 6) {
+            let report = KeyspaceRun(seed: seed, hasWorkers: true).run()
+            deadNodeCount += report.deadNodeCount
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --machines \(seed)")
+        }
+        #expect(deadNodeCount > 0)
+    }
+
     @Test func `the same seed gives the same run`() {
         let reports = (0..<2).map { _ in KeyspaceRun(seed: 7).run() }
         #expect(reports[0].traceHash == reports[1].traceHash)

@@ -98,6 +98,8 @@ public struct SimulationOptions: Sendable {
         public var stallPermille = 0
         /// Of 1,000,000 uses of a machine on disk, how many fail. See `Simulation.failMachine`.
         public var failurePerMillion = 0
+        /// Of 1,000 folders that a machine on disk opens after a restart, how many fail to open.
+        package var openFailurePermille = 0
 
         public enum Place: Sendable {
             case declared, offLoop

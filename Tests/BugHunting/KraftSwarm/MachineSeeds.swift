@@ -9,7 +9,10 @@ extension SeedReport {
             return SeedReport(report.violations, report.traceHash, report.coverage, report.workers)
         }
         let report = KeyspaceRun(seed: seed, hasWorkers: true, log: log).run()
-        return SeedReport(report.violations, report.traceHash, report.coverage, report.workers)
+        var result = SeedReport(
+            report.violations, report.traceHash, report.coverage, report.workers)
+        result.counts.count("nodes that stayed dead", report.deadNodeCount)
+        return result
     }
 
     private init(

@@ -45,6 +45,7 @@ package final class FaultInjector<Machine: StateMachine> {
         simulation.options.disk.failurePerMillion = 0
         simulation.options.machines.stallPermille = 0
         simulation.options.machines.failurePerMillion = 0
+        simulation.options.machines.openFailurePermille = 0
         simulation.heal()
         simulation.calmDisks()
         simulation.resumeAll()

@@ -7,6 +7,8 @@ import RaftCore
 ///
 /// The oracles watch each group. In the end this also looks at all groups together: every key has one
 /// owner, and the owners' machines hold each acknowledged command once, as one machine would.
+///
+/// With workers, a minority of the nodes then dies for good during a split, and the others must serve without it.
 package final class KeyspaceRun {
     public struct Report: Sendable {
         public var violations: [Violation]
@@ -16,6 +18,8 @@ package final class KeyspaceRun {
         public var groupCount: Int
         public var acknowledgedCount: Int
         package var workers: WorkerCounts
+        /// How many nodes stayed dead.
+        package var deadNodeCount: Int
     }
 
     private let plan: Plan
@@ -30,19 +34,29 @@ package final class KeyspaceRun {
     private var nextID: UInt64 = 1
     private var acknowledged: [UInt64] = []
     private var retries = KeyspaceRetries()
+    /// Whether the run ends with the loss of a minority.
+    private let losesNodes: Bool
+    /// The nodes that aren't restarted.
+    private var absent: [NodeID] = []
 
     private static let clientCount = 6
     private static let nameCount = 24
 
     public init(seed: UInt64, hasWorkers: Bool = false, log: ((String) -> Void)? = nil) {
         var plan = hasWorkers ? Plan.drawnWithWorkers(from: seed) : Plan.drawn(from: seed)
-        plan.nodes = seed % 3 == 0 ? 5 : 3
+        // The seeds that run with workers all have the same remainder of 3.
+        plan.nodes = seed % (hasWorkers ? 5 : 3) == 0 ? 5 : 3
         plan.groups = 1
         // Parts travel in many pieces.
         plan.options.limits.commandSizeBytes = 1 << 10
         // Nodes stop while the first snapshots of new groups are being written.
         if seed % 4 == 1 { plan.options.disk.snapshotDelay = 200_000_000...3_000_000_000 }
         plan.faults.removeAll { !$0.fault.isOfKeyspaces }
+        if plan.options.machines.failurePerMillion > 0 {
+            plan.options.machines.openFailurePermille = 20
+        }
+        // The groups' clocks need a majority of right wall clocks, and the survivors may not have one.
+        losesNodes = hasWorkers && !plan.faults.contains { $0.fault == .wallClockJump }
         self.plan = plan
         let names = (0..<KeyspaceRun.nameCount).map { "part-\($0)" }
         self.names = names
@@ -70,15 +84,18 @@ package final class KeyspaceRun {
         simulation.run(for: plan.duration)
         calmDown()
         judge()
+        if losesNodes { loseMinority() }
         let report = Report(
             violations: simulation.violations, coverage: simulation.coverage,
-            traceHash: simulation.traceHash, groupCount: groups(on: 1).count,
-            acknowledgedCount: acknowledged.count, workers: simulation.workerCounts)
+            traceHash: simulation.traceHash, groupCount: groups(on: present[0]).count,
+            acknowledgedCount: acknowledged.count, workers: simulation.workerCounts,
+            deadNodeCount: absent.count)
         simulation.close()
         return report
     }
 
     private var nodes: [NodeID] { simulation.nodeIDs }
+    private var present: [NodeID] { nodes.filter { !absent.contains($0) } }
 
     /// The groups that own keys, as a node sees them.
     private func groups(on node: NodeID) -> [Claim] { simulation.claims(on: node) }
@@ -101,7 +118,7 @@ package final class KeyspaceRun {
     /// Restarts nodes that were killed, or fenced themselves because their disks failed.
     private func keepAlive() {
         simulation.after(.milliseconds(1_000)) { [self] in
-            for node in nodes { simulation.restart(node) }
+            for node in present { simulation.restart(node) }
             keepAlive()
         }
     }
@@ -199,17 +216,23 @@ package final class KeyspaceRun {
     }
 
     private func split(on node: NodeID) {
-        let key = AuditLog.key(of: random.next())
-        guard usedNames < names.count, let rest = KeyPart(.key, from: key),
-            let claim = groups(on: node).first(where: { $0.part.contains(position: key) }),
-            case let part = claim.part.intersection(rest), part != claim.part
-        else { return }
+        guard let (claim, part) = drawSplit(on: node), usedNames < names.count else { return }
         simulation.split(
             claim.group.string, off: part, into: names[usedNames], at: claim.epoch, on: node,
             timeout: .milliseconds(2_000))
         usedNames += 1
         // Some node loses power in one of the steps that follow.
         if random.chance(400) { simulation.crash(random.pick(nodes), atDiskStep: random.below(16)) }
+    }
+
+    /// The owner of a random key as a node sees it, and its keys from that one on. Nil if that is all of them.
+    private func drawSplit(on node: NodeID) -> (Claim, KeyPart)? {
+        let key = AuditLog.key(of: random.next())
+        guard let rest = KeyPart(.key, from: key),
+            let claim = groups(on: node).first(where: { $0.part.contains(position: key) }),
+            case let part = claim.part.intersection(rest), part != claim.part
+        else { return nil }
+        return (claim, part)
     }
 
     // MARK: Hand-overs
@@ -263,12 +286,12 @@ package final class KeyspaceRun {
         simulation.report((.liveness, "the groups of the keyspace don't come to rest"))
     }
 
-    /// All nodes agree who owns what, and no split is under way.
+    /// All nodes that are present agree who owns what, and no split is under way.
     private var isSettled: Bool {
-        let known = groups(on: nodes[0])
+        let known = groups(on: present[0])
         let all = known.reduce(KeyPart(noneOf: .key)) { $0.union($1.part) }
         return all == KeyPart(allOf: .key)
-            && nodes.allSatisfy { node in
+            && present.allSatisfy { node in
                 groups(on: node) == known
                     && known.allSatisfy {
                         simulation.status(of: $0.group.string, on: node)?.splitOff == nil
@@ -276,14 +299,14 @@ package final class KeyspaceRun {
             }
             && known.allSatisfy {
                 simulation.leader(of: $0.group.string) != nil
-                    && simulation.isInStep($0.group.string)
+                    && simulation.isInStep($0.group.string, without: absent)
             }
     }
 
     /// The groups together are one machine that has never been split.
     private func judge() {
         guard simulation.violations.isEmpty else { return }
-        for node in nodes {
+        for node in present {
             let parts = groups(on: node).compactMap { claim in
                 simulation.machine(of: claim.group.string, on: node).map { (claim, $0) }
             }
@@ -292,5 +315,97 @@ package final class KeyspaceRun {
             }
         }
         simulation.inspectDisks()
+    }
+}
+
+// MARK: Nodes that stay dead
+
+extension KeyspaceRun {
+    /// A minority falls behind the logs of the others. A group is split without it, and as many other nodes die for
+    /// good. From then on, no entry is committed until the lagging nodes have caught up.
+    ///
+    /// This comes after all other faults, because it leaves no node to spare.
+    private func loseMinority() {
+        guard restartWithShortLogs() else { return }
+        var order = nodes
+        random.shuffle(&order)
+        let count = nodes.count / 2
+        let (lagging, doomed) = (Array(order.prefix(count)), Array(order.suffix(count)))
+        absent = lagging
+        for node in lagging { simulation.kill(node) }
+        startClients()
+        simulation.run(for: .seconds(3))
+        awaitSplit(on: order[count])
+        simulation.run(for: .milliseconds(random.pick(0, 0, 2, 20, 200)))
+        absent = doomed
+        for node in doomed { simulation.destroy(node) }
+        for node in lagging { simulation.restart(node) }
+        simulation.run(for: .seconds(1))
+        isStopped = true
+        guard require({ isSettled }, "the groups don't come to rest without nodes \(doomed)")
+        else { return }
+        let goal = acknowledged.count + 20
+        startClients()
+        guard require({ acknowledged.count >= goal }, "writes fail without nodes \(doomed)")
+        else { return }
+        isStopped = true
+        guard require({ isSettled }, "the replicas differ without nodes \(doomed)") else { return }
+        judge()
+    }
+
+    /// Restarts all nodes with the current version of Kraft, and with logs that are compacted at once. Returns false
+    /// after a violation.
+    private func restartWithShortLogs() -> Bool {
+        guard simulation.violations.isEmpty else { return false }
+        simulation.note("all nodes restart with short logs")
+        simulation.options.beginsWithOldestFormat = false
+        simulation.options.snapshots.entryLimit = 5
+        simulation.options.snapshots.tailEntries = 0
+        simulation.options.snapshots.graceEntries = 0
+        // Every group may have to be sent to the lagging nodes, one after the other.
+        simulation.options.snapshots.bytesPerSecond = 16 << 20
+        simulation.options.disk.snapshotDelay = SimulationOptions.Disk().snapshotDelay
+        for node in nodes { simulation.kill(node) }
+        for node in nodes { simulation.restart(node) }
+        return require({ isSettled && canSpareMinority }, "a restart leaves the groups unsettled")
+    }
+
+    /// Every node votes in every group. The format has risen, which needs all nodes.
+    private var canSpareMinority: Bool {
+        nodes.allSatisfy { simulation.format(on: $0) == FormatVersion.newest }
+            && groups(on: nodes[0]).allSatisfy { claim in
+                let name = claim.group.string
+                let voters = simulation.kinds(of: name).filter { $0.kind == .voter }
+                return voters.count == nodes.count && !simulation.isChanging(name)
+            }
+    }
+
+    private func startClients() {
+        isStopped = false
+        for _ in 0..<KeyspaceRun.clientCount { act() }
+    }
+
+    /// Returns as soon as the node has applied a split, or after a few were refused.
+    private func awaitSplit(on node: NodeID) {
+        for number in 0..<3 {
+            guard let (claim, part) = drawSplit(on: node), let name = GroupName("late-\(number)")
+            else { continue }
+            simulation.allow(name)
+            simulation.split(
+                claim.group.string, off: part, into: name.string, at: claim.epoch, on: node,
+                timeout: .seconds(2))
+            let isApplied = simulation.run(atMost: .seconds(2)) {
+                simulation.owned(by: claim.group.string, on: node)?.epoch != claim.epoch
+            }
+            if isApplied { return }
+        }
+    }
+
+    /// Waits for a condition, and reports a violation of liveness unless it comes true. Returns whether all is well.
+    private func require(_ condition: () -> Bool, _ message: String) -> Bool {
+        let holds = simulation.run(
+            atMost: .seconds(300), lookingEvery: .milliseconds(20), until: condition)
+        if !holds, simulation.violations.isEmpty { simulation.report((.liveness, message)) }
+        return simulation.violations.isEmpty
     }
 }

@@ -52,10 +52,13 @@ extension Simulation {
 
     /// Whether all members are running, and those that apply commands hold the same state of a
     /// group, including its sessions, with nothing left to apply.
-    public func isInStep(_ group: String) -> Bool {
+    public func isInStep(_ group: String) -> Bool { isInStep(group, without: []) }
+
+    /// The same for all members but these.
+    func isInStep(_ group: String, without absent: [NodeID]) -> Bool {
         let place = position(of: group)
         var first: (index: LogIndex, digest: UInt64, sessions: UInt64)?
-        for id in members(of: group) {
+        for id in members(of: group) where !absent.contains(id) {
             let node = nodes[position(of: id)]
             guard let look = look(place, node), look.last == look.commit else { return false }
             if look.role == .witness { continue }

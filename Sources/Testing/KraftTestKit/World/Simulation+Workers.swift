@@ -53,6 +53,7 @@ extension Simulation {
             }
             workerCounts.runs += 1
             var replies = ReplyBuffer()
+            (replica.machine as? any ConfinedStateMachine)?.confine(to: detached.ownership)
             let deadline = apply(detached.work, on: node, &replies)
             later(.applied(detached, replies, deadline: deadline), node)
         case .begin(let slot):
@@ -125,6 +126,9 @@ extension Simulation {
         _ replica: Replica<Machine>, _ name: SnapshotName, _ node: SimulatedNode<Machine>,
         _ box: EngineBox, _ now: Instant
     ) {
+        let rate = options.machines.openFailurePermille
+        if rate > 0, workerRandom.chance(rate) { replica.isFailing = true }
+        guard !replica.isFailing else { return machineFailed(replica, node, box, now) }
         let folder = node.folders[replica.group]
         if let folder, !replica.machine.unpack(folder.state) {
             return report((.interface, "a state machine can't read its own snapshot"))
