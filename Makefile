@@ -142,7 +142,7 @@ clients: build ## clients of Redis, SQS and Qdrant, at length: Django, PHP, Cele
 	@scripts/setup-python Tests/Clients/all-requirements.txt .build/all-clients
 	KRAFT_ALL_CLIENTS=1 swift test $(CONFIG) --skip-build --filter ClientPrograms
 
-restore-limits: build ## backs up, restores and merges each service's data at its limits; needs 12 GB
+restore-limits: build ## backs up, restores and merges each service's data at its limits
 	KRAFT_FULL_SIZE=1 swift test $(CONFIG) --skip-build --filter RestoreLimits
 
 releases: build ## checks that the programs and data of earlier releases still work
