@@ -123,9 +123,7 @@ extension KraftMultiRaft {
             let last = try KraftMultiRaft.index(ofBackup: front, group)
             guard isKnown else { continue }
             // Keys that came from another group or a backup may have versions beyond the log.
-            // So may those that the group has written after the backup.
-            let now = GroupTime(milliseconds: EventLoop.wallClockMilliseconds)
-            let index = max(scan.lastVersion ?? last, LogIndex(now.firstUnusedVersion))
+            let index = scan.lastVersion ?? last
             let begun = try await runtime.onDriver(group) { driver throws(KraftError) in
                 try driver.beginRestore(group, after: index)
             }
