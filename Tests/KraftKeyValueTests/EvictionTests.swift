@@ -136,6 +136,33 @@ import Testing
         }
     }
 
+    @Test(
+        "A lasting lock that grows beyond a short value is evicted, and a conditional one replays as it did",
+        arguments: [EditOperation.append, .overwrite], [true, false])
+    func grownLock(operation: EditOperation, isLasting: Bool) {
+        var store = filled()
+        let locks: [(Store.Key, Int)] = [("short", 255), ("long", 256)]
+        for (key, count) in locks {
+            let put = Store.Command.put(
+                key, value: Array(repeating: 1, count: count), ifVersion: .zero,
+                expiry: .after(milliseconds: 9_000))
+            var lock = encoded(put)
+            put.markLock(in: &lock, isLasting: isLasting)
+            var edits = EditWriter()
+            let offset: Int64 = operation == .overwrite ? Int64(count) : 0
+            key.bytes.withUnsafeBytes { key in
+                [UInt8(2)].withUnsafeBytes {
+                    edits.add(operation, key: key, value: $0, number: offset)
+                }
+            }
+            _ = store.encodedReplies(to: [lock, edits.bytes], from: UInt64(count) * 10)
+        }
+        #expect(store.value(of: "long")?.value.utf8.count == 257)
+        evictAll(&store)
+        #expect(store.value(of: "short")?.value.utf8.count == 256)
+        #expect(store.keyCount == (isLasting ? 1 : 2))
+    }
+
     @Test func `only commands that may add data count as such`() {
         func bytes(_ command: TransactionCommand) -> [UInt8] {
             var writer = ByteWriter()

@@ -420,7 +420,7 @@ extension KeyValueStore {
             let text = UnsafeRawBufferPointer(utf8)
             write(
                 edit.key, text, hash: hash, place: place, version: index,
-                expiry: expiry(.unchanged, at: place))
+                expiry: expiry(.unchanged, at: place, valueCount: text.count, keepsLock: true))
             EditReply.value(text).write(to: &replies)
         }
     }
@@ -442,7 +442,7 @@ extension KeyValueStore {
         value.withUnsafeBytes {
             write(
                 edit.key, $0, hash: hash, place: place, version: index,
-                expiry: expiry(.unchanged, at: place))
+                expiry: expiry(.unchanged, at: place, valueCount: $0.count, keepsLock: true))
         }
         return .number(Int64(value.count))
     }

@@ -223,6 +223,8 @@ public struct KeyValueStore: StateMachine, Sendable {
         let length = old + command.value.count
         guard length <= KeyValueStore.valueSizeLimitBytes else { return .tooLarge }
         if let place {
+            let kept = expiry(.unchanged, at: place, valueCount: length, keepsLock: true)
+            table.setExpiry(kept, at: place)
             table.append(command.value, at: place, version: index)
         } else {
             table.insert(command.key, command.value, hash: hash, version: index)
