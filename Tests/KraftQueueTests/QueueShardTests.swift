@@ -83,6 +83,18 @@ private struct Group {
         #expect(copy.texts() == ["before", "after"])
     }
 
+    @Test func `a copy that has skipped its ids takes no version of the original's settings`() {
+        var original = Group()
+        var copy = original
+        original.apply(.configure(QueueSettings(), version: 1))
+        copy.shard.skipAnyIdentifiers(upTo: GroupTime(milliseconds: copy.now + 1))
+        let version = copy.shard.contents(of: "q", at: copy.now)?.status.version ?? 0
+        let own = copy.apply(.configure(QueueSettings(), version: version))
+        let stale = copy.apply(.configure(QueueSettings(), version: 2))
+        #expect(own == .done)
+        #expect(stale == .refused(.changed))
+    }
+
     @Test func `a delayed job of high priority never holds up a due one`() {
         var group = Group()
         group.enqueue("later") { ($0.priority, $0.delayMilliseconds) = (9, 500) }

@@ -66,8 +66,10 @@ struct Queue: Sendable {
         if hasOtherRate { fillBucket(at: now) }
     }
 
-    /// Goes on with the ids that a queue would have that is created at this time.
+    /// Goes on with the ids that a queue would have that is created at this time, and with a version of its settings that no
+    /// client has read.
     mutating func skipIDs(upTo time: UInt64) {
+        head.version = max(head.version, time * Queue.idsPerMillisecond)
         let distance = max(head.nextID, time * Queue.idsPerMillisecond + 1) - head.nextID
         // Their difference is the number of jobs that were enqueued.
         head.firstID += distance

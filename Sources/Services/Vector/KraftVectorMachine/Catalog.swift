@@ -5,13 +5,33 @@ package struct Catalog: RecordStateMachine {
     package static let collectionLimit = 1_000
     /// It is encoded at each change, and sent whole to nodes without a replica.
     private static let sizeLimitBytes = 2 << 20
+    /// No log is this long, so only a group that has skipped its versions sees such indexes. That needs format 5.
+    private static let firstSkippedIndex: UInt64 = 1 << 48
+    /// A recovery raises the index by about this much for each second since the one before.
+    private static let leastJump: UInt64 = 1 << 20
 
     package struct State: Codable, BinaryCodable {
         /// Rises with each change.
         package var version: UInt64 = 0
-        /// A collection with this number or a lower one that isn't listed has been deleted.
         package var lastNumber: UInt64 = 0
         package var collections: [CollectionSpec] = []
+        /// Numbers that entries may have given out which a recovery has lost. Nil until then, for nodes before format 5.
+        var skipped: [Range<UInt64>]?
+
+        /// Whether this catalog has given the number out. If such a collection isn't listed, it has been deleted.
+        package func hasIssued(_ number: UInt64) -> Bool {
+            number <= lastNumber && !(skipped ?? []).contains { $0.contains(number) }
+        }
+
+        /// Jumps with the index, so that no collection gets the groups of one that a recovery has lost.
+        fileprivate mutating func issueNumber(at index: UInt64) -> UInt64 {
+            lastNumber += 1
+            if index >= Catalog.firstSkippedIndex, index > lastNumber + Catalog.leastJump {
+                skipped = (skipped ?? []) + [lastNumber..<index]
+                lastNumber = index
+            }
+            return lastNumber
+        }
     }
 
     package enum Command: Codable, BinaryCodable {
@@ -51,7 +71,7 @@ package struct Catalog: RecordStateMachine {
 
     package mutating func apply(_ command: Command, at context: ApplyContext) -> Reply {
         var state = state
-        let reply = Catalog.apply(command, to: &state)
+        let reply = Catalog.apply(command, to: &state, at: context.index.rawValue)
         state.version += 1
         guard case .done = reply else { return reply }
         var next = records
@@ -61,7 +81,8 @@ package struct Catalog: RecordStateMachine {
         return reply
     }
 
-    private static func apply(_ command: Command, to state: inout State) -> Reply {
+    private static func apply(_ command: Command, to state: inout State, at index: UInt64) -> Reply
+    {
         func place(of name: String) -> Int? {
             state.collections.firstIndex { $0.name.utf8.elementsEqual(name.utf8) }
         }
@@ -69,8 +90,7 @@ package struct Catalog: RecordStateMachine {
         case .create(var spec):
             guard place(of: spec.name) == nil else { return .exists }
             guard state.collections.count < collectionLimit, spec.isSound else { return .full }
-            state.lastNumber += 1
-            spec.number = state.lastNumber
+            spec.number = state.issueNumber(at: index)
             state.collections.append(spec)
             return .done(spec)
         case .delete(let name):

@@ -141,7 +141,7 @@ final class Collections: Sendable {
         var isDone = true
         for number in Set(held + opened.withLock { Array($0.keys) }).subtracting(
             state.collections.map(\.number))
-        where number <= state.lastNumber {
+        where state.hasIssued(number) {
             _ = await opened.withLock { $0[number] }?.value
             do { try await kraft.discardKeyspace(VectorService.keyspace(number)) } catch {
                 isDone = false
