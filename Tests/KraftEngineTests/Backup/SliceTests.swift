@@ -14,7 +14,9 @@ struct SliceTests {
     private let now = GroupTime(milliseconds: 1_800_000_000_000)
 
     /// A backup of one group at entry 500. A slice is to hold ten keys.
-    private func backup(rules: GroupRules = GroupRules()) throws -> Contents {
+    private func backup(
+        rules: GroupRules = GroupRules(), files: [String] = ["g.snap"]
+    ) throws -> Contents {
         var tickets = Tickets()
         for key in keys { _ = tickets.apply(key, at: ApplyContext(index: LogIndex(7))) }
         let (name, members) = (try #require(GroupName("g")), try #require(Membership(voters: [1])))
@@ -28,7 +30,7 @@ struct SliceTests {
             TransactionalMachine(tickets).snapshot())
         let file = try frozen.next()
         var contents = try Contents(
-            files: ["g.snap"], firstPart: { _ in nil }, make: { TransactionalMachine(Tickets()) },
+            files: files, firstPart: { _ in nil }, make: { TransactionalMachine(Tickets()) },
             open: { _ in
                 var rest = file
                 return { () -> [UInt8] in
@@ -80,6 +82,15 @@ struct SliceTests {
         let largest = try slices(of: contents).map(\.bytes.count).max()
         #expect(found.itemCount == 100)
         #expect(found.largestSliceBytes == largest)
+    }
+
+    @Test func `a verification finds keys that are in two files`() throws {
+        var contents = try backup(files: ["a.snap", "b.snap"])
+        contents.overlap = { known, found in
+            found.machine.all.contains { known.machine.all.contains($0) }
+        }
+        let error = #expect(throws: KraftError.self) { try contents.verify { _ in 0 } }
+        #expect(error?.message.hasPrefix("b.snap: has keys that are in another file") == true)
     }
 
     @Test func `a restore skips the versions and ids that came after the backup`() throws {

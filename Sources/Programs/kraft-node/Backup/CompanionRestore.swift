@@ -15,8 +15,6 @@ struct CompanionRestore {
     /// The backup is of the queues, without keys.
     let isAlone: Bool
     var queues: Contents<QueueShard>?
-    /// Of all their slices.
-    private(set) var largestSliceBytes = 0
     private var collections: [(spec: CollectionSpec, contents: Contents<VectorShard>)] = []
 
     /// Checks all their files.
@@ -24,7 +22,6 @@ struct CompanionRestore {
         let manifest = try CompanionRestore.manifest(in: BackupFolder(path))
         isAlone = manifest.keyspace == TaskQueues.keyspace
         var unread = Set(manifest.companions ?? [])
-        var largest = 0
         func read<Machine>(
             _ name: String, _ division: KeyDivision, counting unit: String,
             by count: (Machine) -> Int, _ make: @escaping @Sendable () -> Machine
@@ -44,7 +41,6 @@ struct CompanionRestore {
                 throw KraftError(.storage, "the backup doesn't have all of \(name): \(gap)")
             }
             let found = try contents.verify { count($0.machine) }
-            largest = max(largest, found.largestSliceBytes)
             tell(
                 "\(name) is sound: \(items.count) groups, \(items.reduce(0) { $0 + $1.bytes }) bytes, "
                     + "\(found.itemCount) \(unit)")
@@ -73,7 +69,7 @@ struct CompanionRestore {
             }
             collections.append((spec, contents))
         }
-        (self.queues, self.collections, largestSliceBytes) = (queues, collections, largest)
+        (self.queues, self.collections) = (queues, collections)
         // The others are of collections that were being deleted.
         if let name = unread.first(where: {
             catalog == nil || !$0.hasPrefix(VectorService.catalog + "-")
@@ -88,15 +84,31 @@ struct CompanionRestore {
             try folder.read(BackupManifest.fileName, limit: BackupManifest.sizeLimitBytes))
     }
 
-    /// Creates the collections. Throws if the cluster has queues or points that would be lost.
+    /// Prepares what each shard gets of a collection that doesn't exist yet.
+    private static func rehearse(
+        _ contents: Contents<VectorShard>, forNew spec: CollectionSpec, in format: FormatVersion
+    ) throws(KraftError) {
+        let table = try KeyspaceTable(VectorService.keyspace(spec.number), spec.division)
+        for part in table.firstGroups.compactMap({ table.firstPart(of: $0) }) {
+            for var load in try contents.loads(for: [part]) {
+                try format.checkSlice(of: load.measureSlices())
+            }
+        }
+    }
+
+    /// Checks that the queues and all collections can be restored, and only then creates the collections. Throws if the
+    /// cluster has queues or points that would be lost.
     func steps(_ options: ClusterOptions, isDryRun: Bool) async throws -> [Step] {
-        func step<Machine>(_ contents: Contents<Machine>, into keyspace: String) async throws
-            -> Step
-        {
+        func step<Machine>(
+            _ contents: Contents<Machine>, into keyspace: String, isRehearsed: Bool = false
+        ) async throws -> Step {
             let cluster = try await ClusterClient(options, keyspace: keyspace)
             let restore = ClusterRestore(
                 contents, into: HTTPBackupNodes(cluster), timeout: .milliseconds(options.timeout))
-            do throws(KraftError) { _ = try await restore.check(mayCancel: !isDryRun) } catch {
+            do throws(KraftError) {
+                let groups = try await restore.check(mayCancel: !isDryRun)
+                if !isRehearsed { try await restore.rehearse(for: groups, in: cluster.format) }
+            } catch {
                 guard error.code == .conflict else { throw error }
                 let advice = keyspace == TaskQueues.keyspace ? "all queues" : "its collection"
                 throw KraftError(
@@ -107,12 +119,12 @@ struct CompanionRestore {
             return { try await restore.run(upTo: $0) }
         }
         let cluster = try await ClusterClient(options)
-        try cluster.format.checkSlice(of: largestSliceBytes)
         var steps: [Step] = []
         if let queues { steps.append(try await step(queues, into: TaskQueues.keyspace)) }
         let node = cluster.entry
-        func step(for spec: CollectionSpec, _ contents: Contents<VectorShard>) async throws -> Step
-        {
+        func step(
+            for spec: CollectionSpec, _ contents: Contents<VectorShard>, isRehearsed: Bool
+        ) async throws -> Step {
             // Its shards may be closed, so only the catalog is asked.
             let found = try await node.send(.exists, of: spec.name)
             guard case .string(let keyspace)? = found["keyspace"],
@@ -121,21 +133,31 @@ struct CompanionRestore {
                 throw KraftError(
                     .conflict, "the collection \(spec.name) exists with other settings")
             }
-            return try await step(contents, into: keyspace)
+            return try await step(contents, into: keyspace, isRehearsed: isRehearsed)
         }
         // Nothing is created until all that exists has been checked.
         var missing: [(CollectionSpec, Contents<VectorShard>)] = []
         for (spec, contents) in collections {
             if try await node.send(.exists, of: spec.name)["exists"] == true {
-                steps.append(try await step(for: spec, contents))
+                steps.append(try await step(for: spec, contents, isRehearsed: false))
             } else {
+                try CompanionRestore.rehearse(contents, forNew: spec, in: cluster.format)
                 missing.append((spec, contents))
+            }
+        }
+        if !missing.isEmpty {
+            let count = try await node.send(.list, of: "").items("collections").count
+            guard count + missing.count <= Catalog.collectionLimit else {
+                throw KraftError(
+                    .conflict,
+                    "the cluster has \(count) collections, the backup adds \(missing.count), and the "
+                        + "limit is \(Catalog.collectionLimit): restore into a new cluster")
             }
         }
         guard !isDryRun else { return steps }
         for (spec, contents) in missing {
             try await node.send(.create, of: spec.name, spec.creation)
-            steps.append(try await step(for: spec, contents))
+            steps.append(try await step(for: spec, contents, isRehearsed: true))
         }
         for (spec, _) in collections {
             for field in spec.indexes {

@@ -67,7 +67,7 @@ struct RestoreCommand: AsyncParsableCommand {
                 return options.tell(
                     dryRun ? "the queues can be restored" : "the queues are restored")
             }
-            var (keys, largestSliceBytes) = try read()
+            var keys = try read()
             if let jobs = others?.queues {
                 others?.queues?.adoptDecisions(of: keys.contents)
                 keys.contents.adoptDecisions(of: jobs)
@@ -82,7 +82,6 @@ struct RestoreCommand: AsyncParsableCommand {
                     "a restore needs format \(FormatVersion.restores): start all nodes of the "
                         + "cluster with this version")
             }
-            try cluster.format.checkSlice(of: largestSliceBytes)
             let known = Set(cluster.info.members.map(\.id))
             if let stranger = memberList?.first(where: { !known.contains($0) }) {
                 throw KraftError(.conflict, "members: node \(stranger) is not in the cluster")
@@ -104,7 +103,7 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     /// Checks all of the backup, and says what it is.
-    private func read() throws(KraftError) -> (BackupKeys, largestSliceBytes: Int) {
+    private func read() throws(KraftError) -> BackupKeys {
         let folder = BackupFolder(from)
         let manifest = try BackupManifest(
             try folder.read(BackupManifest.fileName, limit: BackupManifest.sizeLimitBytes))
@@ -132,7 +131,7 @@ struct RestoreCommand: AsyncParsableCommand {
         if keys.haveMoved {
             options.tell("keys had moved: groups that own others here get theirs without sessions")
         }
-        return (keys, found.largestSliceBytes)
+        return keys
     }
 
     private func carryOut(
@@ -141,17 +140,15 @@ struct RestoreCommand: AsyncParsableCommand {
     ) async throws {
         let groups = try await restore.check(mayCancel: !dryRun)
         let members = try await members(of: groups, cluster)
-        // Only this finds keys that are in two files.
-        try await restore.withLoads(for: groups) { loads throws(KraftError) in
-            if cluster.format < .withLastingLocks,
-                loads.contains(where: { $0.1.machine?.hasLastingLocks == true })
-            {
+        try await restore.rehearse(for: groups, in: cluster.format) {
+            (group, load) throws(KraftError) in
+            if cluster.format < .withLastingLocks, load.machine?.hasLastingLocks == true {
                 throw KraftError(
                     .conflict,
                     "the backup has locks of format \(FormatVersion.withLastingLocks): start all nodes "
                         + "of the cluster with this version")
             }
-            for (group, load) in loads where dryRun {
+            if dryRun {
                 let name = group.mark.name.string
                 let nodes = (members[name]?.nodes ?? []).map { "\($0)" }.joined(separator: ",")
                 options.tell(

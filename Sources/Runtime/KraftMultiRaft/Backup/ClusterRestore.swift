@@ -40,9 +40,15 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     }
 
     /// Prepares what these groups get, and sends nothing. Throws what would end the restore half-way.
-    func rehearse(for groups: [LedGroup], in format: FormatVersion) async throws(KraftError) {
+    ///
+    /// - `inspect`: sees each load first.
+    package func rehearse(
+        for groups: [LedGroup], in format: FormatVersion,
+        inspect: (LedGroup, RestoreLoad<Machine>) throws(KraftError) -> Void = { _, _ in }
+    ) async throws(KraftError) {
         try await withLoads(for: groups) { loads throws(KraftError) in
             for (group, load) in loads {
+                try inspect(group, load)
                 let size = await BackupQueue.run {
                     var load = load
                     return load.measureSlices()
@@ -139,7 +145,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     // MARK: Loading
 
     /// Calls `body` with what these groups get, as many at a time as fit into memory.
-    package func withLoads(
+    private func withLoads(
         for groups: [LedGroup],
         _ body: ([(LedGroup, RestoreLoad<Machine>)]) async throws(KraftError) -> Void
     ) async throws(KraftError) {

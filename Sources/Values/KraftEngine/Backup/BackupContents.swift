@@ -214,14 +214,35 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         count: (Machine) -> Int
     ) throws(KraftError) -> (itemCount: Int, largestSliceBytes: Int) {
         var (itemCount, largest) = (0, 0)
+        let contested = contestedKeys
+        var seen: Machine?
         for summary in files {
-            let file = try resolved(summary)
+            var file = try resolved(summary)
             itemCount += count(file.machine)
             var load = load(of: file.machine, time: summary.time, sessions: file.state.sessions)
             largest = max(largest, load.measureSlices())
+            if !contested.isEmpty {
+                try add(file.machine.split(off: contested), to: &seen, from: summary.file)
+            }
         }
         try FormatVersion.newest.checkSlice(of: largest)
         return (itemCount, largest)
+    }
+
+    /// The keys that more than one file may have. None in a backup that is one cut.
+    private var contestedKeys: KeyPart {
+        guard files.count > 1 else { return KeyPart(noneOf: .key) }
+        let placement = files[0].descriptor?.owned.placement ?? .key
+        var (covered, contested) = (KeyPart(noneOf: placement), KeyPart(noneOf: placement))
+        for file in files {
+            guard let owned = file.descriptor?.owned, owned.placement == placement else {
+                return KeyPart(allOf: .key)
+            }
+            let part = file.parcel.map { owned.union($0) } ?? owned
+            contested = contested.union(part.subtracting(part.subtracting(covered)))
+            covered = covered.union(part)
+        }
+        return contested
     }
 
     /// A group goes on with the latest clock of its files. If that is ahead of the true time, the keys of
