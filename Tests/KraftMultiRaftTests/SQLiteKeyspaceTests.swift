@@ -12,12 +12,13 @@ private struct Sums: SQLiteModel {
     struct Addition: Codable, BinaryCodable {
         var name: String
         var amount: Int
+        var sharedRow = "total"
     }
 
     static func key(of addition: Addition) -> String { addition.name }
 
     func apply(_ addition: Addition, at context: ApplyContext, in db: Database) throws -> Int {
-        for name in [addition.name, "total"] {
+        for name in [addition.name, addition.sharedRow] {
             try db.execute(
                 "INSERT INTO sums VALUES (?1, ?2) ON CONFLICT DO UPDATE SET amount = amount + ?2",
                 name, addition.amount)
@@ -95,6 +96,31 @@ struct SQLiteKeyspaceTests {
             await cluster.stop(1)
             let reopened = try await open(cluster.start(1))
             #expect(try await amounts(in: reopened) == [1, 5, 6])
+        }
+    }
+
+    @Test func `a caller on any node learns why its own command was refused`() async throws {
+        try await TestCluster.with(nodes: 3) { cluster in
+            let nodes = try await cluster.startAll()
+            var keyspaces: [Keyspace<SQLiteMachine<Sums>>] = []
+            for node in nodes { keyspaces.append(try await open(node)) }
+            let rows = ["total", "sum"]
+            let additions = rows.map { Sums.Addition(name: "ada", amount: 1, sharedRow: $0) }
+            for (node, sums) in zip(nodes, keyspaces) {
+                #expect(try await amounts(in: sums) == [0, 0, 0])
+                let error = await #expect(throws: KraftError.self) {
+                    try await sums.propose(additions[0])
+                }
+                #expect(error?.message.contains(#"table "sums""#) == true)
+
+                // A follower forwards these to the leader.
+                let group = try node.group("sums.1", of: SQLiteMachine<Sums>.self)
+                let results = await group.propose(additions)
+                for (row, result) in zip(rows, results) {
+                    let refusal = #expect(throws: KraftError.self) { try result.get() }
+                    #expect(refusal?.message.contains(#"with the key "\#(row)""#) == true)
+                }
+            }
         }
     }
 

@@ -23,6 +23,12 @@ struct OwnershipTests {
         try machine.answer("SELECT group_concat(k || '=' || v, ' ') FROM t").get()
     }
 
+    private func reasons(in replies: ReplyBuffer) -> [String] {
+        (0..<replies.count).filter(replies.isRefusal).map {
+            String(decoding: replies.writer.bytes[replies.reply($0)], as: UTF8.self)
+        }
+    }
+
     private func makeStore(_ script: String, keyColumns: [String: String]) throws -> Store {
         try Store(
             Schema(script: script, keyColumns: keyColumns), at: .temporary, cacheSizeBytes: 1 << 20)
@@ -49,14 +55,26 @@ struct OwnershipTests {
             }
             let message = try #require(error).message
             #expect(message.contains(#"table "\#(table)" with the key "total""#))
-            let findings = machine.takeFindings()
-            #expect(findings.refusal == message)
+            #expect(reasons(in: machine.replies(to: [[sql]])) == [message])
             #expect(machine.failure == nil && machine.digest() == digest)
             try machine.persist(checkpoint(index))
         }
         _ = try machine.execute(["INSERT INTO t VALUES ('b', 2)"])
-        #expect(machine.takeFindings().refusal == nil)
         #expect(try rows(of: machine) == #"text("a=1 b=2")"#)
+    }
+
+    @Test func `each refusal of a batch has its own reason`() throws {
+        let machine = try scratch.open(Console())
+        confine(machine, to: low)
+        let replies = machine.replies(to: [
+            ["INSERT INTO t VALUES ('total', 1)"], ["no SQL"],
+            ["INSERT INTO stamped VALUES ('total', 0)"],
+        ])
+        let texts = reasons(in: replies)
+        try #require(texts.count == 3)
+        #expect(texts[0].contains(#"table "t""#))
+        #expect(texts[1].isEmpty)
+        #expect(texts[2].contains(#"table "stamped""#))
     }
 
     @Test func `a row of another group is refused if a trigger of the model writes it`() throws {

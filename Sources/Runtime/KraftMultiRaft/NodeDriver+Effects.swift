@@ -89,6 +89,8 @@ extension NodeDriver {
         var reply = UnsafeRawBufferPointer(start: nil, count: 0)
         if case .done(_, let start, let count) = completion.outcome {
             reply = UnsafeRawBufferPointer(rebasing: bytes[start..<start + count])
+        } else {
+            refusalReason = effects.refusalReasons[completion.token]
         }
         if completion.token & NodeDriver.localBit != 0 {
             if let (server, token) = server(of: completion.token) {
@@ -121,7 +123,7 @@ extension NodeDriver {
     }
 
     func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
-        if case .refused(.malformed, _) = outcome { return refusalReasons[group] }
+        if case .refused(.malformed, _) = outcome { return refusalReason }
         if case .refused(let refusal, _) = outcome, refusal == .overloaded || refusal == .tooLarge {
             return engine.slot(of: group).flatMap { engine.limit(behind: refusal, in: $0) }
         }

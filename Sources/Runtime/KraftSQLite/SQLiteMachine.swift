@@ -80,11 +80,9 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     > {
         try withStore { store in
             let owned = ownership?.isEnforced == true ? ownership?.part : nil
-            let result = try store.command(confinedTo: owned) {
+            return try store.command(confinedTo: owned) {
                 try model.apply(command, at: context, in: $0)
             }
-            if let refusal = store.foreignWrite { findings.refusal = refusal.message }
-            return result
         }
     }
 
@@ -105,7 +103,11 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
             }
             let reply = reply(to: command, at: context)
             guard failure == nil else { return replies.stop() }
-            if let reply { replies.append(reply) } else { replies.refuse() }
+            if let reply {
+                replies.append(reply)
+            } else {
+                replies.refuse(because: store?.foreignWrite?.message ?? "")
+            }
         }
     }
 

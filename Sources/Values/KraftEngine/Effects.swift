@@ -32,6 +32,8 @@ public struct Effects {
     public var completions: [Completion] = []
     /// The bytes of the replies in `completions`.
     public var replyBytes = ByteWriter()
+    /// Why state machines have refused commands in `completions`, if they have said so.
+    package var refusalReasons: [RequestToken: String] = [:]  // ordered: only for look-ups
     /// Queries that may run now on the group's state machine.
     public var readsReady: [(token: RequestToken, slot: GroupSlot)] = []
     /// Messages from other nodes' servers for this node's server.
@@ -57,6 +59,7 @@ public struct Effects {
         if !machineJobs.isEmpty { machineJobs.removeAll(keepingCapacity: true) }
         completions.removeAll(keepingCapacity: true)
         replyBytes.removeAll()
+        if !refusalReasons.isEmpty { refusalReasons.removeAll() }
         readsReady.removeAll(keepingCapacity: true)
         if !serverMessages.isEmpty { serverMessages.removeAll() }
         notices.removeAll(keepingCapacity: true)

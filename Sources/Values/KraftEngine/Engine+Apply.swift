@@ -260,7 +260,10 @@ extension Engine {
                 guard !proposal.origin.isGone else { continue }
                 groups[slot].cold.record(latency: now - proposal.proposedAt)
                 guard !replies.isRefusal(number) else {
-                    settle(proposal.origin, .malformed)
+                    let origin = proposal.origin
+                    replies.writer.bytes[replies.reply(number)].withUnsafeBytes {
+                        settle(origin, refusedBecause: $0)
+                    }
                     continue
                 }
                 let range = replies.reply(number)

@@ -21,8 +21,6 @@ package protocol ConfinedStateMachine {
 }
 
 package struct ConfinementFindings: Sendable {
-    /// Why the last command was refused that wrote another group's key.
-    package var refusal: String?
     /// What became of rows that were in the wrong group, for the log.
     package var discarded: [String] = []
 

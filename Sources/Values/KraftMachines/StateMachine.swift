@@ -267,6 +267,12 @@ public struct ReplyBuffer {
         appendEmpty()
     }
 
+    /// The proposer's error also has the first 2 KiB of the reason, which take the place of the reply.
+    package mutating func refuse(because reason: String) {
+        writer.write(raw: reason.utf8.prefix(2_048))
+        refuse()
+    }
+
     @inlinable
     package func isRefusal(_ position: Int) -> Bool {
         position < refusals.count && refusals[position]

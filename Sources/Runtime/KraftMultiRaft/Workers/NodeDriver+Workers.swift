@@ -114,7 +114,6 @@ extension NodeDriver {
     private func report(_ findings: ConfinementFindings, of id: GroupID) {
         guard let slot = engine.slot(of: id) else { return }
         let name = engine.name(of: slot)
-        refusalReasons[name] = findings.refusal
         for text in findings.discarded {
             logger.warning(
                 "a row was in the wrong group, and is discarded",

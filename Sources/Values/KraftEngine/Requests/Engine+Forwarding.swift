@@ -92,15 +92,22 @@ extension Engine {
 
     /// Refuses an order of a hand-over, and names the id that its receiver has now.
     private mutating func sendSuccessor(_ id: GroupID, request: UInt64, to place: Int) {
-        let size = MemoryLayout<UInt64>.size
+        withUnsafeBytes(of: id.rawValue.littleEndian) {
+            sendRefusal(.groupNotFound, reply: $0, request: request, to: place)
+        }
+    }
+
+    mutating func sendRefusal(
+        _ refusal: Completion.Refusal, reply: UnsafeRawBufferPointer, request: UInt64, to place: Int
+    ) {
         var out = FieldWriter(
-            reserve(NodeMessage.ForwardedOutcome.headerSize + size, to: place), .outcome)
+            reserve(NodeMessage.ForwardedOutcome.headerSize + reply.count, to: place), .outcome)
         out.put(request)
-        out.put(Completion.Refusal.groupNotFound.rawValue)
+        out.put(refusal.rawValue)
         out.put(NodeID.none.rawValue)
         out.put(LogIndex.zero.rawValue)
-        out.put(UInt32(size))
-        out.put(id.rawValue)
+        out.put(UInt32(reply.count))
+        out.put(reply)
     }
 
     mutating func onOutcome(
@@ -120,6 +127,9 @@ extension Engine {
                 .done(index: outcome.index, replyStart: start, replyCount: reply.count))
         case NodeMessage.ForwardedOutcome.forgotten: settle(request, .forgotten)
         case NodeMessage.ForwardedOutcome.unknown: giveUp([request])
+        case Completion.Refusal.malformed.rawValue where !reply.isEmpty:
+            release(request)
+            settle(origin, refusedBecause: reply)
         default:
             let refusal = Completion.Refusal(rawValue: outcome.code) ?? .unavailable
             let isAlive =

@@ -21,6 +21,22 @@ extension Engine {
         refuse(origin, refusal, leader: leader)
     }
 
+    /// Refuses an admitted proposal as `malformed`, with the text that its state machine has given, which may be empty.
+    @inline(never)
+    mutating func settle(_ origin: Origin, refusedBecause reason: UnsafeRawBufferPointer) {
+        switch origin {
+        case .local(let token) where !reason.isEmpty:
+            effects.refusalReasons[token] = String(decoding: reason, as: UTF8.self)
+            settle(origin, .malformed)
+        case .peer(let node, let connection, let request) where !reason.isEmpty:
+            requests.settle()
+            counters.proposalsRefused += 1
+            guard let place = peers.readyPlace(of: node, on: connection) else { return }
+            sendRefusal(.malformed, reply: reason, request: request, to: place)
+        default: settle(origin, .malformed)
+        }
+    }
+
     /// Refuses a request that wasn't admitted.
     mutating func refuse(
         _ origin: Origin, _ refusal: Completion.Refusal, leader: NodeID = .none
