@@ -254,7 +254,7 @@ import Testing
     }
 
     /// The bytes are never touched, so they take no memory.
-    @Test func `there is no snapshot while more is under way than a snapshot may hold`() throws {
+    @Test func `a part that no group takes doesn't hold snapshots up`() throws {
         let node = try makeNode()
         try node.withEngine { $0.stopGroup(node.slots[1], now: node.now) }
         try give(HandOverTests.some, on: node)
@@ -271,6 +271,21 @@ import Testing
                 return engine.groups[slot].isCaptureDue(policy, now: node.now)
             }
         }
-        #expect(isDue == [true, false])
+        #expect(isDue == [true, true])
+    }
+
+    @Test(arguments: [1, 7, 8, 9, 16, 20])
+    func `a snapshot holds a part of any length`(count: Int) throws {
+        let part = (0..<count).map { UInt8($0) }
+        var writer = ByteWriter()
+        Parcel.encode(part, chunkSizeBytes: 8, into: &writer)
+        #expect(writer.count == count + 4 * (count / 8 + 1))
+        writer.write(UInt8(42))
+        try writer.bytes.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            let decoded = try Parcel.decode(from: &reader, chunkSizeBytes: 8)
+            let remaining = reader.remaining
+            #expect(decoded == part && remaining == 1)
+        }
     }
 }

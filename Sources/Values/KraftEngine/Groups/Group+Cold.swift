@@ -384,11 +384,6 @@ extension Group {
         return max(
             state.pointee.shape?.descriptor.versionBase ?? 0, state.pointee.rules.versionBase)
     }
-    /// More is under way to another group than a snapshot may hold. No group takes so much, so it will be
-    /// back soon.
-    var hasLargeParcel: Bool {
-        cold.state?.pointee.shape?.parcel.count ?? 0 > Parcel.sizeLimitBytes
-    }
     @inline(__always)
     var hasUnsafeChild: Bool {
         guard let state = cold.state, state.pointee.shape?.child != nil else { return false }

@@ -26,6 +26,30 @@ struct Parcel {
         return writer.bytes
     }
 
+    /// Writes packed bytes of any length into a snapshot, in chunks of which only the last isn't full.
+    ///
+    /// Even a part that no receiver takes must fit, because the entry that takes it back may need a replica that
+    /// first needs a snapshot.
+    static func encode(
+        _ bytes: [UInt8], chunkSizeBytes: Int = Int(UInt32.max), into writer: inout ByteWriter
+    ) {
+        for start in stride(from: 0, through: bytes.count, by: chunkSizeBytes) {
+            writer.writeBlob(bytes[start...].prefix(chunkSizeBytes))
+        }
+    }
+
+    /// Reads what `encode` has written.
+    static func decode(
+        from reader: inout ByteReader, chunkSizeBytes: Int = Int(UInt32.max)
+    ) throws(ByteReader.Malformed) -> [UInt8] {
+        var bytes: [UInt8] = []
+        while true {
+            let chunk = try reader.readBlob(limit: chunkSizeBytes)
+            bytes.append(contentsOf: chunk)
+            if chunk.count < chunkSizeBytes { return bytes }
+        }
+    }
+
     /// Nil for bytes that `pack` could not have written. Doesn't check the content.
     init?(_ bytes: [UInt8]) {
         let parcel = try? bytes.withUnsafeBytes { bytes throws(ByteReader.Malformed) in

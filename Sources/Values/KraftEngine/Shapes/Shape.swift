@@ -29,7 +29,7 @@ struct Shape {
 extension Shape: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         descriptor.encode(into: &writer)
-        if descriptor.outgoing != nil { writer.writeBlob(parcel) }
+        if descriptor.outgoing != nil { Parcel.encode(parcel, into: &writer) }
         for piece in staged { writer.writeBlob(piece) }
         restoration?.encode(into: &writer)
     }
@@ -37,7 +37,7 @@ extension Shape: BinaryCodable {
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         descriptor = try Descriptor(from: &reader)
         if descriptor.outgoing != nil {
-            parcel = Array(try reader.readBlob())
+            parcel = try Parcel.decode(from: &reader)
             guard Parcel(parcel) != nil else { throw ByteReader.Malformed() }
         }
         for _ in 0..<(descriptor.incoming?.pieceCount ?? 0) {

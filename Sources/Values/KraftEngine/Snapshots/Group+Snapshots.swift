@@ -5,7 +5,7 @@ extension Group {
     @inline(__always)
     func isCaptureDue(_ policy: SnapshotPolicy, now: Instant) -> Bool {
         guard hasSnapshotWaiters || hasCaptureReason(policy, now: now) else { return false }
-        return !isDamaged && !hasUnsafeChild && !hasLargeParcel
+        return !isDamaged && !hasUnsafeChild
     }
 
     @inline(__always)

@@ -45,7 +45,7 @@ struct SnapshotFetch {
         reference = offer.reference
         source = offer.source
         self.partSizeBytes = UInt64(partSizeBytes)
-        stream = SnapshotStream(offer.reference.name)
+        stream = SnapshotStream(reference.name, engineStateLimit: reference.byteCount)
         lastProgress = now
         nextLook = now + SnapshotFetch.partTimeout
     }

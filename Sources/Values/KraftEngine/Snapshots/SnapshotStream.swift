@@ -2,16 +2,18 @@ import RaftCore
 
 /// Checks a snapshot file while its bytes arrive, split in any way. Buffers at most one frame.
 struct SnapshotStream {
-    /// The largest engine state. Full tables of open and brief sessions with all their replies take less.
-    static let engineStateLimit = 3 << 30
-
+    private let engineStateLimit: UInt64
     private var decoder: SnapshotDecoder
     /// The first bytes of the next part.
     private var held: [UInt8] = []
     /// The engine's own state in the snapshot, as far as it has arrived.
     private(set) var engineState: [UInt8] = []
 
-    init(_ name: SnapshotName) { decoder = SnapshotDecoder(name: name) }
+    /// - `engineStateLimit`: by default more than full tables of sessions and a part that a receiver takes.
+    init(_ name: SnapshotName, engineStateLimit: UInt64 = 3 << 30) {
+        decoder = SnapshotDecoder(name: name)
+        self.engineStateLimit = engineStateLimit
+    }
 
     /// The snapshot has ended, and all of it is valid.
     var isWhole: Bool { decoder.wanted == 0 }
@@ -51,7 +53,7 @@ struct SnapshotStream {
         let item = try decoder.take(part)
         visit(item)
         guard case .engineState(let bytes) = item else { return }
-        guard engineState.count + bytes.count <= SnapshotStream.engineStateLimit else {
+        guard engineState.count + bytes.count <= engineStateLimit else {
             throw SnapshotDecoder.Damage(offset: 0, reason: "the engine state is too large")
         }
         engineState.append(contentsOf: bytes)
