@@ -110,7 +110,7 @@ struct BackupTests {
             let group = try await nodes[0].createGroup("g", voters: [1]) { Counter() }
             try await eventually("it leads") { try await nodes[0].status(of: "g").leader == 1 }
             let restored = try await nodes[0].restore("g", from: parts(old))
-            #expect(restored.index > LogIndex(50))
+            #expect(restored.index > LogIndex(1 << 50), "beyond all that the old group gave out")
             #expect(try await group.read(.sum) == 150)
             #expect(try await group.read(.count) == 50)
             #expect(try await group.propose(1) == 151)

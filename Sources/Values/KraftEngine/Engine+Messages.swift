@@ -79,7 +79,8 @@ extension Engine {
         guard !isImplausible(message.term.rawValue, raft.term.rawValue) else { return false }
         guard case .snapshot(let offer) = message else { return true }
         return !isImplausible(
-            offer.position.index.rawValue, raft.log.lastIndex.rawValue, room: 1 << 48)
+            offer.position.index.rawValue, raft.log.lastIndex.rawValue,
+            room: Engine.adoptionLimit + 1 << 48)
     }
 
     private mutating func onRaft(

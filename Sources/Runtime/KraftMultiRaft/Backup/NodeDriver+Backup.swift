@@ -1,3 +1,5 @@
+import KraftLoop
+
 extension NodeDriver {
     /// The limit of concurrent restores on a node. Each writes a file and needs memory for a whole
     /// state.
@@ -47,7 +49,10 @@ extension NodeDriver {
         }
         let trial = try emptyMachine(name)
         try checkEmpty(name, slot, trial)
-        let adoption = try engine.adoption(of: slot, after: index)
+        // The backup's group may have given out more versions. Older nodes refuse an index that is so high.
+        let now = GroupTime(milliseconds: EventLoop.wallClockMilliseconds)
+        let skipped = engine.format >= .withGroupRules ? now.firstUnusedVersion : 0
+        let adoption = try engine.adoption(of: slot, after: max(index, LogIndex(skipped)))
         restores.append(name)
         return (RestoreWork(adoption, snapshots.folder), trial)
     }

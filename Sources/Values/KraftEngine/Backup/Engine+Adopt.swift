@@ -21,8 +21,9 @@ extension Engine {
     /// The gap between the end of the log and the adopted state. Entries may be appended in the
     /// meantime.
     private static let adoptionGap: UInt64 = 1_000
-    /// No backup's log is longer than this. There must be room for entries after it.
-    private static let adoptionLimit: UInt64 = 1 << 60
+    /// No backup has a higher version. There must be room for entries after it, and a new member must
+    /// believe a snapshot with such an index.
+    static let adoptionLimit: UInt64 = 1 << 60
 
     /// Returns the name and owner that a state needs to replace the group's. Changes nothing.
     ///
