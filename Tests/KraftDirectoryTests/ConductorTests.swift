@@ -92,6 +92,17 @@ private struct Pair {
             ])
     }
 
+    @Test func `a split of a split goes with its keyspace, but a later namesake stays`() throws {
+        var pair = droppedWhileItBegan()
+        var later = GroupStatus("books.1.2.3", 72)
+        later.epoch = DirectoryTable.epoch(after: pair.directory.table.version)
+        pair.seen.groups = [GroupStatus("books.2.2.3.4", 71), later]
+        #expect(
+            try pair.round().filter(\.isDeletion) == [
+                .delete("books.2.2.3.4", GroupID(71), isReplaced: true)
+            ])
+    }
+
     @Test func `no group is deleted for its name by a table that may be out of date`() throws {
         var pair = droppedWhileItBegan()
         _ = try pair.round()

@@ -41,6 +41,14 @@ import Testing
         }
     }
 
+    @Test func `a node that is refused for its founding isn't said to be down`() {
+        var refused = NodeCondition.Peer(node: NodeID(rawValue: 2), isAlive: false, hasLeft: false)
+        refused.isFoundedDifferently = true
+        let condition = NodeCondition(node: NodeID(rawValue: 1), peers: [refused])
+        let findings = Diagnosis([condition], listed: [], unixMilliseconds: 0).ofCluster.findings
+        #expect(findings.map(\.code) == [.foundingConflict])
+    }
+
     @Test func `thousands of groups have a comma`() {
         let groups = (0..<1_005).map { group("kv-\($0)", leader: NodeID(rawValue: 1)) }
         #expect(

@@ -210,6 +210,39 @@ struct FoundingTests {
         #expect(net.conflict(on: 2)?.isOutvoted == true && net.conflict(on: 3)?.isOutvoted == true)
     }
 
+    @Test("An empty node that was restarted without a quorum doesn't outvote the one with data")
+    func restartedWithoutQuorum() throws {
+        let net = try stoppedWithData(1)
+        let all = FoundingTests.three.members
+        // Each election leaves an entry.
+        for _ in 0..<2 {
+            try start(net, [2, 3], FoundingTests.three)
+            try open(net, on: [2, 3], voters: all)
+            net.run(for: .seconds(5))
+            net.stop(2)
+            net.stop(3)
+        }
+        try start(net, [1, 2], FoundingTests.three)
+        try open(net, on: [1, 2], voters: all)
+        net.run(for: .seconds(8))
+        #expect(net.conflict(on: 1)?.isOutvoted == false)
+        #expect(net.conflict(on: 2)?.isOutvoted == true)
+        #expect(try isWritten(net, on: 1))
+    }
+
+    @Test("A snapshot of nothing but elections isn't data, and data on another loop is")
+    func emptySnapshot() throws {
+        let first = try TestNode(groups: 1, limits: LostLog.limits)
+        let node = try TestNode(groups: 1, memory: first.memory, limits: LostLog.limits, life: 2)
+        try node.settle()
+        try node.compact(0)
+        let (last, alone) = (node.last(0), node.engine.holding)
+        #expect(last > LogIndex(1) && alone == .nothing)
+        try node.withEngine { $0.setHoldingOfOtherLoops(.data) }
+        let (whole, own) = (node.engine.holding, node.engine.holdingOfGroups)
+        #expect(whole == .data && own == .nothing)
+    }
+
     @Test("If both sides have data, the majority goes on, and all are told to keep their folders")
     func bothWithData() throws {
         let net = try stoppedWithData(1)

@@ -3,11 +3,21 @@ import KraftLoop
 /// When the driver looks whether its files are still there. Writes to a deleted file succeed, and are lost.
 struct FolderCheck {
     fileprivate static let interval = Nanoseconds.seconds(2)
+    /// The most groups whose states one check looks for. The next check goes on with the others.
+    fileprivate static let groupLimit = 2_048
 
     /// `never` while a check is under way.
     fileprivate var next = Instant.zero
+    fileprivate var nextSlot = 0
     /// The files that say whose the parts of the data folder are, once they were seen. A full disk may lack some.
     fileprivate var marks: Set<String> = []
+}
+
+private struct MissingFiles: Sendable {
+    var segments: [UInt64]
+    var marks: [String]
+    var snapshots: [StoredState]
+    var folders: [(state: StoredState, path: String)]
 }
 
 extension NodeDriver {
@@ -25,15 +35,29 @@ extension NodeDriver {
             files.directory, engine.neededSegments, files.lastWritten
         )
         let marks = directory.markPaths + [states.markPath]
-        loop.work {
+        let (stored, nextSlot) = engine.storedStates(
+            from: folderCheck.nextSlot, limit: FolderCheck.groupLimit)
+        let folders = stored.filter(\.hasFolder).map {
+            (state: $0, path: states.path(of: $0.group))
+        }
+        folderCheck.nextSlot = nextSlot
+        loop.work { () -> MissingFiles in
             let segments = numbers.filter { number in
                 let file = written?.number == number ? written?.file.file : nil
                 return file?.isDeleted ?? File.isMissing(directory.path(of: number))
             }
-            return (segments: segments, marks: marks.filter(File.isMissing))
+            return MissingFiles(
+                segments: segments, marks: marks.filter(File.isMissing),
+                snapshots: stored.filter {
+                    File.isMissing(directory.snapshots.path(of: $0.snapshot))
+                },
+                folders: folders.filter { File.isMissing($0.path) })
         } then: { [self] missing in
-            folderCheck.next = now + FolderCheck.interval
+            folderCheck.next = nextSlot == 0 ? now + FolderCheck.interval : now
             guard isServing else { return }
+            if !missing.snapshots.isEmpty || !missing.folders.isEmpty { noteNews() }
+            for (state, path) in missing.folders { engine.folderDeleted(path, of: state, now: now) }
+            for state in missing.snapshots { engine.snapshotDeleted(of: state) }
             // The log may have given a segment up meanwhile.
             let segment = missing.segments.first(where: engine.neededSegments.contains)
             guard

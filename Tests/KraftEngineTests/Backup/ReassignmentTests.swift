@@ -32,8 +32,10 @@ struct ReassignmentTests {
         return node
     }
 
-    private func beginHandOver(on node: TestNode) throws {
-        let (token, now, receiver) = (node.token(), node.now, node.engine.id(of: node.slots[1]))
+    /// - `lost`: a receiver that no node has, in place of `g1`.
+    private func beginHandOver(on node: TestNode, to lost: GroupID? = nil) throws {
+        let (token, now, second) = (node.token(), node.now, node.engine.id(of: node.slots[1]))
+        let receiver = lost ?? second
         try node.withEngine {
             $0.give(
                 moved, of: node.slots[0], to: receiver, at: .first, from: .first, token: token,
@@ -149,6 +151,44 @@ struct ReassignmentTests {
         try beginHandOver(on: node)
         let error = #expect(throws: KraftError.self) { try changes([node, node]) }
         #expect(error?.code == .conflict)
+    }
+
+    @Test func `a giver whose receiver is lost takes its keys back, with their data`() throws {
+        let node = try before()
+        try beginHandOver(on: node, to: GroupID(99))
+        try node.run(.seconds(2))
+        try #require(node.ids(0) == [1, 2])
+        let changes = try self.changes([node, node])
+        #expect(changes.map(\.group.string) == ["g1", "g0"], "no group may absorb the part later")
+        #expect(changes.last?.takenBack == moved)
+        for change in changes {
+            var writer = ByteWriter()
+            change.encode(into: &writer)
+            let sent = try writer.bytes.withUnsafeBytes { bytes in
+                var reader = ByteReader(bytes)
+                return try Reassignment.Change(from: &reader)
+            }
+            #expect(try order(sent, [node, node]) == nil)
+        }
+        let owned = node.engine.owned(node.slots[0])?.part
+        #expect(owned == first[0] && node.ids(0).sorted() == [1, 2, 3, 4])
+    }
+
+    @Test func `a giver forgets its part if a lost receiver had passed it on`() throws {
+        let nodes = [try before(), try after()]
+        let found = nodes[1].engine.backupMark(of: nodes[1].slots[1], firstPart: nil)
+        let taker = try #require(found)
+        // It has the keys, but didn't take them from this giver.
+        let heir = BackupMark(
+            name: taker.name, id: taker.id, term: taker.term, appliedIndex: taker.appliedIndex,
+            commandCount: 0, descriptor: Descriptor(owned: taker.owned, epoch: taker.epoch),
+            restoration: nil, pieceSizeBytes: taker.pieceSizeBytes)
+        try beginHandOver(on: nodes[0], to: GroupID(99))
+        let mark = nodes[0].engine.backupMark(of: nodes[0].slots[0], firstPart: nil)
+        let changes = try Reassignment([try #require(mark), heir]).changes
+        #expect(changes.last?.deleted == moved)
+        for change in changes { #expect(try order(change, nodes) == nil) }
+        try expectHandedOver(nodes, ids: [[1, 2], [3, 4, 11, 12]])
     }
 
     @Test func `a keyspace whose keys never moved needs no change`() throws {

@@ -42,6 +42,23 @@ struct DeletedFileTests {
         #expect(net.nodes[other].machine.ids == [1, 2] && net.nodes[leader].machine.ids == [1])
     }
 
+    @Test func `stored states are listed a few at a time, and only a needed folder fences`() throws
+    {
+        let node = try TestNode(groups: 3, limits: LostLog.limits)
+        for number in 0..<3 { try node.compact(number) }
+        let first = node.engine.storedStates(from: 0, limit: 2)
+        let rest = node.engine.storedStates(from: first.next, limit: 2)
+        #expect(first.states.count == 2 && rest.states.count == 1 && rest.next == 0)
+        let (replaced, needed) = (try #require(first.states.first), try #require(rest.states.first))
+        try node.propose(1, to: 0)
+        try node.settle()
+        try node.compact(0)
+        try node.withEngine { $0.folderDeleted(path, of: replaced, now: node.now) }
+        #expect(node.engine.diskCondition != .failed)
+        try node.withEngine { $0.folderDeleted(path, of: needed, now: node.now) }
+        #expect(node.engine.diskCondition == .failed)
+    }
+
     @Test func `the needed segments always exist, and a restart needs no others`() throws {
         let limits = ReclaimTests.limits
         let node = try TestNode(groups: 1, limits: limits)

@@ -53,6 +53,29 @@ extension ProcessTests {
             }
         }
 
+        @Test("a snapshot that is deleted under a node is written again")
+        func deletedSnapshot() async throws {
+            try await TestCluster.with(nodes: 1, groups: 1) { cluster in
+                let folder = "\(cluster.directory)/1/snapshots"
+                #expect(try await cluster.put("a", "1", to: 1).status == 200)
+                #expect(try await cluster.post("/v1/groups/kv-0/snapshot", "", to: 1).status == 200)
+                for name in try FileManager.default.contentsOfDirectory(atPath: folder)
+                where name.hasSuffix(".snap") {
+                    try FileManager.default.removeItem(atPath: "\(folder)/\(name)")
+                }
+                _ = try await eventually("another snapshot") { () async -> Bool? in
+                    // An idle node doesn't check.
+                    _ = try? await cluster.get("a", from: 1)
+                    let names = try? FileManager.default.contentsOfDirectory(atPath: folder)
+                    return names?.contains { $0.hasSuffix(".snap") } == true ? true : nil
+                }
+                #expect(try await cluster.terminate(1) == 0)
+                try await cluster.start(1)
+                try await cluster.waitUntilReady()
+                #expect(try await cluster.get("a", from: 1).text == "1")
+            }
+        }
+
         @Test("nodes wait for init, and an emptied one never begins another cluster")
         func onInit() async throws {
             let flags = ["--founding", "on-init"]

@@ -13,16 +13,26 @@ struct ReassignCommand: AsyncParsableCommand {
             have leaders. If the command is interrupted, run it again.
             """)
 
-    @OptionGroup var options: ClusterOptions
+    @Option(name: [.long, .customLong("node")], help: NodeList.help) var url: NodeList?
+    @Flag(help: "Print one JSON object; all else goes to standard error.") var json = false
+    @Option(help: "How long each group may take: milliseconds, or 30s, 2m.") var timeout = 600_000
+    @OptionGroup var access: CredentialOptions
     @Option(help: "The keyspace. (default: that of the keys, or the only one)")
     var keyspace: String?
     @Flag(help: "Show what would be done, and change nothing.") var dryRun = false
 
-    func validate() throws {
-        guard options.group.isEmpty else {
-            throw ValidationError("group: all groups of the keyspace take part")
-        }
+    /// Without `--group`, because all groups of the keyspace take part.
+    private var options: ClusterOptions {
+        var options = ClusterOptions()
+        options.url = url
+        options.json = json
+        options.group = []
+        options.timeout = timeout
+        options.access = access
+        return options
     }
+
+    func validate() throws { try options.validate() }
 
     func run() async throws {
         do { try await reassign() } catch let error as KraftError {
@@ -47,16 +57,28 @@ struct ReassignCommand: AsyncParsableCommand {
         }
         var changed: [JSON] = []
         for (change, leader) in try await nodes.reassignment(timeout: timeout) {
-            if !dryRun { try await nodes.carryOut(change, on: leader, timeout: timeout) }
-            if change.before != change.after { changed.append(.string(change.group.string)) }
-            if case let gained = change.after.subtracting(change.before), !gained.isEmpty {
+            if !dryRun { try await nodes.execute(change, on: leader, timeout: timeout) }
+            if change.before != change.after || !change.deleted.isEmpty {
+                changed.append(.string(change.group.string))
+            }
+            if !change.takenBack.isEmpty {
+                options.tell(
+                    "\(change.group) takes back the keys \(change.takenBack), whose receiver is lost"
+                )
+            }
+            let gained = change.after.subtracting(change.before).subtracting(change.takenBack)
+            if !gained.isEmpty {
                 options.tell("\(change.group) takes the keys \(gained), whose data is lost")
             }
-            if case let lost = change.before.subtracting(change.after), !lost.isEmpty {
-                options.tell("\(change.group) deletes its older copy of the keys \(lost)")
+            if !change.deleted.isEmpty {
+                options.tell("\(change.group) deletes its older copy of the keys \(change.deleted)")
             }
         }
-        options.tell(dryRun ? "dry run: nothing was changed" : "each key has one group")
+        if changed.isEmpty {
+            options.tell("nothing to reassign: each key has one group already")
+        } else {
+            options.tell(dryRun ? "dry run: nothing was changed" : "each key has one group")
+        }
         if options.json { say(json: ["groups": .array(changed), "reassigned": .bool(!dryRun)]) }
     }
 }

@@ -29,10 +29,24 @@ final class GroupPlaces: Sendable {
     /// The adapters' names, by place; nil is the shared one.
     private let adapters: [String?]
     private let names = Mutex(Names())
+    /// What each adapter has last said about its groups. One that is still starting may have data.
+    private let holdings: Mutex<[Holding?]>
 
     var count: Int { adapters.count }
 
-    init(_ adapters: [String?]) { self.adapters = adapters }
+    init(_ adapters: [String?]) {
+        self.adapters = adapters
+        holdings = Mutex([Holding?](repeating: .undecided, count: adapters.count))
+    }
+
+    /// Records whether an adapter has users' data. Returns the most that any other adapter has.
+    func exchange(_ holding: Holding?, at adapter: Int) -> Holding? {
+        let all = holdings.withLock { holdings -> [Holding?] in
+            holdings[adapter] = holding
+            return holdings
+        }
+        return all.indices.filter { $0 != adapter }.compactMap { all[$0] }.max()
+    }
 
     /// The adapter that owns a name; nil if none does. Throws `conflict` if several hold it and
     /// none owns it.
@@ -119,6 +133,13 @@ extension NodeDriver {
             let name = engine.status(of: slot).name
             if !places.recovered(name, at: place) { reportStray(name) }
         }
+    }
+
+    /// A conflict of foundings is decided by the data of the whole node.
+    func exchangeHoldings() {
+        guard let places else { return }
+        let others = places.exchange(engine.holdingOfGroups, at: place)
+        engine.setHoldingOfOtherLoops(others)
     }
 
     private func reportStray(_ name: GroupName) {

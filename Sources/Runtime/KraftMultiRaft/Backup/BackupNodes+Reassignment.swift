@@ -26,7 +26,7 @@ extension BackupNodes {
         return names
     }
 
-    package func carryOut(
+    package func execute(
         _ change: Reassignment.Change, on leader: NodeID, timeout: Duration
     ) async throws(KraftError) {
         try await ask(leader, .reassign(change: change.encoded), timeout: timeout)

@@ -103,6 +103,8 @@ final class StateFolders {
 
     var markPath: String { root.folder.path(of: root.mark.name) }
 
+    func path(of name: GroupName) -> String { Self.folder(of: name, in: root.folder).path }
+
     static func hasFiles(of name: GroupName, in dataFolder: Folder) -> Bool {
         let root = Folder(dataFolder.path(of: folderName))
         return (try? folder(of: name, in: root).names())?.isEmpty == false

@@ -112,6 +112,11 @@ package struct Diagnosis: Sendable {
             guard !deaf.isEmpty else { continue }
             let why = deaf.compactMap(\.peer.failure).first.map { " (\($0))" } ?? ""
             let age = deaf.compactMap(\.peer.silence).min()
+            if deaf.contains(where: { $0.peer.isFoundedDifferently == true }) {
+                let text = "node \(node) was founded differently, and is refused"
+                nodeFindings.append(finding(.foundingConflict, text, [node], age: age))
+                continue
+            }
             if down.contains(node) {
                 // Such a node can't tell that from being cut off itself.
                 let state = isAlone ? "can't be reached from node \(deaf[0].node)" : "is down"

@@ -15,6 +15,8 @@ package struct NodeCondition: Codable, Sendable {
         var clockOffset: Int64?
         /// Why dialling it fails.
         package var failure: String?
+        /// True if it is refused for its founding. Otherwise nil.
+        var isFoundedDifferently: Bool?
     }
 
     /// Something that is wrong with the node itself.
@@ -127,11 +129,13 @@ package struct TroubleWatch: Sendable {
     package func condition(
         of node: NodeID, _ engine: borrowing Engine, slots: [GroupSlot], now: Instant
     ) -> NodeCondition {
+        let refused = engine.differentlyFoundedNodes
         let peers = engine.peerStatus(now: now).map {
             NodeCondition.Peer(
                 node: $0.node, isAlive: $0.isAlive, hasLeft: $0.hasLeft,
                 silence: $0.sinceHeard.map { $0.rawValue / 1_000_000 },
-                clockOffset: $0.clockOffsetMilliseconds)
+                clockOffset: $0.clockOffsetMilliseconds,
+                isFoundedDifferently: refused.contains($0.node) ? true : nil)
         }
         var condition = NodeCondition(node: node, peers: peers)
         let age = (now - disk.since).rawValue / 1_000_000

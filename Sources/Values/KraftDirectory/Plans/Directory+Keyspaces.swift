@@ -182,14 +182,18 @@ extension DirectoryTable {
     }
 
     /// Whether a group belongs to a deleted keyspace, although its id was never listed: it had just begun, or had just
-    /// been split off. A group that gets a removed name later has a higher epoch.
+    /// been split off, perhaps from another such group. A group that gets a removed name later has a higher epoch.
     func isLeftover(_ name: GroupName, at epoch: Epoch) -> Bool {
         guard let named = name.keyspaceInName, group(name) == nil, hasDeleted(named, at: epoch),
-            keyspace(named) != nil || isFormerKeyspace(named),
-            let dot = name.string.lastIndex(of: ".")
+            keyspace(named) != nil || isFormerKeyspace(named)
         else { return false }
-        return [name, GroupName(String(name.string[..<dot]))].contains { listed in
-            listed.map { wasRemoved($0) && epoch < leastEpoch(for: $0) } ?? false
+        // Each split appends a number to its parent's name.
+        let pieces = name.string.split(separator: ".", omittingEmptySubsequences: false)
+        return pieces.indices.contains { last in
+            guard let ancestor = GroupName(pieces[...last].joined(separator: ".")) else {
+                return false
+            }
+            return wasRemoved(ancestor) && epoch < leastEpoch(for: ancestor)
         }
     }
 

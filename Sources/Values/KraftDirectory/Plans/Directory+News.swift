@@ -29,13 +29,37 @@ extension Directory {
             }
             changes.append(Change(report: report, known: known, new: owned))
         }
+        let reportedCount = changes.count
+        if reportedCount > 0 { changes += losses(in: reports) }
         var isDone = [Bool](repeating: false, count: changes.count)
         for first in changes.indices where changes[first].known != nil && !isDone[first] {
             guard let set = Directory.complete(first, changes) else { continue }
             for place in set { isDone[place] = true }
             commands.append(publication(of: set.map { changes[$0] }, keepsPins: keepsPins))
+            for index in set where index >= reportedCount {
+                commands.append(.removeGroup(changes[index].report.name, changes[index].report.id))
+            }
         }
         return commands
+    }
+
+    /// A group that no node has can't say that it has lost its keys. These changes say it in its stead. They are
+    /// published only together with the groups that own all of those keys now.
+    private func losses(in reports: Reports) -> [Change] {
+        table.groups.compactMap { group -> Change? in
+            guard reports.group(group.name) == nil, !group.isUnfounded, let part = group.part,
+                !part.isEmpty
+            else { return nil }
+            for node in table.nodes where node.mode != .left {
+                guard let report = reports.node(node.id), !report.isPresumed, report.silence == nil,
+                    !report.holds(group.name)
+                else { return nil }
+            }
+            let report = GroupReport(
+                group.name, id: group.id, incarnation: group.incarnation, leader: .none,
+                members: [], epoch: group.epoch.next)
+            return Change(report: report, known: group, new: KeyPart(noneOf: part.placement))
+        }
     }
 
     /// Groups that were made anew. Without a leader, a group may be one that nobody needs any more.

@@ -5,6 +5,9 @@ import RaftCore
 ///
 /// Of several owners, the one with the highest epoch keeps a key, because it got the key last. Keys without an owner go
 /// to the group with the lowest epoch, which has most likely missed them.
+///
+/// A giver whose receiver no longer exists takes its part back. If another group owns some of those keys by now, the
+/// part had arrived, and the giver's copy is stale: the giver forgets it.
 package struct Reassignment: Sendable {
     /// What one group is to own. It is refused unless the group is still at `epoch`.
     package struct Change: Hashable, Sendable {
@@ -13,26 +16,59 @@ package struct Reassignment: Sendable {
         package fileprivate(set) var after: KeyPart
         let epoch: Epoch
         let later: Epoch
+        /// The hand-over that the group ends first.
+        fileprivate(set) var ending: Ending?
+
+        /// The keys that the group had given away, and gets back with their data.
+        package var takenBack: KeyPart {
+            guard let ending, ending.settlement == .takeBack else {
+                return KeyPart(noneOf: before.placement)
+            }
+            return ending.part
+        }
+
+        /// The keys of which the group deletes its copy.
+        package var deleted: KeyPart {
+            let lost = before.subtracting(after)
+            guard let ending, ending.settlement == .forget else { return lost }
+            return lost.union(ending.part)
+        }
+    }
+
+    struct Ending: Hashable, Sendable {
+        let id: HandOverID
+        let part: KeyPart
+        let settlement: Descriptor.Settlement
     }
 
     /// Routers may remember epochs that were lost, and believe only a higher one.
     private static let epochStep: UInt64 = 1_024
 
-    /// To be carried out one after the other, until one is refused. Only the last adds keys. By then the others have
-    /// shown that their marks were current, so no key gets a second owner.
+    /// To be executed one after the other, until one is refused. Only the last, and givers that take a part back, add
+    /// keys. By then the others have shown that their marks were current, and are past the epoch at which they could
+    /// absorb a part. So no key gets a second owner, even if a receiver was recovered under another id.
     package private(set) var changes: [Change] = []
 
     /// Throws `conflict` while keys are on their way, or a backup is being restored.
     ///
     /// - `marks`: of all groups of the keyspace.
     package init(_ marks: [BackupMark]) throws(KraftError) {
-        if let busy = marks.first(where: { $0.descriptor.outgoing != nil || $0.isClosed }) {
+        let givers = marks.filter { $0.descriptor.outgoing != nil }
+        let busy = marks.first { mark in
+            guard let outgoing = mark.descriptor.outgoing, !mark.isClosed else {
+                return mark.isClosed
+            }
+            return marks.contains {
+                $0.id == outgoing.receiver || $0.descriptor.taken.contains(outgoing.id)
+            }
+        }
+        if let busy {
             throw KraftError(
                 .conflict, "keys are on their way from or to \(busy.name): try again later",
                 group: busy.name)
         }
         let owners = marks.filter { !$0.owned.isEmpty }
-        let ordered = (owners.isEmpty ? marks : owners).sorted {
+        let ordered = (owners.isEmpty || !givers.isEmpty ? marks : owners).sorted {
             ($1.epoch, $0.name) < ($0.epoch, $1.name)
         }
         guard let latest = marks.map(\.epoch).max(),
@@ -49,6 +85,18 @@ package struct Reassignment: Sendable {
                     epoch: mark.epoch, later: Epoch(latest.rawValue + Reassignment.epochStep)))
             free = free.subtracting(mark.owned)
         }
+        for giver in ordered {
+            guard let outgoing = giver.descriptor.outgoing,
+                let index = changes.firstIndex(where: { $0.group == giver.name })
+            else { continue }
+            var change = changes.remove(at: index)
+            change.ending = Ending(
+                id: outgoing.id, part: outgoing.part,
+                settlement: outgoing.part.isSubset(of: free) ? .takeBack : .forget)
+            change.after = change.after.union(change.takenBack)
+            free = free.subtracting(change.takenBack)
+            changes.append(change)
+        }
         changes[changes.count - 1].after = changes[changes.count - 1].after.union(free)
         if latest == .first, changes.allSatisfy({ $0.before == $0.after }) { changes = [] }
     }
@@ -61,6 +109,11 @@ extension Reassignment.Change: BinaryCodable {
         after.encode(into: &writer)
         writer.write(epoch.rawValue)
         writer.write(later.rawValue)
+        writer.write(UInt8(ending == nil ? 0 : 1))
+        guard let ending else { return }
+        ending.id.encode(into: &writer)
+        ending.part.encode(into: &writer)
+        writer.write(UInt8(ending.settlement == .takeBack ? 1 : 0))
     }
 
     package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
@@ -70,7 +123,14 @@ extension Reassignment.Change: BinaryCodable {
         self.group = group
         (before, after) = (try KeyPart(from: &reader), try KeyPart(from: &reader))
         (epoch, later) = (Epoch(try reader.readNumber()), Epoch(try reader.readNumber()))
+        ending = nil
         guard later > epoch else { throw ByteReader.Malformed() }
+        guard try reader.readFlag() else { return }
+        let (id, part) = (try HandOverID(from: &reader), try KeyPart(from: &reader))
+        let isTakenBack = try reader.readFlag()
+        guard later > epoch.next else { throw ByteReader.Malformed() }
+        ending = Reassignment.Ending(
+            id: id, part: part, settlement: isTakenBack ? .takeBack : .forget)
     }
 }
 
@@ -88,8 +148,13 @@ extension Engine {
         if !groups[slot.rawValue].hasShape {
             order(.own(change.before, at: change.epoch), slot, .engine, deadline: deadline)
         }
+        var epoch = change.epoch
+        if let ending = change.ending {
+            order(.settle(ending.id, ending.settlement), slot, .engine, deadline: deadline)
+            epoch = epoch.next
+        }
         order(
-            .reassign(change.after, at: change.epoch, to: change.later), slot, .local(token),
+            .reassign(change.after, at: epoch, to: change.later), slot, .local(token),
             deadline: deadline)
     }
 

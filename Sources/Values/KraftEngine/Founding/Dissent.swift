@@ -4,13 +4,18 @@ import RaftCore
 /// serve.
 struct Dissent {
     private(set) var nodes: [(node: NodeID, founding: Founding, holding: Holding?)] = []
+    /// The most that the groups on this node's other loops hold; nil if they have no groups of users.
+    var otherLoops: Holding?
 
     /// Returns whether this is news.
     mutating func note(_ node: NodeID, _ founding: Founding, _ holding: Holding? = nil) -> Bool {
-        if let place = nodes.firstIndex(where: { $0.node == node }) {
-            nodes[place].holding = holding
-            guard nodes[place].founding != founding else { return false }
-            nodes[place].founding = founding
+        if let index = nodes.firstIndex(where: { $0.node == node }) {
+            let old = nodes[index]
+            // A restart doesn't take a node's data away.
+            let keepsData =
+                old.founding == founding && old.holding == .data && holding == .undecided
+            nodes[index] = (node, founding, keepsData ? old.holding : holding)
+            return old.founding != founding
         } else {
             nodes.append((node, founding, holding))
         }
@@ -22,7 +27,8 @@ struct Dissent {
 
     /// Whether too few nodes are known to agree with this one. It needs more than half of all nodes
     /// that either side names, so that only one side can continue. But nodes without users' data yield
-    /// to a node that has some, and don't count against it.
+    /// to a node that has some, and don't count against it. A node that hasn't applied its log yet has
+    /// nothing to serve, so it yields too. Others yield to it, because it may have data.
     ///
     /// - `members`: the cluster as this node knows it, including this node.
     /// - `agreeing`: those of them that have ever agreed with this node, including this node.
@@ -33,10 +39,10 @@ struct Dissent {
     ) -> Bool {
         var nodes = nodes
         if let holding {
-            if holding == .nothing, nodes.contains(where: { $0.holding ?? holding > holding }) {
+            if holding < .data, nodes.contains(where: { ($0.holding ?? .nothing) > .nothing }) {
                 return true
             }
-            if holding > .nothing { nodes.removeAll { $0.holding == .nothing } }
+            nodes.removeAll { ($0.holding ?? .data) < holding }
         }
         guard !nodes.isEmpty else { return false }
         var named = members
@@ -51,11 +57,11 @@ struct Dissent {
 }
 
 /// Whether a node has users' data.
-enum Holding: UInt8, Comparable {
+package enum Holding: UInt8, Comparable, Sendable {
     case nothing = 1
     /// It hasn't applied its log yet.
     case undecided
     case data
 
-    static func < (a: Holding, b: Holding) -> Bool { a.rawValue < b.rawValue }
+    package static func < (a: Holding, b: Holding) -> Bool { a.rawValue < b.rawValue }
 }

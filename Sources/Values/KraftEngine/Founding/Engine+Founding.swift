@@ -70,7 +70,21 @@ extension Engine {
 
     /// Nil if this node can't speak for its cluster, whose data may be on other nodes.
     var holding: Holding? {
-        var found: Holding? = hasBegun ? nil : .nothing
+        let most = [holdingOfGroups, dissent.otherLoops].compactMap { $0 }.max()
+        if most == .data { return most }
+        if founding.isKnown, !founding.members.contains(configuration.node) { return nil }
+        return most ?? (hasBegun ? nil : Holding.nothing)
+    }
+
+    /// Says what the node's other loops hold, so that all of its loops are judged alike.
+    package mutating func setHoldingOfOtherLoops(_ holding: Holding?) {
+        dissent.otherLoops = holding
+        judgeDissent()
+    }
+
+    /// Nil if this loop has no groups of users.
+    package var holdingOfGroups: Holding? {
+        var found: Holding?
         for slot in groups.indices
         where groups.isLive(slot) && !groups[slot].name.string.hasPrefix("kraft.") {
             if hasData(slot) { return .data }
@@ -79,19 +93,18 @@ extension Engine {
             let mayHaveCommands = groups[slot].appliedIndex < last && last > LogIndex(1)
             found = max(found ?? .nothing, mayHaveCommands ? .undecided : .nothing)
         }
-        let hasJoined = founding.isKnown && !founding.members.contains(configuration.node)
-        return hasJoined ? nil : found
+        return found
     }
 
-    /// Keys also arrive without commands: from a backup, a split or another group. A machine on disk persists the
-    /// first entry of its log, which holds nothing.
+    /// Keys also arrive without commands: from a backup, a split or another group.
     private func hasData(_ slot: Int) -> Bool {
-        if groups[slot].commandsApplied > 0 || groups[slot].raft.snapshot.index > LogIndex(1) {
-            return true
-        }
+        if groups[slot].commandsApplied > 0 || groups[slot].hasDataInSnapshot { return true }
         return groups[slot].shape.map { $0.restoration != nil || $0.descriptor.epoch > .first }
             ?? false
     }
+
+    /// All nodes that this one refuses for their founding.
+    package var differentlyFoundedNodes: [NodeID] { dissent.nodes.map { $0.node } }
 
     /// A node that was founded differently from this one; nil if none is known.
     public var foundingConflict: FoundingConflict? {
@@ -158,5 +171,17 @@ extension Engine {
 
     private static func list(_ members: Membership) -> String {
         members.members.map { "\($0.node)" }.joined(separator: ", ")
+    }
+}
+
+extension Group {
+    /// Commands set the group's clock, except those of format 2. So the entries are counted too: an unused group has
+    /// one for each term, and one that says which keys it owns.
+    fileprivate var hasDataInSnapshot: Bool {
+        let position = raft.snapshot
+        guard position.index > .zero else { return false }
+        if time > .zero || beginning.origin != nil { return true }
+        let mayOwnKeys = hasShape || appliedIndex < position.index
+        return position.index.rawValue - (mayOwnKeys ? 1 : 0) > position.term.rawValue
     }
 }

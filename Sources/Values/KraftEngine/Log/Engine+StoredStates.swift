@@ -1,0 +1,61 @@
+import KraftRouting
+import RaftCore
+
+/// The files that hold what a group's log no longer has.
+package struct StoredState: Hashable, Sendable {
+    package let group: GroupName
+    package let snapshot: SnapshotName
+    /// The machine is on disk, so its folder is needed too.
+    package let hasFolder: Bool
+}
+
+/// Lets the driver check that nobody has deleted the states of running groups. Other groups find that out when they
+/// are restored.
+extension Engine {
+    /// The states in up to `limit` slots. `next` is the `start` of the next call: 0 after the last slot.
+    package func storedStates(from start: Int, limit: Int) -> (states: [StoredState], next: Int) {
+        let count = groups.indices.count
+        let end = min(start + limit, count)
+        var states: [StoredState] = []
+        for slot in min(start, end)..<end {
+            if let state = storedState(of: slot) { states.append(state) }
+        }
+        return (states, end < count ? end : 0)
+    }
+
+    private func storedState(of slot: Int) -> StoredState? {
+        guard groups.isLive(slot), groups[slot].isRunning, !groups[slot].isRestoring,
+            !groups[slot].isDamaged, !groups[slot].isWitness,
+            let snapshot = groups[slot].snapshot?.name
+        else { return nil }
+        return StoredState(
+            group: groups[slot].name, snapshot: snapshot, hasFolder: groups[slot].machine == .onDisk
+        )
+    }
+
+    /// Nil if the group has given these files up since they were listed.
+    private func slot(needing state: StoredState) -> Int? {
+        guard !isFenced, let slot = groups.slot(of: state.snapshot.group),
+            storedState(of: slot) == state
+        else { return nil }
+        return slot
+    }
+
+    /// The snapshot's file is missing. The machine still has the state, so the group takes another snapshot.
+    package mutating func snapshotDeleted(of state: StoredState) {
+        guard let slot = slot(needing: state), groups[slot].capture == nil,
+            !groups[slot].isSnapshotUnreadable
+        else { return }
+        let reason = "\(state.snapshot.fileName) was deleted while the node was running"
+        rare.snapshotsRenewed += 1
+        effects.notices.append(.snapshotFailed(slot: GroupSlot(rawValue: slot), reason: reason))
+        groups[slot].isSnapshotUnreadable = true
+        considerCapture(slot)
+        touch(slot)
+    }
+
+    /// The folder of a machine on disk is missing. Its writes still succeed, and are lost.
+    package mutating func folderDeleted(_ path: String, of state: StoredState, now: Instant) {
+        if slot(needing: state) != nil { fileDeleted(path, now: now) }
+    }
+}
