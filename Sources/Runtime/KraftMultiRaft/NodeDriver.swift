@@ -67,8 +67,8 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     @exclusivity(unchecked) var effects = Effects()
     /// Why a group whose requests just failed can't serve.
     var hindrance: (group: GroupName, reason: String?)?
-    /// Why the last work of a group's machine has refused a command, if it has said so.
-    var refusalReasons: [GroupName: String] = [:]
+    /// Why a state machine has refused the command that is being completed, if it has said so.
+    var refusalReason: String?
     private var inbound = SubmissionQueue.Batch()
     /// Whether the engine has received any input since its last turn ended.
     private var hasNews = false
@@ -189,6 +189,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         guard latest >= nextWallReport else { return }
         nextWallReport = latest + 1_000_000_000
         checkFolderIfDue(at: now)
+        exchangeHoldings()
         let time = EventLoop.wallClockMilliseconds
         if time > 0 { step(.wallClock(GroupTime(milliseconds: time))) }
     }
