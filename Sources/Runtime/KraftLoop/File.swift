@@ -15,22 +15,24 @@ package final class File: Sendable {
     package let path: String
     private let descriptor: Int32
 
-    package enum Mode: Sendable { case read, write, create, createPrivate, reuse }
+    package enum Mode: Sendable { case read, write, create, createPrivate, createPublic, reuse }
 
     /// `write` also allows reading. `create` creates the file or empties it. `reuse` creates the
-    /// file or keeps its content. `createPrivate` creates one that only its owner can read, and fails if it exists.
+    /// file or keeps its content. `createPrivate` fails if the file exists.
+    ///
+    /// Only its owner can read a file that is created. `createPublic` is `create` for a file that all may read.
     package init(_ path: String, _ mode: Mode) throws(LoopError) {
         let flags =
             switch mode {
             case .read: O_RDONLY
             case .write: O_RDWR
-            case .create: O_RDWR | O_CREAT | O_TRUNC
+            case .create, .createPublic: O_RDWR | O_CREAT | O_TRUNC
             case .createPrivate: O_RDWR | O_CREAT | O_EXCL
             case .reuse: O_RDWR | O_CREAT
             }
         self.path = path
         descriptor = OpenFiles.open {
-            kraft_open(path, flags, mode == .createPrivate ? 0o600 : 0o644)
+            kraft_open(path, flags, mode == .createPublic ? 0o644 : 0o600)
         }
         guard descriptor >= 0 else { throw LoopError(opening: descriptor, "open \(path)") }
     }

@@ -110,12 +110,12 @@ package struct Folder: Sendable {
     /// Writes a small file durably and in one step.
     ///
     /// - `isPrivate`: only its owner can read it.
-    package func replace(_ name: String, by bytes: [UInt8], isPrivate: Bool = false)
+    package func replace(_ name: String, by bytes: [UInt8], isPrivate: Bool = true)
         throws(LoopError)
     {
         let draft = name + Folder.temporarySuffix
         if isPrivate { try remove(draft) }
-        let file = try File(path(of: draft), isPrivate ? .createPrivate : .create)
+        let file = try File(path(of: draft), isPrivate ? .createPrivate : .createPublic)
         try file.write(bytes, at: 0)
         try file.syncAll()
         try move(draft, to: name)

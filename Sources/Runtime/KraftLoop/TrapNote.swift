@@ -29,7 +29,7 @@ package final class TrapNote: @unchecked Sendable {
 
     /// Opens the file or creates it.
     package init(_ path: String) throws(LoopError) {
-        file = kraft_open(path, O_RDWR | O_CREAT, 0o644)
+        file = kraft_open(path, O_RDWR | O_CREAT, 0o600)
         guard file >= 0 else { throw LoopError(file, "open \(path)") }
         words = .allocate(capacity: TrapNote.wordCount)
         words.initialize(repeating: 0, count: TrapNote.wordCount)

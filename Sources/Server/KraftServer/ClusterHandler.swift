@@ -13,6 +13,7 @@ final class ClusterHandler: Sendable {
     private let book: AddressBook
     private let exposures: @Sendable () -> [String]
     private let isLeaving: @Sendable () -> Bool
+    private let allows: @Sendable (AccessRequest, ServerRequest) -> Bool
     /// Not the directory's: how often clients ask must not change what placement measures.
     private let rates = Mutex(CommandRates())
     private let startingLogs = Mutex(StartingLogs())
@@ -22,6 +23,7 @@ final class ClusterHandler: Sendable {
         (dispatcher, self.services) = (server.dispatcher, services)
         isLeaving = { server.isLeaving.load(ordering: .relaxed) }
         exposures = { server.exposures.withLock { $0 } }
+        allows = { server.allows($0, for: $1) }
     }
 
     var routes: [HTTPRoute] {
@@ -32,12 +34,11 @@ final class ClusterHandler: Sendable {
             HTTPRoute("GET", "/readyz", needs: .nothing, bodyLimitBytes: 1 << 10) { _ in
                 try await self.readiness()
             },
-            HTTPRoute("GET", "/metrics", needs: .read.noKeys, options: .whileStopping) { _ in
-                await self.metrics(hasGroups: true)
+            HTTPRoute("GET", "/metrics", needs: .read.noKeys, options: .whileStopping) {
+                await self.metrics(for: $0, isSummary: false)
             },
             HTTPRoute("GET", "/metrics/summary", needs: .read.noKeys, options: .whileStopping) {
-                _ in
-                await self.metrics(hasGroups: false)
+                await self.metrics(for: $0, isSummary: true)
             },
             HTTPRoute("GET", "/v1/health", needs: .read.noKeys) { _ in await self.health() },
             HTTPRoute("GET", "/v1/cluster/info", needs: .read.noKeys) { _ in
@@ -314,12 +315,20 @@ final class ClusterHandler: Sendable {
         return .json(["status": "ready"])
     }
 
-    func metrics(hasGroups: Bool) async -> HTTPAnswer {
+    /// Leaves out the series of groups, queues and other things that the request's token may not read.
+    func metrics(for request: ServerRequest, isSummary: Bool) async -> HTTPAnswer {
+        let hasGroups = !isSummary && allows(AccessRequest(.read, .all), request)
         let status = await manager.status()
         var metrics = MetricsText(status, groups: hasGroups ? await manager.metrics() : nil)
         for family in await manager.series(beside: status) { metrics.write(family) }
         for service in services {
-            for metric in await service.metrics() where hasGroups || metric.label != "group" {
+            let keyspace = service.keyspaces.first
+            for var metric in await service.metrics() where hasGroups || metric.label != "group" {
+                if !metric.label.isEmpty, metric.label != "group" {
+                    metric.values.removeAll {
+                        !allows(AccessRequest(.read, .one($0.key), in: keyspace), request)
+                    }
+                }
                 metrics.write(metric)
             }
         }

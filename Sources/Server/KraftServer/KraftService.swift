@@ -46,7 +46,8 @@ public struct ServiceMetric: Sendable {
     public var name: String
     public var help: String
     /// The name of the label that tells the things apart. Empty if there is only one number.
-    /// With `group`, the metric is left out of `/metrics/summary`.
+    /// With `group`, the metric is left out of `/metrics/summary`. With another label, a token sees only the things
+    /// whose names it may read as keys of the service's first keyspace.
     public var label: String
     public var values: [(key: String, value: Double)]
 

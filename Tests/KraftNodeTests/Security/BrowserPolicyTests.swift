@@ -32,6 +32,25 @@ struct BrowserPolicyTests {
         #expect(!passes("localhost:8001", from: "http://app.example", policy))
     }
 
+    @Test func `a page of another site can link to the port, but loads from it only by CORS`() {
+        func isAllowed(_ site: String, _ destination: String, _ more: [String] = []) -> Bool {
+            let fields = ["Sec-Fetch-Site: \(site)", "Sec-Fetch-Dest: \(destination)"] + more
+            let policy = BrowserPolicy(origins: ["https://app.example"])
+            do {
+                _ = try policy.check(TestRoutes.head("GET /v1/kv/a", fields), openPort: 8001)
+            } catch {
+                return false
+            }
+            return true
+        }
+        for destination in ["script", "image", "style", "iframe", "object", "empty"] {
+            #expect(!isAllowed("cross-site", destination) && !isAllowed("same-site", destination))
+            #expect(isAllowed("same-origin", destination) && isAllowed("none", destination))
+            #expect(isAllowed("cross-site", destination, ["Origin: https://app.example"]))
+        }
+        #expect(isAllowed("cross-site", "document"))
+    }
+
     @Test func `a page can't point its own name at an open port`() {
         #expect(!passes("evil.example:8001", from: "http://evil.example:8001"))
         #expect(passes("node.example:8001", from: "http://node.example:8001", openPort: nil))

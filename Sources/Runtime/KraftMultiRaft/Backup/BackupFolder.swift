@@ -11,11 +11,11 @@ package struct BackupFolder: Sendable {
 
     package init(_ path: String) { folder = Folder(path) }
 
-    /// Creates the folder. Throws `conflict` if it isn't empty.
+    /// Creates the folder, for its owner alone. Throws `conflict` if it isn't empty.
     package func make() throws(KraftError) {
         let names: [String]
         do throws(LoopError) {
-            try folder.make()
+            try folder.make(isPrivate: true)
             names = try folder.names()
         } catch {
             throw KraftError(storage: error)
@@ -23,6 +23,7 @@ package struct BackupFolder: Sendable {
         guard names.isEmpty else {
             throw KraftError(.conflict, "\(folder.path): the folder isn't empty")
         }
+        folder.makePrivate()
     }
 
     package static func fileName(of group: String) -> String { group + snapshotSuffix }

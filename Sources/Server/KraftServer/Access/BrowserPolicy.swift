@@ -13,11 +13,23 @@ public struct BrowserPolicy: Hashable, Sendable {
         (self.origins, self.hosts) = (origins, hosts)
     }
 
+    /// With these, a browser gives an answer to a foreign page only by CORS, and never runs a value as a script. They are
+    /// needed because browsers send `Sec-Fetch-Site` only with TLS or to `localhost`.
+    static let answerFields =
+        "Cross-Origin-Resource-Policy: same-origin\r\nX-Content-Type-Options: nosniff\r\n"
+
     /// Returns the origin of a foreign page that is allowed. Throws `forbidden`.
     ///
     /// - `openPort`: the port's number if it takes requests without a token.
     func check(_ head: HTTPHead, openPort: UInt16?) throws(HTTPFault) -> String? {
         let origin = head["origin"]
+        // A tag such as `script`, `img` or `object` names no origin. A link that opens a page is harmless.
+        if origin == nil, let site = head["sec-fetch-site"], site != "same-origin", site != "none",
+            head["sec-fetch-dest"] != "document"
+        {
+            throw HTTPFault(
+                .forbidden, "Origin: missing; a page of another site must ask by CORS")
+        }
         guard origin != nil || hosts != nil else { return nil }
         let host = head["host"]?.lowercased() ?? ""
         let address = NetworkAddress(host) ?? NetworkAddress("\(host):0")

@@ -5,6 +5,9 @@ import KraftMultiRaft
 /// the state and however slow the client.
 struct BackupHandler {
     private static let partSizeBytes = 256 << 10
+    /// A restore could bring revoked tokens back, or add others.
+    private static let ownGroups = HTTPFault.badRequest(
+        "Kraft's own groups, such as that of the tokens, are neither backed up nor restored")
 
     let manager: KraftMultiRaft
     let book: AddressBook
@@ -36,13 +39,22 @@ struct BackupHandler {
             HTTPRoute("POST", "/v1/groups/{group}/restore", needs: .admin, options: .streamedBody) {
                 request in
                 guard let parts = request.parts else { throw HTTPRoute.unforwardable }
-                return try await restore(request.group(), parts, timeout: request.timeout)
+                return try await restore(group(of: request), parts, timeout: request.timeout)
             },
         ]
     }
 
+    private func group(of request: ServerRequest) throws(HTTPFault) -> GroupName {
+        let name = try request.group()
+        guard !name.isInternal else { throw BackupHandler.ownGroups }
+        return name
+    }
+
     /// This node's share in a backup or restore of a keyspace. Failures are part of the answer.
     func step(_ request: ServerRequest) async throws(HTTPFault) -> HTTPAnswer {
+        guard request.parameters["keyspace"] != Keyspaces.ownName else {
+            throw BackupHandler.ownGroups
+        }
         guard
             let service = request.parameters["keyspace"].map(manager.backups(ofKeyspace:))
                 ?? service
@@ -64,7 +76,7 @@ struct BackupHandler {
     ) async {
         let (name, backup): (GroupName, GroupBackup)
         do throws(HTTPFault) {
-            name = try request.group()
+            name = try group(of: request)
             do throws(KraftError) {
                 backup = try await manager.backup(of: name.string, timeout: request.timeout)
             } catch {

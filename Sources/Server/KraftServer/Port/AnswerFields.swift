@@ -8,7 +8,7 @@ import KraftMultiRaft
     import Darwin
 #endif
 
-/// The headers that every response has: the date, which changes once a second, and the node.
+/// The headers that every response has: the date, which changes once a second, the node, and those for browsers.
 struct AnswerFields {
     private let node: String
     private var text: [UInt8] = []
@@ -23,6 +23,7 @@ struct AnswerFields {
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
         text = Array("Date: \(AnswerFields.date(Int(time.tv_sec)))\r\nKraft-Node: \(node)\r\n".utf8)
+        text += BrowserPolicy.answerFields.utf8
         due = now + 1_000_000_000 - UInt64(time.tv_nsec)
         return text
     }

@@ -115,7 +115,7 @@ public final class HTTPRoute: Sendable {
 }
 
 /// The path of a route. Matching allocates nothing.
-struct PathPattern: Sendable {
+struct PathPattern: Sendable, CustomStringConvertible {
     // No path has these bytes.
     private static var segment: UInt8 { 0 }
     private static var rest: UInt8 { 1 }
@@ -130,6 +130,12 @@ struct PathPattern: Sendable {
             return [text.hasSuffix("...}") ? PathPattern.rest : PathPattern.segment]
         }
         bytes = Array(segments.joined(separator: [UInt8(ascii: "/")]))
+    }
+
+    /// The path, with `{}` for each name.
+    var description: String {
+        let text: [UInt8] = bytes.flatMap { $0 > PathPattern.rest ? [$0] : Array("{}".utf8) }
+        return String(decoding: text, as: UTF8.self)
     }
 
     /// - `visit`: gets the place of what stands for each name, even if the path turns out not to match.

@@ -75,6 +75,7 @@ final class RedisTokens: RedisDoor {
             // Other clients' scripts would be gone.
             let isFlush = command == .script && reader.count > 1 && reader.word(1) == "flush"
             let role = isFlush ? .write : role
+            let reach = isFlush ? .allKeys : reach
             guard let identity = try gate.admit(identity, as: role) else { return nil }
             guard reach == .arguments, let keys = command?.keys else {
                 try check(identity, role, reach == .allKeys ? .all : .none)

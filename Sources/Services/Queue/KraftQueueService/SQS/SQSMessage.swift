@@ -106,6 +106,7 @@ struct SQSMessage {
             func note(_ name: String) -> String? {
                 notes.first { $0.name == name }.map { String(decoding: $0.value, as: UTF8.self) }
             }
+            let source = note("source").flatMap { call.shows($0) ? call.arn(of: $0) : nil }
             let facts: [(String, String?)] = [
                 ("SenderId", SQSCall.account), ("SentTimestamp", "\(job.enqueuedAt)"),
                 ("ApproximateReceiveCount", "\(job.deliveries)"),
@@ -113,7 +114,7 @@ struct SQSMessage {
                 ("SequenceNumber", job.group == 0 ? nil : "\(delivery.id)"),
                 ("MessageDeduplicationId", note("key")),
                 ("MessageGroupId", note("group")), (traceName, note("trace")),
-                ("DeadLetterQueueSourceArn", note("source").map(call.arn)),
+                ("DeadLetterQueueSourceArn", source),
             ]
             let shown = facts.compactMap { name, value in
                 system.contains("All") || system.contains(name)

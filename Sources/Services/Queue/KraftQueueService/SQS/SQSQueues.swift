@@ -8,8 +8,6 @@ struct SQSQueues {
 
     let call: SQSCall
     let queues: KeyspaceQueues
-    /// Whether the client may know of a queue.
-    let shows: (String) -> Bool
 
     func status() async throws -> QueueStatus {
         try await queues.existing(call.queue, call.timeout)
@@ -92,7 +90,9 @@ struct SQSQueues {
             ("CreatedTimestamp", "\(status.createdAt / 1_000)"),
             ("LastModifiedTimestamp", "\(status.modifiedAt / 1_000)"),
         ]
-        let all = facts + QueueAttributes.shown(status.settings, call)
+        var settings = status.settings
+        if let target = settings.redrive?.queue, !call.shows(target) { settings.redrive = nil }
+        let all = facts + QueueAttributes.shown(settings, call)
         return .sparse([
             "Attributes": .texts(all.filter { names.contains("All") || names.contains($0.name) })
         ])
@@ -142,7 +142,8 @@ struct SQSQueues {
             from: max(prefix, call.fields.text("NextToken") ?? ""), .linearizable, call.timeout
         ) { status in
             guard status.name.hasPrefix(prefix) else { return false }
-            if shows(status.name), !isOfSources || status.settings.redrive?.queue == call.queue {
+            if call.shows(status.name), !isOfSources || status.settings.redrive?.queue == call.queue
+            {
                 names.append(status.name)
             }
             return names.count <= count

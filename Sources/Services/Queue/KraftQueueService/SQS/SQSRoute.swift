@@ -66,6 +66,8 @@ struct SQSCall {
     let fields: JSONFields
     /// Empty for `ListQueues`.
     let queue: String
+    /// Whether the client may know of a queue.
+    var shows: @Sendable (String) -> Bool = { _ in true }
 
     init(_ request: ServerRequest) throws {
         let name = (request.header("x-amz-target") ?? "").dropFirst(SQSCall.targetStart.count)
@@ -172,11 +174,12 @@ struct SQSRoute: Sendable {
 
     private func answer(_ call: SQSCall) async throws -> JSON {
         let queues = try await service.queues(call.timeout)
-        let messages = SQSMessages(call: call, queues: queues)
-        let admin = SQSQueues(call: call, queues: queues) {
-            server.allows(
-                AccessRequest(.read, .one($0), in: TaskQueues.keyspace), for: call.request)
+        var call = call
+        call.shows = { [server, request = call.request] name in
+            server.allows(AccessRequest(.read, .one(name), in: TaskQueues.keyspace), for: request)
         }
+        let messages = SQSMessages(call: call, queues: queues)
+        let admin = SQSQueues(call: call, queues: queues)
         switch call.action {
         case .createQueue: return try await admin.create()
         case .deleteQueue: try await queues.propose(.delete, to: call.queue, call.timeout)
