@@ -115,10 +115,11 @@ struct SQLiteKeyspaceTests {
 
                 // A follower forwards these to the leader.
                 let group = try node.group("sums.1", of: SQLiteMachine<Sums>.self)
-                let results = await group.propose(additions)
+                let results = await group.propose(additions, route: .first)
                 for (row, result) in zip(rows, results) {
                     let refusal = #expect(throws: KraftError.self) { try result.get() }
-                    #expect(refusal?.message.contains(#"with the key "\#(row)""#) == true)
+                    let message = refusal?.message ?? ""
+                    #expect(message.contains(#"with the key "\#(row)""#), "\(message)")
                 }
             }
         }

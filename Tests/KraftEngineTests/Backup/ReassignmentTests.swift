@@ -191,6 +191,26 @@ struct ReassignmentTests {
         try expectHandedOver(nodes, ids: [[1, 2], [3, 4, 11, 12]])
     }
 
+    @Test func `a giver keeps the keys of its part that nobody owns`() throws {
+        let node = try before()
+        try beginHandOver(on: node, to: GroupID(99))
+        let marks = try [0, 1].map { (number: Int) -> BackupMark in
+            let mark = node.engine.backupMark(of: node.slots[number], firstPart: first[number])
+            return try #require(mark)
+        }
+        let passedOn = try #require(
+            KeyPart(.key, from: AuditLog.key(of: 4), to: AuditLog.key(of: 10)))
+        let heir = BackupMark(
+            name: marks[1].name, id: marks[1].id, term: marks[1].term,
+            appliedIndex: marks[1].appliedIndex, commandCount: 0,
+            descriptor: Descriptor(owned: marks[1].owned.union(passedOn), epoch: Epoch(9)),
+            restoration: nil, pieceSizeBytes: marks[1].pieceSizeBytes)
+        let change = try #require(try Reassignment([marks[0], heir]).changes.last)
+        #expect(change.deleted == passedOn && change.takenBack == moved.subtracting(passedOn))
+        #expect(try order(change, [node, node]) == nil)
+        #expect(node.ids(0).sorted() == [1, 2, 3])
+    }
+
     @Test func `a keyspace whose keys never moved needs no change`() throws {
         let node = try before()
         #expect(try changes([node, node]) == [])

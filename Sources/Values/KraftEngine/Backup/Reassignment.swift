@@ -24,14 +24,12 @@ package struct Reassignment: Sendable {
             guard let ending, ending.settlement == .takeBack else {
                 return KeyPart(noneOf: before.placement)
             }
-            return ending.part
+            return ending.part.subtracting(deleted)
         }
 
         /// The keys of which the group deletes its copy.
         package var deleted: KeyPart {
-            let lost = before.subtracting(after)
-            guard let ending, ending.settlement == .forget else { return lost }
-            return lost.union(ending.part)
+            (ending.map { before.union($0.part) } ?? before).subtracting(after)
         }
     }
 
@@ -90,11 +88,13 @@ package struct Reassignment: Sendable {
                 let index = changes.firstIndex(where: { $0.group == giver.name })
             else { continue }
             var change = changes.remove(at: index)
+            // A part comes back whole. The entry right after that drops the keys that have another owner.
+            let unowned = outgoing.part.subtracting(outgoing.part.subtracting(free))
             change.ending = Ending(
                 id: outgoing.id, part: outgoing.part,
-                settlement: outgoing.part.isSubset(of: free) ? .takeBack : .forget)
-            change.after = change.after.union(change.takenBack)
-            free = free.subtracting(change.takenBack)
+                settlement: unowned.isEmpty ? .forget : .takeBack)
+            change.after = change.after.union(unowned)
+            free = free.subtracting(unowned)
             changes.append(change)
         }
         changes[changes.count - 1].after = changes[changes.count - 1].after.union(free)
