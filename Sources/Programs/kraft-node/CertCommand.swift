@@ -18,19 +18,34 @@ struct CertCommand: ParsableCommand {
                 No node needs ca-key.pem: keep it elsewhere.
                 """)
 
+        /// Tells the default from the same hosts on the command line.
+        struct Hosts: ExpressibleByArgument {
+            var text = "localhost,127.0.0.1,::1"
+            var isGiven = false
+
+            init() {}
+            init(argument: String) { (text, isGiven) = (argument, true) }
+
+            var defaultValueDescription: String { text }
+        }
+
         private static let authorityDays = 3_650
 
         @Option(help: "The folder for the files.") var to: String
         @Option(help: "The nodes' numbers: 1,2,3.") var nodes: String
         @Option(help: "The names and addresses at which clients reach the nodes.")
-        var hosts = "localhost,127.0.0.1,::1"
+        var hosts: Hosts = Hosts()
         @Option(
             help:
                 "Only nodes whose certificates have the same are accepted. For a CA of several clusters."
         )
         var clusterId: String?
         @Option(help: "How long the nodes' certificates are valid.") var days = 730
-        @Flag(help: "Replace certificates that are in the folder.") var renew = false
+        @Flag(
+            help:
+                "Replace certificates in the folder. Each keeps its hosts and cluster id unless given."
+        )
+        var renew = false
 
         private func list(_ text: String) -> [String] {
             text.split(separator: ",", omittingEmptySubsequences: false).map {
@@ -45,11 +60,8 @@ struct CertCommand: ParsableCommand {
             else {
                 throw ValidationError("nodes: must be different numbers from 1, such as 1,2,3")
             }
-            for host in list(hosts) where !NetworkAddress(host: host, port: 0).isLiteral {
-                guard Create.isName(host.trimmingPrefix("*.")) else {
-                    throw ValidationError(
-                        "hosts: '\(host)' is not a name or an address without a port")
-                }
+            if let host = list(hosts.text).first(where: { !Create.isHost($0) }) {
+                throw ValidationError("hosts: '\(host)' is not a name or an address without a port")
             }
             guard clusterId.map({ Create.isName($0[...]) }) ?? true else {
                 throw ValidationError("cluster-id: must be letters, digits and . _ -")
@@ -57,6 +69,10 @@ struct CertCommand: ParsableCommand {
             guard (1...Create.authorityDays).contains(days) else {
                 throw ValidationError("days: must be from 1 to \(Create.authorityDays)")
             }
+        }
+
+        private static func isHost(_ text: String) -> Bool {
+            NetworkAddress(host: text, port: 0).isLiteral || isName(text.trimmingPrefix("*."))
         }
 
         private static func isName(_ text: Substring) -> Bool {
@@ -87,6 +103,10 @@ struct CertCommand: ParsableCommand {
                     .conflict, "\(folder.path(of: "node-\(taken).pem")) exists; --renew replaces it"
                 )
             }
+            var earlier: [UInt32: CertificateAuthority.Names] = [:]
+            for node in numbers where present.contains("node-\(node).pem") {
+                earlier[node] = try names(in: folder.path(of: "node-\(node).pem"))
+            }
             let authority: CertificateAuthority
             if present.contains("ca.pem") || present.contains("ca-key.pem") {
                 authority = try CertificateAuthority(
@@ -95,11 +115,7 @@ struct CertCommand: ParsableCommand {
                 authority = try CertificateAuthority(days: Create.authorityDays)
                 try write(authority.issued, as: "ca", folder)
             }
-            for node in numbers {
-                let issued = try authority.issue(
-                    "Kraft node \(node)", hosts: list(hosts), clusterID: clusterId, days: days)
-                try write(issued, as: "node-\(node)", folder)
-            }
+            for node in numbers { try issue(node, by: authority, replacing: earlier[node], folder) }
             if !present.contains("admin-token") {
                 try write(
                     Cryptography.random(byteCount: 32).hex + "\n", to: "admin-token", folder,
@@ -112,6 +128,59 @@ struct CertCommand: ParsableCommand {
                   --tls-cert \(own).pem --tls-key \(own)-key.pem --tls-ca \(folder.path(of: "ca.pem")) \
                 --admin-token-file \(folder.path(of: "admin-token"))
                 """)
+        }
+
+        /// Nil for a damaged certificate whose hosts are given.
+        private func names(in path: String) throws(KraftError) -> CertificateAuthority.Names? {
+            do throws(KraftError) {
+                return try CertificateAuthority.Names(in: path)
+            } catch {
+                guard hosts.isGiven else {
+                    throw KraftError(
+                        .configuration,
+                        "\(error.message); give --hosts, and --cluster-id if it had one")
+                }
+                say("\(error.message); nothing of it is kept")
+                return nil
+            }
+        }
+
+        private func issue(
+            _ node: UInt32, by authority: CertificateAuthority,
+            replacing earlier: CertificateAuthority.Names?, _ folder: Folder
+        ) throws {
+            let keptHosts: [String]? = earlier?.hosts.filter { Create.isHost($0) }
+            let keptID: String? = earlier?.clusterIDs.first { Create.isName($0[...]) }
+            let given = list(hosts.text)
+            let issued = try authority.issue(
+                "Kraft node \(node)", hosts: hosts.isGiven ? given : keptHosts ?? given,
+                clusterID: clusterId ?? keptID, days: days)
+            try write(issued, as: "node-\(node)", folder)
+            guard let earlier else { return }
+            // Read back, because an address can be written in several ways.
+            let current = try CertificateAuthority.Names(in: folder.path(of: "node-\(node).pem"))
+            for change in Create.changes(from: earlier, to: current) {
+                say("node \(node) \(change)")
+            }
+        }
+
+        /// What a renewed certificate keeps, drops and gains.
+        static func changes(
+            from old: CertificateAuthority.Names, to new: CertificateAuthority.Names
+        ) -> [String] {
+            func compare(_ kind: String, _ old: [String], _ new: [String]) -> [String] {
+                let parts: [(verb: String, names: [String])] = [
+                    ("keeps", old.filter { new.contains($0) }),
+                    ("drops", old.filter { !new.contains($0) }),
+                    ("gains", new.filter { !old.contains($0) }),
+                ]
+                return parts.filter { !$0.names.isEmpty }.map { part in
+                    let plural = part.names.count == 1 ? "" : "s"
+                    return "\(part.verb) the \(kind)\(plural) " + part.names.joined(separator: ",")
+                }
+            }
+            return compare("host", old.hosts, new.hosts)
+                + compare("cluster id", old.clusterIDs, new.clusterIDs)
         }
 
         private func write(_ issued: CertificateAuthority.Issued, as name: String, _ folder: Folder)

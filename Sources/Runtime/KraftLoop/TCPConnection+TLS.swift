@@ -7,9 +7,13 @@ package struct Encryption: Sendable {
     let role: TLSRole
     /// A listener takes plain connections too, and a dialler reports an end without TLS as `isPlain`.
     package let isOptional: Bool
+    /// The name under which a listener's plain connections are counted.
+    let port: String
 
-    package init(_ tls: TLSCertificates, _ role: TLSRole, isOptional: Bool = false) {
-        (source, self.role, self.isOptional) = (tls.source, role, isOptional)
+    package init(
+        _ tls: TLSCertificates, _ role: TLSRole, isOptional: Bool = false, port: String = ""
+    ) {
+        (source, self.role, self.isOptional, self.port) = (tls.source, role, isOptional, port)
     }
 }
 
@@ -19,6 +23,8 @@ struct Handshake {
     /// The first bytes of the other end, until they show whether it speaks TLS.
     var first: [UInt8] = []
     var hasHeardTLS = false
+    /// Whether the connection was open before, so that its delegate isn't told again.
+    var isRenewal = false
 
     /// A record of the kind handshake or alert, and a version from 3.0 to 3.4. No plain protocol of Kraft begins
     /// like that: a client's hello of 790 bytes does, but its third byte is 0. Nil if more bytes are needed.
@@ -33,6 +39,7 @@ extension TCPConnection {
     package var isEncrypted: Bool { cipher != nil }
 
     func beginHandshake(_ encryption: Encryption) {
+        self.encryption = encryption
         handshake = Handshake(encryption: encryption)
         limitTime(milliseconds: Encryption.handshakeMilliseconds)
         guard isDialled else { return }
@@ -51,6 +58,8 @@ extension TCPConnection {
             cipher = cipher ?? found.encryption.source.makeCipher(found.encryption.role)
             found.first.withUnsafeBytes(decrypt)
         } else if found.encryption.isOptional, !isDialled {
+            isCountedAsPlain = true
+            found.encryption.source.plainConnectionOpened(on: found.encryption.port)
             endHandshake()
             found.first.withUnsafeBytes(deliver)
         } else {
@@ -70,15 +79,40 @@ extension TCPConnection {
             return handshake == nil ? fail(error) : failHandshake(error.reason)
         }
         if handshake != nil, cipher.isOpen { endHandshake() }
+        if handshake == nil, !cipher.isOpen { awaitRenewal() }
         if plain.count > 0 { deliver(plain.bytes) }
         if cipher.hasEnded { peerEnded() }
     }
 
+    /// Checks the other node's certificate again if the files have changed. If it is refused now, that node must show
+    /// another one in a handshake on this connection. Returns false if it can't, and the connection was closed.
+    package func recheckCertificate() -> Bool {
+        guard handshake == nil, let cipher, let encryption, let reason = cipher.recheck() else {
+            return true
+        }
+        let isRenewing = cipher.renew(output: loop.sealedBytes)
+        encryption.source.distrusted(peerAddress, reason, isRenewing: isRenewing)
+        if isRenewing {
+            awaitRenewal()
+            sendSealed(for: [])
+        } else {
+            fail(CipherError(reason))
+        }
+        return isRenewing
+    }
+
+    private func awaitRenewal() {
+        guard let encryption else { return }
+        handshake = Handshake(encryption: encryption, hasHeardTLS: true, isRenewal: true)
+        limitTime(milliseconds: Encryption.handshakeMilliseconds)
+    }
+
     private func endHandshake() {
+        let isRenewal = handshake?.isRenewal == true
         handshake = nil
         limitTime(milliseconds: nil)
         flush()
-        if isDialled { announce() }
+        if isDialled, !isRenewal { announce() }
     }
 
     /// The other end has closed the connection, or its time is up.

@@ -56,6 +56,10 @@ package final class TCPConnection: LoopResource {
     /// be sent waits.
     @exclusivity(unchecked) var handshake: Handshake?
     @exclusivity(unchecked) var cipher: (any Cipher)?
+    /// Set when the first handshake begins.
+    var encryption: Encryption?
+    /// Whether it has come without TLS to a port where that is optional.
+    var isCountedAsPlain = false
     private var whenClosed: (() -> Void)?
     /// Writes given to libuv that have not completed. While there is one, later writes must queue
     /// behind it.
@@ -454,6 +458,9 @@ package final class TCPConnection: LoopResource {
 
     func handleClosed() {
         loop.openTurn()
+        if isCountedAsPlain, let encryption {
+            encryption.source.plainConnectionClosed(on: encryption.port)
+        }
         whenClosed?()
         whenClosed = nil
         let delegate = delegate

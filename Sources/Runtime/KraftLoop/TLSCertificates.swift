@@ -28,19 +28,35 @@ package struct CertificateTerm: Hashable, Sendable {
     }
 }
 
+/// The connections that have come without TLS to a port where it is optional.
+package struct PlainConnections: Sendable {
+    package var total = 0
+    package var open = 0
+
+    package init() {}
+}
+
 /// Makes the ciphers of connections. Can be called from any thread.
 package protocol CipherSource: AnyObject, Sendable {
     /// Nil for clients, which have no certificate.
     var term: CertificateTerm? { get }
+    /// Why the files on disk are refused, while earlier ones are in use.
+    var fault: String? { get }
     var failedHandshakeCount: UInt64 { get }
 
     func makeCipher(_ role: TLSRole) -> any Cipher
     func handshakeFailed(_ role: TLSRole, with address: String, _ reason: String)
+    /// The CAs in force refuse the certificate with which a node has opened a connection.
+    func distrusted(_ address: String, _ reason: String, isRenewing: Bool)
+
+    func plainConnections(on port: String) -> PlainConnections
+    func plainConnectionOpened(on port: String)
+    func plainConnectionClosed(on port: String)
 }
 
 /// One end of a TLS connection, without IO. What it wants to send is added to `output`.
 package protocol Cipher: AnyObject {
-    /// Whether the handshake has succeeded.
+    /// Whether the handshake has succeeded. False again during a renewal, which either end may begin.
     var isOpen: Bool { get }
     /// Whether the other end has said that it sends nothing more.
     var hasEnded: Bool { get }
@@ -52,6 +68,12 @@ package protocol Cipher: AnyObject {
     func seal(_ bytes: UnsafeRawBufferPointer, output: ScratchBytes) throws(CipherError)
     /// Says that nothing more is sent.
     func end(output: ScratchBytes)
+
+    /// Why the CAs in force refuse the other node's certificate. Nil if they haven't changed since the last check.
+    func recheck() -> String?
+    /// Ends the session and begins another handshake on the same stream, with the files in force. No byte is lost.
+    /// Returns false if the other end doesn't support that.
+    func renew(output: ScratchBytes) -> Bool
 }
 
 package struct CipherError: Error {

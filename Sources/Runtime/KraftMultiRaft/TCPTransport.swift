@@ -2,9 +2,12 @@ import KraftLoop
 
 /// The default transport: TCP on the node's own event loop.
 final class TCPTransport: Transport, TCPConnectionDelegate {
+    private static let recheckMilliseconds: UInt64 = 1_000
+
     private var loop: EventLoop?
     private var delegate: (any TransportDelegate)?
     private var listener: TCPListener?
+    private var recheckTimer: LoopTimer?
     private var connections: [UInt64: TCPConnection] = [:]
     /// Connections that couldn't even be dialled. Their failure has yet to be reported.
     private var hopeless: Set<UInt64> = []
@@ -41,9 +44,22 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
                 accept($0)
             }
             self.listener = listener
+            if encryption(false) != nil {
+                recheckTimer = LoopTimer(loop, everyMilliseconds: TCPTransport.recheckMilliseconds)
+                { [unowned self] in
+                    recheckCertificates()
+                }
+            }
             return listener.bound.description
         } catch {
             throw KraftError(.configuration, "listen: \(error)")
+        }
+    }
+
+    /// Closes at most one connection, so that the node doesn't lose all its links at once.
+    private func recheckCertificates() {
+        for connection in connections.values {
+            guard connection.recheckCertificate() else { return }
         }
     }
 
@@ -108,6 +124,8 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
     func stop() {
         listener?.close()
         listener = nil
+        recheckTimer?.stop()
+        recheckTimer = nil
         for connection in connections.values { connection.close() }
         (connections, whenUnreached) = ([:], { _, _ in })
         delegate = nil

@@ -31,22 +31,54 @@ final class Certificate: @unchecked Sendable {
         return all
     }
 
+    /// The certificates in one of OpenSSL's stacks, each with a reference of its own.
+    static func all(inStack stack: OpaquePointer?) -> [Certificate] {
+        (0..<max(0, OPENSSL_sk_num(stack))).map { index in
+            let certificate = made(OpaquePointer(OPENSSL_sk_value(stack, index)))
+            X509_up_ref(certificate)
+            return Certificate(certificate)
+        }
+    }
+
+    /// The alternative name that a certificate needs for a host, as `openssl` writes it.
+    static func alternativeName(for host: String) -> String {
+        let isAddress = host != "localhost" && NetworkAddress(host: host, port: 0).isLiteral
+        return isAddress ? "IP:\(host)" : "DNS:\(host)"
+    }
+
     /// Its alternative names that mark it as a node's.
     var nodeNames: Set<String> {
+        let uris = alternativeNames(GEN_URI).map { String(decoding: $0, as: UTF8.self) }
+        return Set(uris.filter { "\($0)/".hasPrefix("\(Certificate.nodeName)/") })
+    }
+
+    /// The host names among its alternative names, then the addresses.
+    var hosts: [String] {
+        let names = alternativeNames(GEN_DNS).map { String(decoding: $0, as: UTF8.self) }
+        let addresses = alternativeNames(GEN_IPADD).compactMap { (bytes: [UInt8]) -> String? in
+            guard bytes.count == 4 || bytes.count == 16 else { return nil }
+            var text = [CChar](repeating: 0, count: 64)
+            guard inet_ntop(bytes.count == 4 ? AF_INET : AF_INET6, bytes, &text, 64) != nil else {
+                return nil
+            }
+            return String(decoding: text.prefix { $0 != 0 }.map { UInt8($0) }, as: UTF8.self)
+        }
+        return names + addresses
+    }
+
+    /// - `kind`: one whose value is a string.
+    private func alternativeNames(_ kind: Int32) -> [[UInt8]] {
         guard let list = X509_get_ext_d2i(handle, NID_subject_alt_name, nil, nil) else { return [] }
         let names = OpaquePointer(list)
         defer { GENERAL_NAMES_free(names) }
-        var found: Set<String> = []
-        for place in 0..<max(0, OPENSSL_sk_num(names)) {
+        var found: [[UInt8]] = []
+        for index in 0..<max(0, OPENSSL_sk_num(names)) {
             guard
-                let name = OPENSSL_sk_value(names, place)?.assumingMemoryBound(
+                let name = OPENSSL_sk_value(names, index)?.assumingMemoryBound(
                     to: GENERAL_NAME.self
-                ).pointee, name.type == GEN_URI, let uri = name.d.uniformResourceIdentifier?.pointee
+                ).pointee, name.type == kind, let value = name.d.ia5?.pointee
             else { continue }
-            let text = String(
-                decoding: UnsafeBufferPointer(start: uri.data, count: Int(uri.length)),
-                as: UTF8.self)
-            if "\(text)/".hasPrefix("\(Certificate.nodeName)/") { found.insert(text) }
+            found.append(Array(UnsafeBufferPointer(start: value.data, count: Int(value.length))))
         }
         return found
     }

@@ -1,6 +1,5 @@
 import COpenSSL
 import KraftBase
-import KraftLoop
 
 /// Issues the certificates of nodes, with keys on the curve P-256.
 package struct CertificateAuthority {
@@ -8,6 +7,21 @@ package struct CertificateAuthority {
     package struct Issued {
         package let certificate: String
         package let key: String
+    }
+
+    /// What a node's certificate was issued for.
+    package struct Names {
+        package let hosts: [String]
+        /// `issue` writes at most one.
+        package let clusterIDs: [String]
+
+        /// Reads the first certificate in a file.
+        package init(in path: String) throws(KraftError) {
+            let certificate = try Certificate.all(in: WatchedFile(path))[0]
+            hosts = certificate.hosts
+            clusterIDs = certificate.nodeNames.sorted()
+                .map { String($0.dropFirst(Certificate.nodeName.count + 1)) }.filter { !$0.isEmpty }
+        }
     }
 
     /// Certificates are valid this long before they are made, because clocks differ.
@@ -46,10 +60,7 @@ package struct CertificateAuthority {
     package func issue(
         _ name: String, hosts: [String], clusterID: String?, days: Int
     ) throws(KraftError) -> Issued {
-        let names = hosts.map { host in
-            let isAddress = host != "localhost" && NetworkAddress(host: host, port: 0).isLiteral
-            return isAddress ? "IP:\(host)" : "DNS:\(host)"
-        }
+        let names = hosts.map { Certificate.alternativeName(for: $0) }
         let mark = "URI:\(Certificate.nodeName)" + (clusterID.map { "/\($0)" } ?? "")
         let own = PrivateKey()
         let signed = try CertificateAuthority.sign(
@@ -73,6 +84,7 @@ package struct CertificateAuthority {
             guard !isDone else { return }
             throw KraftError(.configuration, "no certificate for \(name): \(lastOpenSSLError())")
         }
+        ERR_clear_error()
         let result = Certificate(made(X509_new()))
         let (own, parent) = (result.handle, issuer?.certificate.handle ?? result.handle)
         let serial = Cryptography.random(byteCount: 8).reduce(0) { $0 << 8 | UInt64($1) }

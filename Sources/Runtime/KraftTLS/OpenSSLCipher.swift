@@ -2,24 +2,41 @@ import COpenSSL
 import KraftLoop
 
 /// One end of a TLS connection. OpenSSL reads and writes the loop's buffers through a stream of ours.
+///
+/// Between nodes that have agreed on `TLSContext.renewalProtocol`, the alert `close_notify` ends only a session. The
+/// other end answers with its own, and a full handshake follows on the same stream.
 final class OpenSSLCipher: Cipher {
     /// The most that one record holds.
     private static let recordBytes = 16 << 10
 
-    private let context: TLSContext
+    private let files: WatchedFiles<TLSContext>
     private let role: TLSRole
-    private let ssl: OpaquePointer
+    /// What the other end's certificate was last checked against.
+    private var context: TLSContext
+    /// Unchecked: it changes only between calls of OpenSSL, and each record uses it.
+    @exclusivity(unchecked) private var ssl: OpaquePointer
     // Valid only during a call. Unchecked: OpenSSL's callbacks use them while no access is open.
     @exclusivity(unchecked) fileprivate var input = UnsafeRawBufferPointer(start: nil, count: 0)
     @exclusivity(unchecked) fileprivate var output: ScratchBytes?
     /// Why a valid certificate was refused.
     private var refusal: String?
+    /// This end has ended its session for a renewal, and reads until the other end has, too.
+    private var isEndingSession = false
 
     private(set) var isOpen = false
     private(set) var hasEnded = false
 
-    init(_ context: TLSContext, _ role: TLSRole) {
-        (self.context, self.role, ssl) = (context, role, made(SSL_new(context.handle)))
+    init(_ files: WatchedFiles<TLSContext>, _ role: TLSRole) {
+        let context = files.value
+        (self.files, self.role) = (files, role)
+        self.context = context
+        ssl = made(SSL_new(context.handle))
+        prepareSession()
+    }
+
+    deinit { SSL_free(ssl) }
+
+    private func prepareSession() {
         let bio = made(BIO_new(streamMethod))
         BIO_set_data(bio, Unmanaged.passUnretained(self).toOpaque())
         BIO_set_init(bio, 1)
@@ -36,46 +53,110 @@ final class OpenSSLCipher: Cipher {
         {
             _ = kraft_ssl_set_host_name(ssl, host)
         }
+        guard case .node(let dials) = role else { return }
+        // A session must not take the first bytes of the next one.
+        SSL_set_read_ahead(ssl, 0)
+        let offer = TLSContext.renewalProtocol
+        if dials { SSL_set_alpn_protos(ssl, offer, UInt32(offer.count)) }
     }
-
-    deinit { SSL_free(ssl) }
 
     func open(
         _ bytes: UnsafeRawBufferPointer, plain: ScratchBytes, output: ScratchBytes
     ) throws(CipherError) {
         (input, self.output) = (bytes, output)
         defer { input = UnsafeRawBufferPointer(start: nil, count: 0) }
-        repeat {
+        while true {
             let size = OpenSSLCipher.recordBytes
+            ERR_clear_error()
             let count = SSL_read(ssl, plain.room(for: size), Int32(size))
-            if !isOpen { isOpen = SSL_is_init_finished(ssl) == 1 }
-            guard count > 0 else { return try stopped(count) }
-            plain.count += Int(count)
-        } while !input.isEmpty || SSL_has_pending(ssl) == 1
-    }
-
-    /// OpenSSL has stopped reading. `SSL_get_error` would also report what others have left on this thread.
-    private func stopped(_ result: Int32) throws(CipherError) {
-        if SSL_want(ssl) == SSL_READING { return }
-        guard isOpen, SSL_get_error(ssl, result) == SSL_ERROR_ZERO_RETURN else { throw failure() }
-        hasEnded = true
+            let status = count > 0 ? SSL_ERROR_NONE : SSL_get_error(ssl, count)
+            if !isOpen, !isEndingSession { isOpen = SSL_is_init_finished(ssl) == 1 }
+            switch status {
+            case SSL_ERROR_NONE:
+                plain.count += Int(count)
+                if input.isEmpty, SSL_has_pending(ssl) == 0 { return }
+            case SSL_ERROR_WANT_READ: return
+            case SSL_ERROR_ZERO_RETURN where isOpen || isEndingSession:
+                guard isRenewable else {
+                    hasEnded = true
+                    return
+                }
+                beginNextSession()
+            default: throw failure(status)
+            }
+        }
     }
 
     func seal(_ bytes: UnsafeRawBufferPointer, output: ScratchBytes) throws(CipherError) {
         self.output = output
         var written = 0
-        guard SSL_write_ex(ssl, bytes.baseAddress, bytes.count, &written) == 1 else {
-            throw failure()
-        }
+        ERR_clear_error()
+        let result = SSL_write_ex(ssl, bytes.baseAddress, bytes.count, &written)
+        guard result == 1 else { throw failure(SSL_get_error(ssl, result)) }
     }
 
+    /// Where the alert would begin a renewal, the end of the stream says it.
     func end(output: ScratchBytes) {
         self.output = output
+        if !isRenewable { endSession() }
+    }
+
+    private func endSession() {
+        ERR_clear_error()
         if SSL_shutdown(ssl) < 0 { ERR_clear_error() }
     }
 
-    private func failure() -> CipherError {
-        let (error, verdict) = (lastOpenSSLError(), SSL_get_verify_result(ssl))
+    // MARK: Renewing
+
+    /// Before TLS 1.3, the alert lets the other end drop what it has yet to send.
+    private var isRenewable: Bool {
+        guard case .node = role, SSL_version(ssl) >= TLS1_3_VERSION else { return false }
+        var name: UnsafePointer<UInt8>?
+        var count: UInt32 = 0
+        SSL_get0_alpn_selected(ssl, &name, &count)
+        return count > 0
+    }
+
+    func recheck() -> String? {
+        let current = files.value
+        guard isOpen, current !== context, case .node(let dials) = role,
+            let own = SSL_get1_peer_certificate(ssl)
+        else { return nil }
+        context = current
+        let chain = [Certificate(own)] + Certificate.all(inStack: SSL_get_peer_cert_chain(ssl))
+        do throws(CipherError) {
+            _ = try current.verified(
+                chain, for: dials ? X509_PURPOSE_SSL_SERVER : X509_PURPOSE_SSL_CLIENT)
+            return nil
+        } catch {
+            return "the other end's certificate is refused: \(error.reason)"
+        }
+    }
+
+    func renew(output: ScratchBytes) -> Bool {
+        guard isRenewable else { return false }
+        self.output = output
+        endSession()
+        (isOpen, isEndingSession) = (false, true)
+        return true
+    }
+
+    /// The other end has ended its session.
+    private func beginNextSession() {
+        if !isEndingSession { endSession() }
+        (isOpen, isEndingSession) = (false, false)
+        SSL_free(ssl)
+        context = files.value
+        ssl = made(SSL_new(context.handle))
+        prepareSession()
+    }
+
+    // MARK: Refusing
+
+    /// - `status`: the answer of `SSL_get_error`.
+    private func failure(_ status: Int32) -> CipherError {
+        let (queued, verdict) = (lastOpenSSLError(), SSL_get_verify_result(ssl))
+        let error = status == SSL_ERROR_ZERO_RETURN ? "the other end ended the handshake" : queued
         if let refusal { return CipherError(refusal) }
         guard verdict != X509_V_OK else { return CipherError(error) }
         let reason = String(cString: X509_verify_cert_error_string(verdict))
@@ -94,12 +175,15 @@ final class OpenSSLCipher: Cipher {
             }
         case .client(let host, let clusterID):
             let names = clusterID.map { [Certificate.nodeName, "\(Certificate.nodeName)/\($0)"] }
-            let flags = UInt32(X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS)
+            let flags = UInt32(
+                X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT)
             if certificate.nodeNames.isDisjoint(with: names ?? []),
                 X509_check_ip_asc(certificate.handle, host, 0) != 1,
                 X509_check_host(certificate.handle, host, 0, flags, nil) != 1
             {
-                refusal = "the other end's certificate isn't for the host \(host)"
+                refusal =
+                    "the other end's certificate isn't for the host \(host): it lacks the "
+                    + "alternative name \(Certificate.alternativeName(for: host))"
             }
         }
         return refusal == nil

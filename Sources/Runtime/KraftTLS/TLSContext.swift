@@ -6,6 +6,9 @@ import KraftLoop
 ///
 /// `@unchecked Sendable`: nothing changes it after `init`, and OpenSSL lets threads share a context.
 final class TLSContext: @unchecked Sendable {
+    /// What nodes offer by ALPN if they can renew a session, with its length in front.
+    static let renewalProtocol: [UInt8] = [7] + Array("kraft/1".utf8)
+
     let handle = made(SSL_CTX_new(TLS_method()))
     /// Another node must have one of these names. Empty for clients.
     private(set) var nodeNames: Set<String> = []
@@ -13,6 +16,8 @@ final class TLSContext: @unchecked Sendable {
 
     /// - `files`: the CAs, then a node's certificate and its key. Without any, the system's CAs are trusted.
     init(_ files: [WatchedFile], replacing earlier: TLSContext?) throws(KraftError) {
+        ERR_clear_error()
+        defer { ERR_clear_error() }
         guard kraft_ssl_restrict(handle) == 1 else {
             throw KraftError(.configuration, "tls: \(lastOpenSSLError())")
         }
@@ -27,6 +32,7 @@ final class TLSContext: @unchecked Sendable {
         // The file may have only an intermediate CA, so that other children of its root aren't trusted.
         X509_STORE_set_flags(store, UInt(X509_V_FLAG_PARTIAL_CHAIN))
         guard files.count == 3 else { return }
+        SSL_CTX_set_alpn_select_cb(handle, selectsProtocol, nil)
         try use(files[1], key: files[2], authorities: authorities)
         if let earlier, earlier.nodeNames.isDisjoint(with: nodeNames) {
             throw files[1].fault(
@@ -41,7 +47,6 @@ final class TLSContext: @unchecked Sendable {
     ) throws(KraftError) {
         let (chain, key) = (try Certificate.all(in: file), try PrivateKey(in: keyFile))
         guard X509_check_private_key(chain[0].handle, key.handle) == 1 else {
-            ERR_clear_error()
             throw keyFile.fault("isn't the key of the first certificate in \(file.path)")
         }
         guard SSL_CTX_use_certificate(handle, chain[0].handle) == 1,
@@ -64,7 +69,7 @@ final class TLSContext: @unchecked Sendable {
     }
 
     /// Checks a certificate as another node would. Returns it with all its issuers.
-    private func verified(
+    func verified(
         _ chain: [Certificate], for purpose: Int32
     ) throws(CipherError) -> [Certificate] {
         let (check, issuers) = (made(X509_STORE_CTX_new()), made(OPENSSL_sk_new_null()))
@@ -76,6 +81,7 @@ final class TLSContext: @unchecked Sendable {
         for issuer in chain.dropFirst() {
             OPENSSL_sk_push(issuers, UnsafeRawPointer(issuer.handle))
         }
+        ERR_clear_error()
         X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(handle), chain[0].handle, issuers)
         X509_STORE_CTX_set_purpose(check, purpose)
         guard X509_verify_cert(check) == 1 else {
@@ -84,11 +90,21 @@ final class TLSContext: @unchecked Sendable {
                 code == X509_V_ERR_INVALID_PURPOSE ? "; it needs serverAuth and clientAuth" : ""
             throw CipherError(String(cString: X509_verify_cert_error_string(Int(code))) + hint)
         }
-        let path = X509_STORE_CTX_get0_chain(check)
-        return (0..<OPENSSL_sk_num(path)).map { place in
-            let certificate = made(OpaquePointer(OPENSSL_sk_value(path, place)))
-            X509_up_ref(certificate)
-            return Certificate(certificate)
-        }
+        return Certificate.all(inStack: X509_STORE_CTX_get0_chain(check))
     }
+}
+
+/// Agrees to `renewalProtocol`, and ignores the protocols that other clients offer.
+private func selectsProtocol(
+    _: OpaquePointer?, _ selected: UnsafeMutablePointer<UnsafePointer<UInt8>?>?,
+    _ selectedCount: UnsafeMutablePointer<UInt8>?, _ offered: UnsafePointer<UInt8>?,
+    _ offeredCount: UInt32, _: UnsafeMutableRawPointer?
+) -> Int32 {
+    let list = UnsafeBufferPointer(start: offered, count: Int(offeredCount))
+    guard let offered, list.starts(with: TLSContext.renewalProtocol) else {
+        return SSL_TLSEXT_ERR_NOACK
+    }
+    selected?.pointee = offered + 1
+    selectedCount?.pointee = offered.pointee
+    return SSL_TLSEXT_ERR_OK
 }

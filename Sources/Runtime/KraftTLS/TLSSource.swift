@@ -3,7 +3,7 @@ import KraftLoop
 import Logging
 import Synchronization
 
-/// Makes ciphers with the certificates that are in force, and logs failed handshakes.
+/// Makes ciphers with the certificates that are in force, logs failed handshakes, and counts plain connections.
 final class TLSSource: CipherSource {
     /// At most so many failures are logged in a period, each kind once.
     private static let logLimit = 5
@@ -18,6 +18,8 @@ final class TLSSource: CipherSource {
     private let files: WatchedFiles<TLSContext>
     private let logger: Logger
     private let failures = Mutex(Failures())
+    /// By the name of the port.
+    private let plain = Mutex([String: PlainConnections]())
 
     /// - `paths`: see `TLSContext`.
     init(paths: [String], logger: Logger) throws(KraftError) {
@@ -28,9 +30,37 @@ final class TLSSource: CipherSource {
     }
 
     var term: CertificateTerm? { files.value.term }
+    var fault: String? { files.fault }
     var failedHandshakeCount: UInt64 { failures.withLock { $0.count } }
 
-    func makeCipher(_ role: TLSRole) -> any Cipher { OpenSSLCipher(files.value, role) }
+    func makeCipher(_ role: TLSRole) -> any Cipher { OpenSSLCipher(files, role) }
+
+    func plainConnections(on port: String) -> PlainConnections {
+        plain.withLock { $0[port] ?? PlainConnections() }
+    }
+
+    func plainConnectionOpened(on port: String) {
+        plain.withLock { counts in
+            counts[port, default: PlainConnections()].total += 1
+            counts[port, default: PlainConnections()].open += 1
+        }
+    }
+
+    func plainConnectionClosed(on port: String) {
+        plain.withLock { $0[port, default: PlainConnections()].open -= 1 }
+    }
+
+    func distrusted(_ address: String, _ reason: String, isRenewing: Bool) {
+        let metadata: Logger.Metadata = ["address": "\(address)", "reason": "\(reason)"]
+        if isRenewing {
+            logger.notice(
+                "a connected node is asked for its current certificate", metadata: metadata)
+        } else {
+            logger.warning(
+                "a connection with a node was closed: its certificate is no longer trusted",
+                metadata: metadata)
+        }
+    }
 
     func handshakeFailed(_ role: TLSRole, with address: String, _ reason: String) {
         // A client's caller gets the reason as an error.

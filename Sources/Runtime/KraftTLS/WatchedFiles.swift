@@ -43,6 +43,13 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
 
     package var value: Value { state.withLock { $0.value } }
 
+    /// The file and the cause, while the files on disk are refused and earlier ones are in use.
+    package var fault: String? {
+        state.withLock { $0.loggedFailure }.map {
+            "\($0.message); what was read earlier stays in force"
+        }
+    }
+
     private func look() {
         let found = Result { () throws(KraftError) in try paths.map(WatchedFile.init) }
         let known = state.withLock { state in
@@ -56,7 +63,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
             // Each time again, because a certificate may only become valid.
             let files = try found.get()
             let value = try load(files, known.value)
-            state.withLock { ($0.value, $0.inForce) = (value, files) }
+            state.withLock { ($0.value, $0.inForce, $0.loggedFailure) = (value, files, nil) }
             logger.notice("files were reloaded", metadata: ["files": "\(paths)"])
         } catch {
             guard error != known.loggedFailure else { return }

@@ -128,6 +128,13 @@ private final class End: TCPConnectionDelegate, @unchecked Sendable {
         #expect(try await ask(foreign, clusterID: "other") == "encrypted in 1")
     }
 
+    @Test func `a host is never matched against the subject's name`() async throws {
+        try await files.issue("named.example", TLSTests.node)
+        let client = Encryption(try files.client(), .client(host: "named.example"))
+        let outcome = try await talk(client, to: Encryption(files.node("named.example"), .server))
+        #expect(outcome.contains("it lacks the alternative name DNS:named.example"))
+    }
+
     @Test func `chains, bundles and RSA keys work as openssl writes them`() async throws {
         let other = try TestCertificates(in: remains.folder + "/other")
         try await other.issue("rsa", isRSA: true, TLSTests.node)

@@ -4,7 +4,7 @@ import KraftLoop
 extension KraftConfiguration {
     /// For the listener of a port with this name. Nil without TLS.
     package func encryption(of port: String, as role: TLSRole = .server) -> Encryption? {
-        tls.map { Encryption($0, role, isOptional: tlsOptional.contains(port)) }
+        tls.map { Encryption($0, role, isOptional: tlsOptional.contains(port), port: port) }
     }
 
     /// What is wrong with a port that other machines can reach; nil if nothing is.

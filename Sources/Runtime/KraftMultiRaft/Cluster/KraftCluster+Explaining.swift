@@ -129,6 +129,10 @@ extension KraftCluster {
             whole.condition.troubles.append(
                 .init(.certificate, "needs another certificate: \(warning.text)"))
         }
+        if let fault = configuration.tls?.source.fault {
+            whole.condition.troubles.append(
+                .init(.certificate, "can't use its TLS files: \(fault)"))
+        }
         if await kraft.awaitsInitialization {
             whole.condition.troubles.append(
                 .init(.notFounded, "waits for its cluster to be founded"))

@@ -12,6 +12,20 @@ extension KraftMultiRaft {
         let source = configuration.tls?.source
         let version = status.info.part("version") ?? "unknown"
         let table = agent.table
+        let plain: [(port: String, counts: PlainConnections)] =
+            configuration.tlsOptional.sorted().compactMap { port in
+                source.map { (port: port, counts: $0.plainConnections(on: port)) }
+            }
+        let plainSeries: [MetricFamily] = [
+            .init(
+                "kraft_plain_connections_total",
+                "Connections that came without TLS to a port where it is optional.", by: "port",
+                plain.map { (key: $0.port, value: Double($0.counts.total)) }),
+            .init(
+                "kraft_plain_connections_open",
+                "Open connections without TLS on a port where it is optional.", by: "port",
+                plain.map { (key: $0.port, value: Double($0.counts.open)) }),
+        ]
         let all: [MetricFamily] = [
             .init(
                 "kraft_maintenance", "1 while this node is in maintenance.",
@@ -58,7 +72,8 @@ extension KraftMultiRaft {
                 "kraft_process_start_time_seconds", "When the node started, in Unix time.",
                 ownPlans.firstNumber / 1_000),
         ]
-        return await all.filter { !$0.samples.isEmpty } + workSeries(status) + dataSeries(status)
+        let known = (all + plainSeries).filter { !$0.samples.isEmpty }
+        return await known + workSeries(status) + dataSeries(status)
     }
 
     private func workSeries(_ status: NodeStatus) async -> [MetricFamily] {
