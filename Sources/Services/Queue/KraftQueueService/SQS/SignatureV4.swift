@@ -8,10 +8,14 @@ struct SignatureV4 {
     /// A request that was recorded can be sent again for this long.
     private static let skewLimitSeconds: Double = 900
     /// Without these, a signed body could be sent as another action, or to another cluster.
-    private static let neededHeaders = ["host", "x-amz-date", "x-amz-target"]
+    private static let neededHeaders = ["host", "x-amz-target"]
+    private static let terminator = "aws4_request"
+    private static let months: [Substring] = [
+        "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
+    ]
 
     let keyID: String
-    /// Date, region, service and a constant.
+    /// Date, region, service and terminator.
     private let scope: [String]
     private let signedHeaders: String
     private let signature: String
@@ -32,32 +36,40 @@ struct SignatureV4 {
         (signedHeaders, signature) = (part("SignedHeaders"), part("Signature"))
     }
 
-    func verify(_ request: ServerRequest, secret: String, now: Date = Date()) throws(HTTPFault) {
+    /// - `key`: the key of the first HMAC, which is "AWS4" and the secret.
+    func verify(_ request: ServerRequest, key: [UInt8], now: Date = Date()) throws(HTTPFault) {
         func refusal(_ message: String) -> HTTPFault {
             HTTPFault(status: 403, code: "SignatureDoesNotMatch", message: message)
         }
         let names = signedHeaders.split(separator: ";").map(String.init)
-        guard scope[2] == "sqs", names.count <= 64,
-            SignatureV4.neededHeaders.allSatisfy(names.contains)
-        else {
+        guard scope[2] == "sqs", scope[3] == SignatureV4.terminator else {
+            throw refusal("the credential's scope must end with sqs/\(SignatureV4.terminator)")
+        }
+        let (amzDate, httpDate) = (request.header("x-amz-date"), request.header("date"))
+        let timeHeader: String = amzDate == nil && httpDate != nil ? "date" : "x-amz-date"
+        let needed: [String] = SignatureV4.neededHeaders + [timeHeader]
+        guard names.count <= 64, needed.allSatisfy(names.contains) else {
             throw refusal(
-                "the signature must be for sqs, and cover \(SignatureV4.neededHeaders.joined(separator: ", "))"
+                "the signature must cover \(needed.joined(separator: ", ")), and at most 64 headers"
             )
         }
-        let time = request.header("x-amz-date") ?? ""
+        let time: String = amzDate ?? SignatureV4.timestamp(ofDate: httpDate ?? "")
         let style = Date.ISO8601FormatStyle(dateSeparator: .omitted, timeSeparator: .omitted)
-        guard time.prefix(8) == scope[0], let date = try? style.parse(time),
-            abs(date.timeIntervalSince(now)) <= SignatureV4.skewLimitSeconds
-        else {
-            throw refusal("Signature expired: X-Amz-Date is over 15 minutes from the node's time")
+        guard time.utf8.count == 16, let date = try? style.parse(time) else {
+            throw refusal("\(timeHeader): must be a time like 20250309T070501Z")
+        }
+        guard abs(date.timeIntervalSince(now)) <= SignatureV4.skewLimitSeconds else {
+            throw refusal("Signature expired: \(time) is over 15 minutes from the node's time")
+        }
+        guard time.prefix(8) == scope[0] else {
+            throw refusal("the credential's scope must have the request's day, \(time.prefix(8))")
         }
         let canonical = SignatureV4.canonical(request, names)
         let text = [
             SignatureV4.algorithm, time, scope.joined(separator: "/"),
             Cryptography.hash(Array(canonical.utf8)).hex,
         ]
-        let expected = (scope + [text.joined(separator: "\n")]).reduce(Array("AWS4\(secret)".utf8))
-        { key, part in
+        let expected = (scope + [text.joined(separator: "\n")]).reduce(key) { key, part in
             Cryptography.signature(of: Array(part.utf8), key: key)
         }
         guard Cryptography.areEqual(Array(expected.hex.utf8), Array(signature.utf8)) else {
@@ -65,24 +77,58 @@ struct SignatureV4 {
         }
     }
 
+    /// `20250309T070501Z` for `Sun, 09 Mar 2025 07:05:01 GMT`. Any other text stays as it is.
+    private static func timestamp(ofDate text: String) -> String {
+        let words: [Substring] = text.split(separator: " ")
+        let zones: [Substring] = ["GMT", "+0000", "-0000"]
+        guard words.count == 6, zones.contains(words[5]),
+            let index = months.firstIndex(of: words[2])
+        else { return text }
+        let (month, day) = ("0\(index + 1)".suffix(2), "0\(words[1])".suffix(2))
+        return "\(words[3])\(month)\(day)T\(words[4].replacingOccurrences(of: ":", with: ""))Z"
+    }
+
+    /// Without empty and dot segments. The path arrives encoded, and is encoded once more.
+    private static func canonicalPath(_ path: String) -> String {
+        var segments: [String] = []
+        for segment in path.split(separator: "/") where segment != "." {
+            if segment == ".." {
+                _ = segments.popLast()
+            } else {
+                segments.append(PercentCoding.encode(segment.utf8))
+            }
+        }
+        if path.hasSuffix("/") { segments.append("") }
+        return "/" + segments.joined(separator: "/")
+    }
+
+    /// Names and values in one encoding, whichever the client chose, sorted by name and then by value.
+    private static func canonicalQuery(_ query: String) -> String {
+        func encoded(_ text: Substring) -> String {
+            let spaced: String = text.replacingOccurrences(of: "+", with: "%20")
+            return PercentCoding.encode(PercentCoding.decode(spaced) ?? Array(text.utf8))
+        }
+        var parameters: [(String, String)] = []
+        for parameter in query.split(separator: "&") {
+            let name: Substring = parameter.prefix { $0 != "=" }
+            parameters.append((encoded(name), encoded(parameter[name.endIndex...].dropFirst())))
+        }
+        parameters.sort { $0 < $1 }
+        return parameters.map { "\($0.0)=\($0.1)" }.joined(separator: "&")
+    }
+
     private static func canonical(_ request: ServerRequest, _ names: [String]) -> String {
-        let path = request.path.split(separator: "/", omittingEmptySubsequences: false).map {
-            PercentCoding.encode($0.utf8)
-        }
-        let query = request.rawQuery.split(separator: "&").map {
-            $0.contains("=") ? String($0) : "\($0)="
-        }
         let all = Dictionary(grouping: request.headers) { $0.name.lowercased() }
         let headers = names.map { name in
-            let values = (all[name] ?? []).map {
-                $0.value.split(separator: " ").joined(separator: " ")
+            let values = (all[name] ?? []).map { header -> String in
+                let words: [Substring] = header.value.split { $0 == " " || $0 == "\t" }
+                return words.joined(separator: " ")
             }
             return "\(name):\(values.joined(separator: ","))\n"
         }
         return [
-            request.method, path.joined(separator: "/"), query.sorted().joined(separator: "&"),
-            headers.joined(),
-            names.joined(separator: ";"), Cryptography.hash(request.body).hex,
+            request.method, canonicalPath(request.path), canonicalQuery(request.rawQuery),
+            headers.joined(), names.joined(separator: ";"), Cryptography.hash(request.body).hex,
         ].joined(separator: "\n")
     }
 }
