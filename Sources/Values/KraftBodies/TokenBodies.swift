@@ -33,3 +33,29 @@ package struct TokenInfo: JSONBody {
         (self.id, self.name, self.role) = (id, name, role)
     }
 }
+
+/// Each item of `GET /v1/tokens/backup` and `POST /v1/tokens/restore`. `salt`, `hash` and `signingKey` are base64.
+package struct SavedToken: JSONBody {
+    /// Holds all tokens of a cluster, even if JSON escapes each of their bytes.
+    package static let listLimitBytes = 32 << 20
+
+    package var id: String
+    package var name: String
+    package var role: String
+    package var prefixes: [String]?
+    package var expiresUnixMs: UInt64?
+    package var salt: String
+    package var hash: String
+    package var signingKey: String?
+
+    package init(id: String, name: String, role: String, salt: String, hash: String) {
+        (self.id, self.name, self.role, self.salt, self.hash) = (id, name, role, salt, hash)
+    }
+}
+
+/// The answer to `POST /v1/tokens/restore`.
+package struct RestoredTokensInfo: JSONBody {
+    package var added: Int
+
+    package init(added: Int) { self.added = added }
+}

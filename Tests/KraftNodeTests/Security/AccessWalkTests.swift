@@ -106,6 +106,18 @@ import Testing
                 _ = try visit(line)
                 #expect(try await ![401, 403].contains(node.send(line, as: nil).status))
             }
+            // Only the admin token file's tokens may use these, whatever another token is called.
+            let namesake = try await node.tokens.create(
+                "admin", role: .admin, timeout: .seconds(30))
+            for line in ["GET /v1/tokens/backup", "POST /v1/tokens/restore []"] {
+                _ = try visit(line)
+                #expect(try await node.send(line, as: nil).status == 401, "\(line)")
+                #expect(
+                    try await node.send(line, as: node.files.adminToken).status == 200, "\(line)")
+                for token in holders.map(\.token) + [namesake.token] {
+                    #expect(try await node.send(line, as: token).status == 403, "\(line)")
+                }
+            }
             for (isWide, lists) in [(false, Self.limited), (true, Self.wide)] {
                 for (role, line) in lists.flatMap({ list in list.value.map { (list.key, $0) } }) {
                     let isHidden = try visit(line).options.contains(.nodesOnly)

@@ -22,11 +22,14 @@ struct BackupCommand: AsyncParsableCommand {
     var to: String
     @Option(help: "The keyspace to back up. (default: those of all services, or the only one)")
     var keyspace: String?
+    @Flag(help: "Also back up the tokens. Needs a token of the admin token file.")
+    var tokens = false
 
     func validate() throws {
         guard to != "-" || options.group.count == 1 else {
             throw ValidationError("to: - needs exactly one --group")
         }
+        guard to != "-" || !tokens else { throw ValidationError("tokens: --to must be a folder") }
     }
 
     func run() async throws {
@@ -59,6 +62,12 @@ struct BackupCommand: AsyncParsableCommand {
                 try await download.run { part throws(KraftError) in output(part) }
                 return
             }
+            var saved: BackupTokens?
+            if tokens {
+                saved = try await BackupTokens(of: cluster.entry)
+            } else if await BackupTokens.exist(on: cluster.entry) {
+                complain("the cluster's tokens aren't backed up: --tokens takes them along")
+            }
             let folder = BackupFolder(to)
             try folder.make()
             var items: [BackupManifest.Item] = []
@@ -73,7 +82,10 @@ struct BackupCommand: AsyncParsableCommand {
                 if names.count > 1 { complain("warning: with --group, \(BackupCommand.notOneCut)") }
                 for name in names { items.append(try await back(up: name, cluster, into: folder)) }
             }
-            try finish(folder, with: items, of: cluster, begun: begun, companions: companions)
+            try finish(
+                folder, with: items, of: cluster, begun: begun, companions: companions, saved: saved
+            )
+            if let saved { options.tell("tokens: \(saved.count)") }
             options.tell(
                 "\(items.count) groups\(companions.map { ", \($0)" }.joined()) are in \(to)")
             guard options.json else { return }
@@ -142,7 +154,7 @@ struct BackupCommand: AsyncParsableCommand {
     private func finish(
         _ folder: BackupFolder, with items: [BackupManifest.Item], of cluster: ClusterClient,
         begun: Int64,
-        companions: [String]
+        companions: [String], saved: BackupTokens? = nil
     ) throws {
         var manifest = BackupManifest(
             clusterID: cluster.info.clusterId, begunUnixMilliseconds: begun,
@@ -152,6 +164,7 @@ struct BackupCommand: AsyncParsableCommand {
         (manifest.keyspace, manifest.companions) = (
             cluster.otherKeyspace, companions.isEmpty ? nil : companions
         )
+        manifest.tokensChecksum = try saved?.write(into: folder)
         var draft = try folder.begin(BackupManifest.fileName)
         try draft.append(try manifest.encoded())
         try folder.finish(draft)

@@ -79,7 +79,7 @@ struct CompanionRestore {
         }
     }
 
-    private static func manifest(in folder: BackupFolder) throws(KraftError) -> BackupManifest {
+    static func manifest(in folder: BackupFolder) throws(KraftError) -> BackupManifest {
         try BackupManifest(
             try folder.read(BackupManifest.fileName, limit: BackupManifest.sizeLimitBytes))
     }

@@ -26,6 +26,8 @@ struct RestoreCommand: AsyncParsableCommand {
     var members: String?
     @Flag(help: "Check everything, show what would be done, and change nothing.") var dryRun = false
     @Flag(help: "Only read and check the backup's files. No cluster is needed.") var verify = false
+    @Flag(help: "Also restore the backup's tokens. Needs a token of the admin token file.")
+    var tokens = false
 
     func validate() throws {
         guard members == nil || memberList != nil else {
@@ -54,59 +56,86 @@ struct RestoreCommand: AsyncParsableCommand {
 
     private func restore() async throws {
         do {
-            if verify {
-                if try !CompanionRestore(from, tell: options.tell).isAlone { _ = try read() }
-                return
-            }
-            var others =
-                options.group.isEmpty ? try CompanionRestore(from, tell: options.tell) : nil
-            if let others, others.isAlone {
-                for step in try await others.steps(options, isDryRun: dryRun) where !dryRun {
-                    try await step(.opening)
-                }
-                return options.tell(
-                    dryRun ? "the queues can be restored" : "the queues are restored")
-            }
-            var keys = try read()
-            if let jobs = others?.queues {
-                others?.queues?.adoptDecisions(of: keys.contents)
-                keys.contents.adoptDecisions(of: jobs)
-            }
-            let cluster = try await ClusterClient(options)
-            guard cluster.otherKeyspace == nil else {
-                throw KraftError(.conflict, "the cluster has no key-value store")
-            }
-            guard cluster.knowsCuts else {
-                throw KraftError(
-                    .conflict,
-                    "a restore needs format \(FormatVersion.restores): start all nodes of the "
-                        + "cluster with this version")
-            }
-            let known = Set(cluster.info.members.map(\.id))
-            if let stranger = memberList?.first(where: { !known.contains($0) }) {
-                throw KraftError(.conflict, "members: node \(stranger) is not in the cluster")
-            }
-            var only = try keys.groups(in: cluster.sharding)
-            if !options.group.isEmpty {
-                only = try options.chosen(
-                    from: only ?? cluster.sharding.names,
-                    keys.haveMoved ? "in the cluster" : "in the backup")
-            }
-            let restore = ClusterRestore(
-                keys.contents, into: HTTPBackupNodes(cluster), only: only,
-                timeout: .milliseconds(options.timeout))
-            try await carryOut(restore, cluster, beside: others)
+            guard let saved = try readTokens(), !verify else { return try await restoreData() }
+            let node = try await ClusterClient(options).entry
+            try await BackupTokens.checkAccess(to: node)
+            complain("warning: tokens that were revoked after the backup began come back")
+            // Clients that got in earlier could write to the empty groups, and fail the restore.
+            try await restoreData()
+            guard !dryRun else { return }
+            let count = try await saved.restore(into: node)
+            options.tell("\(count) of \(saved.count) tokens were added")
         } catch let error as KraftError {
             complain(error.message)
             throw BackupCommand.exit(error)
         }
     }
 
+    /// Reads and checks the backup's tokens, if `--tokens` or `--verify` asks for that.
+    private func readTokens() throws(KraftError) -> BackupTokens? {
+        let folder = BackupFolder(from)
+        guard let checksum = try CompanionRestore.manifest(in: folder).tokensChecksum else {
+            guard tokens else { return nil }
+            throw KraftError(.badRequest, "tokens: the backup was made without --tokens")
+        }
+        guard tokens || verify else {
+            complain("the backup's tokens aren't restored: --tokens takes them along")
+            return nil
+        }
+        let saved = try BackupTokens(in: folder, checksum: checksum)
+        options.tell("the file of tokens is sound: \(saved.count) tokens")
+        return saved
+    }
+
+    private func restoreData() async throws {
+        if verify {
+            if try !CompanionRestore(from, tell: options.tell).isAlone { _ = try read() }
+            return
+        }
+        var others =
+            options.group.isEmpty ? try CompanionRestore(from, tell: options.tell) : nil
+        if let others, others.isAlone {
+            for step in try await others.steps(options, isDryRun: dryRun) where !dryRun {
+                try await step(.opening)
+            }
+            return options.tell(
+                dryRun ? "the queues can be restored" : "the queues are restored")
+        }
+        var keys = try read()
+        if let jobs = others?.queues {
+            others?.queues?.adoptDecisions(of: keys.contents)
+            keys.contents.adoptDecisions(of: jobs)
+        }
+        let cluster = try await ClusterClient(options)
+        guard cluster.otherKeyspace == nil else {
+            throw KraftError(.conflict, "the cluster has no key-value store")
+        }
+        guard cluster.knowsCuts else {
+            throw KraftError(
+                .conflict,
+                "a restore needs format \(FormatVersion.restores): start all nodes of the "
+                    + "cluster with this version")
+        }
+        let known = Set(cluster.info.members.map(\.id))
+        if let stranger = memberList?.first(where: { !known.contains($0) }) {
+            throw KraftError(.conflict, "members: node \(stranger) is not in the cluster")
+        }
+        var only = try keys.groups(in: cluster.sharding)
+        if !options.group.isEmpty {
+            only = try options.chosen(
+                from: only ?? cluster.sharding.names,
+                keys.haveMoved ? "in the cluster" : "in the backup")
+        }
+        let restore = ClusterRestore(
+            keys.contents, into: HTTPBackupNodes(cluster), only: only,
+            timeout: .milliseconds(options.timeout))
+        try await carryOut(restore, cluster, beside: others)
+    }
+
     /// Checks all of the backup, and says what it is.
     private func read() throws(KraftError) -> BackupKeys {
         let folder = BackupFolder(from)
-        let manifest = try BackupManifest(
-            try folder.read(BackupManifest.fileName, limit: BackupManifest.sizeLimitBytes))
+        let manifest = try CompanionRestore.manifest(in: folder)
         if let keyspace = manifest.keyspace {
             throw KraftError(
                 .conflict,

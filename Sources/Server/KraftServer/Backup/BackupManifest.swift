@@ -26,6 +26,8 @@ public struct BackupManifest: Codable, Equatable, Sendable {
     public var keyspace: String?
     /// The other keyspaces of the same cut. Each is in a folder beside it, which has its name.
     public var companions: [String]?
+    /// The checksum of the file of tokens. Nil if the backup has none.
+    package var tokensChecksum: String?
 
     /// One group's file.
     public struct Item: Codable, Equatable, Sendable {
@@ -70,6 +72,7 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         case router
         case routedGroups = "routed_groups"
         case groups, keyspace, companions
+        case tokensChecksum = "tokens_checksum"
     }
 
     public init(
@@ -92,6 +95,8 @@ public struct BackupManifest: Codable, Equatable, Sendable {
         let digits = String(number, radix: 16)
         return String(repeating: "0", count: digitCount - digits.count) + digits
     }
+
+    package static func checksum(of bytes: [UInt8]) -> String { digits(RunningChecksum.of(bytes)) }
 
     public func encoded() throws -> [UInt8] {
         let encoder = JSONEncoder()

@@ -1,0 +1,133 @@
+import Foundation
+import KraftBodies
+import KraftLoop
+import KraftMultiRaft
+import KraftServer
+
+/// The routes with which `kraft-node backup` and `restore` take the tokens to another cluster.
+extension AccessTokens {
+    /// How many tokens are proposed at once.
+    private static let restoreBatchCount = 64
+
+    var backupRoutes: [HTTPRoute] {
+        [
+            HTTPRoute("GET", "/v1/tokens/backup", needs: Permission.admin.audited { _ in "" }) {
+                request in
+                try self.requireAdminFile(request)
+                let tokens = try await self.stored(until: request.deadline)
+                var answer = HTTPAnswer.body(tokens.map(SavedToken.init(stored:)))
+                answer.headers.append(.init(name: "Cache-Control", value: "no-store"))
+                return answer
+            },
+            HTTPRoute(
+                "POST", "/v1/tokens/restore", needs: .admin,
+                bodyLimitBytes: SavedToken.listLimitBytes
+            ) { request in
+                try self.requireAdminFile(request)
+                let tokens = try [SavedToken](request: request.body)
+                let count = try await self.restore(tokens, until: request.deadline)
+                return HTTPAnswer.body(RestoredTokensInfo(added: count))
+            },
+        ]
+    }
+
+    /// Another admin could keep the signing keys, or the means to bring its own token back, beyond its revocation.
+    private func requireAdminFile(_ request: ServerRequest) throws(KraftError) {
+        guard let identity = request.identity else { throw KraftError.missingToken }
+        guard isFromAdminFile(identity) else {
+            throw KraftError(
+                .forbidden, "only a token of the admin token file may back up or restore tokens")
+        }
+    }
+
+    /// The tokens that haven't expired.
+    private func stored(
+        until deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> [StoredToken] {
+        let contents = try await keyspace(until: deadline).read(.init(), timeout: deadline.timeLeft)
+        let now = EventLoop.wallClockMilliseconds
+        return (contents?.tokens ?? []).filter {
+            $0.description.expiresUnixMilliseconds ?? .max > now
+        }
+    }
+
+    /// Adds the tokens that haven't expired and whose ids the cluster lacks, and returns their number. Adds none if one
+    /// is invalid.
+    private func restore(
+        _ saved: [SavedToken], until deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> Int {
+        let now = EventLoop.wallClockMilliseconds
+        var ids = Set(try await stored(until: deadline).map(\.description.id))
+        let keepsSigningKeys = await storesSigningKeys
+        var commands: [TokenList.Command] = []
+        for item in saved where item.expiresUnixMs ?? .max > now {
+            var token = try StoredToken(item, now: now)
+            if !keepsSigningKeys { token.signingKey = nil }
+            if ids.insert(item.id).inserted { commands.append(.add(token)) }
+        }
+        guard ids.count <= TokenList.countLimit else {
+            throw KraftError(.conflict, "there would be too many tokens: revoke some")
+        }
+        let list = try await keyspace(until: deadline)
+        for start in stride(from: 0, to: commands.count, by: AccessTokens.restoreBatchCount) {
+            let batch: [TokenList.Command] = Array(
+                commands[start...].prefix(AccessTokens.restoreBatchCount))
+            let results = await list.propose(batch, timeout: deadline.timeLeft)
+            for result in results {
+                let reason: String
+                switch result {
+                case .success(true): continue
+                case .success(false): reason = "there are too many tokens: revoke some"
+                case .failure(let error): reason = error.message
+                }
+                // Any other code would promise that nothing has changed.
+                throw KraftError(.outcomeUnknown, "some tokens may be missing: \(reason)")
+            }
+        }
+        return commands.count
+    }
+}
+
+extension SavedToken {
+    fileprivate init(stored: StoredToken) {
+        let token = stored.description
+        self.init(
+            id: token.id, name: token.name, role: token.role.rawValue,
+            salt: Data(stored.salt).base64EncodedString(),
+            hash: Data(stored.hash).base64EncodedString())
+        (prefixes, expiresUnixMs) = (token.prefixes, token.expiresUnixMilliseconds)
+        signingKey = stored.signingKey.map { Data($0).base64EncodedString() }
+    }
+}
+
+extension StoredToken {
+    /// Throws `badRequest` for a token that `create` can't have made. It must not have expired by `now`.
+    fileprivate init(_ saved: SavedToken, now: UInt64) throws(KraftError) {
+        guard AccessTokens.isID(saved.id) else {
+            throw KraftError(.badRequest, "id: must be 20 hexadecimal digits")
+        }
+        guard let role = AccessRole(rawValue: saved.role) else {
+            throw KraftError(.badRequest, "role: must be read, write or admin")
+        }
+        let lifetime: Duration? = saved.expiresUnixMs.map { Duration.milliseconds($0 - now) }
+        try AccessTokens.check(saved.name, saved.prefixes, lifetime)
+        let salt = try StoredToken.bytes(base64: saved.salt, in: "salt")
+        let hash = try StoredToken.bytes(base64: saved.hash, in: "hash")
+        var key: [UInt8]?
+        if let text = saved.signingKey {
+            key = try StoredToken.bytes(base64: text, in: "signing_key")
+        }
+        self.init(
+            description: TokenDescription(
+                id: saved.id, name: saved.name, role: role, prefixes: saved.prefixes,
+                expiresUnixMilliseconds: saved.expiresUnixMs),
+            salt: salt, hash: hash, signingKey: key)
+    }
+
+    private static func bytes(base64 text: String, in field: String) throws(KraftError) -> [UInt8] {
+        guard let data = Data(base64Encoded: text), data.count == 32 else {
+            throw KraftError(.badRequest, "\(field): must be 32 bytes in base64")
+        }
+        return Array(data)
+    }
+}
