@@ -49,7 +49,7 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
 	chaos-bank chaos-placement example-ledger soak mutants dialogues check clean \
 	example-cluster bench-plot bench-vectors clients releases add-release added-symbols \
-	upgrade package test-package restore-limits
+	upgrade package test-package restore-limits revocations
 
 help: ## lists the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' Makefile
@@ -259,6 +259,11 @@ chaos-placement: setup ## nodes join and leave, groups split, merge and move, no
 	scripts/build $(CONFIG) --product kraft-chaos
 	@$(BIN)/kraft-chaos --placement --seconds $(SECONDS_OF_CHAOS) $(if $(SEED),--seed $(SEED)) \
 		$(CHAOS_ARGS)
+
+revocations: setup ## revokes tokens under load, while two of five real nodes are down
+	@scripts/setup python3
+	scripts/build $(CONFIG) --product kraft-node
+	@python3 -B Tests/BugHunting/revocations.py $(BIN)/kraft-node
 
 upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FROM=9503b282
 	@scripts/upgrade --build $(UPGRADE_FROM)
