@@ -98,6 +98,9 @@ public final class KraftServer: Service, Sendable {
             }
         }
         await announce(address)
+        // If the program's own info leaves no room, health can't compare the nodes' settings.
+        let protection = Protection(kraft.configuration)
+        try? await kraft.amendInfo(["auth": protection.tokens.rawValue, "tls": protection.tls])
         await onListening(address)
         var failure: (any Error)?
         await withGracefulShutdownHandler {

@@ -17,6 +17,8 @@ public struct NodeInfo: Hashable, Sendable {
     public var version: String?
     /// Nodes that join the cluster don't expect a directory, unless they are told to.
     public var isManualByDefault = false
+    /// Nil if the node doesn't say.
+    package var protection: Protection?
 
     public struct Routing: Hashable, Sendable {
         public var router: String
@@ -58,6 +60,7 @@ public struct NodeInfo: Hashable, Sendable {
             KraftConfiguration.isDatacenter(String($0)) ? String($0) : nil
         }
         isManualByDefault = fields["manual"] == "1"
+        protection = Protection(info: text)
     }
 
     /// Strict, because the address becomes part of a URL.
@@ -82,6 +85,7 @@ public struct NodeInfo: Hashable, Sendable {
         if hasDirectory { parts.append("directory=1") }
         if let datacenter { parts.append("datacenter=\(datacenter)") }
         if isManualByDefault { parts.append("manual=1") }
+        if let protection { parts.append(protection.info) }
         // Without this, nodes of format 3 don't let transactions ask for all their replies.
         if version != nil { parts.append("commands=1") }
         let address = http.map { ["http=\($0)"] } ?? []

@@ -25,22 +25,19 @@ public final class AccessTokens: Sendable {
         public var token: String { "\(id).\(secret)" }
     }
 
-    /// How often a node reads the tokens, and how long it waits for them. Together less than a second.
-    private static let interval = Duration.milliseconds(200)
-    private static let readTimeout = Duration.milliseconds(500)
-    /// A node whose reads take longer waits up to this time, or it would never learn of a revocation.
-    private static let readTimeoutLimit = Duration.seconds(8)
     private static let prefixLimit = 64
 
-    private struct State {
+    struct State {
         var kraft: KraftMultiRaft?
         var keyspace: Keyspace<TokenList>?
     }
 
-    private let admins: WatchedFiles<AdminTokens>
-    private let known = KnownTokens()
-    private let logger: Logger
-    private let state = Mutex(State())
+    let admins: WatchedFiles<AdminTokens>
+    let known = KnownTokens()
+    let logger: Logger
+    let state = Mutex(State())
+    /// Never leaves this process: see `standIn`.
+    private let standInSecret = Cryptography.random(byteCount: 32).hex
 
     /// - `adminTokenFile`: has tokens with the role `admin`, one a line. Give all nodes the same. It is read again
     ///   when it changes.
@@ -57,18 +54,40 @@ public final class AccessTokens: Sendable {
 
     /// A gate that knows these tokens, for `KraftConfiguration.gate`. `AccessGate` explains the arguments.
     public func gate(isOptional: Bool = false, check: AccessGate.Check? = nil) -> AccessGate {
-        AccessGate(isOptional: isOptional, identify: identity(of:), check: check)
+        AccessGate(isOptional: isOptional, identify: identity(of:), check: check, tokens: self)
     }
 
     /// Whom a token stands for, as far as this node knows. Compares in constant time.
     @Sendable public func identity(of token: String) -> AccessIdentity? {
         let hash = Cryptography.hash(Array(token.utf8))
         if let admin = admins.value.identity(ofHash: hash) { return admin }
-        let id = String(Substring(token.utf8.prefix { $0 != UInt8(ascii: ".") }))
-        guard let found = known.find(id), Cryptography.areEqual(found.stored.hash, hash) else {
-            return nil
-        }
+        let id = AccessTokens.id(in: token)
+        guard let found = known.find(id),
+            Cryptography.areEqual(found.stored.hash, hash)
+                || Cryptography.areEqual(Array(token.utf8), Array(standIn(forID: id).utf8))
+        else { return nil }
         return found.identity
+    }
+
+    func isFromAdminFile(_ identity: AccessIdentity) -> Bool { admins.value.contains(identity) }
+
+    static func id(in token: String) -> String {
+        String(Substring(token.utf8.prefix { $0 != UInt8(ascii: ".") }))
+    }
+
+    static func isID(_ text: String) -> Bool {
+        text.utf8.count == 20 && text.allSatisfy(\.isHexDigit)
+    }
+
+    /// What a `Permission.Signature` claims in place of a token whose secret this node may not know. Only this object
+    /// takes it. Empty if no token can have this id.
+    package func standIn(forID id: String) -> String {
+        AccessTokens.isID(id) ? Issued(id: id, secret: standInSecret).token : ""
+    }
+
+    /// The first key of a token's signatures of AWS. Nil if neither the key nor the secret is known.
+    package func signingKey(of id: String) -> [UInt8]? {
+        known.find(id)?.stored.signingKey ?? secret(of: id).map(StoredToken.signingKey)
     }
 
     /// The secret of a token, for protocols whose requests are signed with it. Nil if there is no such token, or the admin
@@ -84,71 +103,6 @@ public final class AccessTokens: Sendable {
     /// The whole token with this id and secret.
     public static func token(id: String, secret: String) -> String {
         Issued(id: id, secret: secret).token
-    }
-
-    // MARK: Following the cluster
-
-    /// Keeps this node's tokens up to date until the task is cancelled. A server calls it for its service.
-    public func run(on kraft: KraftMultiRaft) async {
-        attach(to: kraft)
-        // The gate refers to this object, and the node to the gate.
-        defer { state.withLock { $0 = State() } }
-        var lastFailure: KraftError?
-        var timeout = AccessTokens.readTimeout
-        repeat {
-            let start = ContinuousClock.now
-            do throws(KraftError) {
-                try await refresh(kraft, timeout: timeout)
-                (lastFailure, timeout) = (nil, max(AccessTokens.readTimeout, (.now - start) * 2))
-            } catch {
-                let next = min(timeout * 2, AccessTokens.readTimeoutLimit)
-                if next == AccessTokens.readTimeoutLimit, timeout < next, known.digest != nil {
-                    logger.warning("this node can't read the tokens, so it misses revocations")
-                }
-                timeout = next
-                let isPassing = [.unavailable, .cancelled].contains(error.code)
-                if error != lastFailure {
-                    logger.log(
-                        level: isPassing ? .debug : .warning, "the tokens can't be read",
-                        metadata: ["reason": "\(error)"])
-                }
-                lastFailure = error
-            }
-        } while (try? await Task.sleep(for: AccessTokens.interval)) != nil
-    }
-
-    func attach(to kraft: KraftMultiRaft) {
-        guard state.withLock({ $0.kraft == nil }) else { return }
-        known.open(in: kraft.configuration.dataDirectory, logger)
-        state.withLock { $0.kraft = kraft }
-    }
-
-    var kraft: KraftMultiRaft? { state.withLock { $0.kraft } }
-
-    /// Only `run` calls this, so no older answer can replace a newer one.
-    private func refresh(_ kraft: KraftMultiRaft, timeout: Duration) async throws(KraftError) {
-        guard let keyspace = state.withLock({ $0.keyspace }) else {
-            let opened = try await kraft.ownKeyspace { TokenList() }
-            state.withLock { $0.keyspace = opened }
-            return try await refresh(kraft, timeout: timeout)
-        }
-        let query = TokenList.Query(knownDigest: known.digest)
-        if let contents = try await keyspace.read(query, timeout: timeout) {
-            known.replace(by: contents)
-        }
-    }
-
-    private func keyspace(
-        until deadline: ContinuousClock.Instant
-    ) async throws(KraftError) -> Keyspace<TokenList> {
-        var pause = GrowingPause()
-        let failure = KraftError(
-            .unavailable,
-            "the tokens' group hasn't begun: enough nodes must run with an admin token")
-        while true {
-            if let keyspace = state.withLock({ $0.keyspace }) { return keyspace }
-            try await pause.wait(after: failure, deadline: deadline)
-        }
     }
 
     // MARK: Managing tokens
@@ -174,17 +128,20 @@ public final class AccessTokens: Sendable {
             expiresUnixMilliseconds: lifetime.map {
                 EventLoop.wallClockMilliseconds + $0.wholeMilliseconds
             })
-        let token = StoredToken(
+        var token = StoredToken(
             description: description, salt: salt, hash: Cryptography.hash(Array(issued.token.utf8)))
-        guard try await keyspace(until: deadline).propose(.add(token), timeout: deadline.timeLeft)
-        else {
+        let keyspace = try await keyspace(until: deadline)
+        if await storesSigningKeys {
+            token.signingKey = StoredToken.signingKey(secret: issued.secret)
+        }
+        guard try await keyspace.propose(.add(token), timeout: deadline.timeLeft) else {
             throw KraftError(.conflict, "there are too many tokens: revoke some")
         }
         await settle(until: deadline) { known.find(issued.id) != nil }
         return issued
     }
 
-    private static func check(
+    static func check(
         _ name: String, _ prefixes: [String]?, _ lifetime: Duration?
     ) throws(KraftError) {
         func require(_ holds: Bool, _ message: String) throws(KraftError) {
@@ -216,12 +173,13 @@ public final class AccessTokens: Sendable {
             .sorted { ($0.name, $0.id) < ($1.name, $1.id) }
     }
 
-    /// Ends a token: on this node when it returns, and within a second on all that reach a quorum. Throws `notFound`.
+    /// Ends a token: on this node when it returns, and within a second on all that reach a quorum. The others take no
+    /// writes with it after ten seconds. Throws `notFound`.
     public func revoke(_ id: String, timeout: Duration = .seconds(5)) async throws(KraftError) {
         let deadline = ContinuousClock.now + timeout
         // Somebody may give a whole token, whose secret must not get into the log or a message.
         let unknown = KraftError(.notFound, "no token has this id")
-        guard id.utf8.count == 20, id.allSatisfy(\.isHexDigit),
+        guard AccessTokens.isID(id),
             try await keyspace(until: deadline).propose(.remove(id: id), timeout: deadline.timeLeft)
         else { throw unknown }
         known.find(id)?.identity.revoke()

@@ -49,6 +49,10 @@ struct AdminTokens: Sendable {
         entries.first { Cryptography.areEqual($0.hash, hash) }?.identity
     }
 
+    func contains(_ identity: AccessIdentity) -> Bool {
+        entries.contains { $0.identity === identity }
+    }
+
     /// The secret of a token, derived with each of these. Tokens are made with the first.
     func secrets(salt: [UInt8]) -> [String] {
         entries.map { Cryptography.signature(of: salt, key: $0.token).hex }

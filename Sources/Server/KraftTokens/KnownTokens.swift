@@ -16,11 +16,16 @@ final class KnownTokens: Sendable {
         var file: (folder: Folder, logger: Logger)?
     }
 
+    let freshness = TokenFreshness(at: .loopClock)
     private let state = Mutex(State())
     /// A disk that hangs must not hold up a revocation.
     private let writer = DispatchQueue(label: "kraft.tokens")
 
     var digest: UInt64? { state.withLock { $0.digest } }
+
+    var idsWithoutSigningKey: [String] {
+        state.withLock { $0.tokens.filter { $0.value.stored.signingKey == nil }.map(\.key) }
+    }
 
     func find(_ id: String) -> (stored: StoredToken, identity: AccessIdentity)? {
         state.withLock { $0.tokens[id] }
@@ -48,7 +53,9 @@ final class KnownTokens: Sendable {
         var new = State(digest: contents.digest, file: file)
         for token in contents.tokens {
             let id = token.description.id
-            new.tokens[id] = old[id] ?? (token, AccessIdentity(token.description))
+            new.tokens[id] = (
+                token, old[id]?.identity ?? AccessIdentity(token.description, freshness)
+            )
         }
         state.withLock { $0 = new }
         for (id, entry) in old where new.tokens[id] == nil { entry.identity.revoke() }
@@ -70,10 +77,10 @@ final class KnownTokens: Sendable {
 }
 
 extension AccessIdentity {
-    fileprivate convenience init(_ token: TokenDescription) {
+    fileprivate convenience init(_ token: TokenDescription, _ freshness: TokenFreshness) {
         self.init(
             name: "\(token.name) (\(token.id))", role: token.role,
             prefixes: token.prefixes?.map { Array($0.utf8) },
-            expiresUnixMilliseconds: token.expiresUnixMilliseconds)
+            expiresUnixMilliseconds: token.expiresUnixMilliseconds, freshness: freshness)
     }
 }

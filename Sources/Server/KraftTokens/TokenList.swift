@@ -1,4 +1,5 @@
 import KraftMultiRaft
+import KraftTLS
 
 /// What the cluster knows about a token. Its secret isn't part of that.
 public struct TokenDescription: Hashable, Codable, Sendable {
@@ -17,6 +18,18 @@ struct StoredToken: Hashable, Codable, BinaryCodable, Sendable {
     var salt: [UInt8]
     /// Of the whole token.
     var hash: [UInt8]
+    /// Checks and makes signatures of AWS, but doesn't give the secret away. Nil before `FormatVersion.withSigningKeys`.
+    var signingKey: [UInt8]?
+
+    /// The first key of Signature Version 4 is longer than a block of SHA-256, so HMAC uses its hash in its place.
+    static func signingKey(secret: String) -> [UInt8] {
+        Cryptography.hash(Array("AWS4\(secret)".utf8))
+    }
+}
+
+extension FormatVersion {
+    /// The first format in which tokens have signing keys.
+    static var withSigningKeys: FormatVersion { FormatVersion(5) }
 }
 
 /// The state machine of the tokens' group.
@@ -24,6 +37,13 @@ struct TokenList: RecordStateMachine {
     enum Command: Codable, BinaryCodable {
         case add(StoredToken)
         case remove(id: String)
+        /// For tokens from before `FormatVersion.withSigningKeys`. Those that are gone stay gone.
+        case addSigningKeys([SigningKey])
+    }
+
+    struct SigningKey: Codable, Sendable {
+        var id: String
+        var key: [UInt8]
     }
 
     struct Query: Codable, BinaryCodable {
@@ -56,6 +76,13 @@ struct TokenList: RecordStateMachine {
         case .remove(let id):
             defer { records[id] = nil }
             return records[id] != nil
+        case .addSigningKeys(let keys):
+            for each in keys {
+                guard var token = records[each.id], token.signingKey == nil else { continue }
+                token.signingKey = each.key
+                records[each.id] = token
+            }
+            return true
         }
     }
 

@@ -20,11 +20,26 @@ extension AccessTokens: KraftService {
                 try await self.revoke(id, timeout: request.timeout)
                 return .json(["id": .string(id), "revoked": .bool(true)])
             },
-        ]
+        ] + backupRoutes
     }
 
     public func run() async {
         if let kraft { await run(on: kraft) }
+    }
+
+    /// A node that has never seen any tokens doesn't wait long for them: their group may begin only when further nodes have been
+    /// restarted with an admin token.
+    public func obstacle() async -> String? {
+        let hasSeenTokens = known.digest != nil
+        switch freshness.state(at: .loopClock) {
+        case .current: return nil
+        case .unread:
+            let waits = hasSeenTokens || kraft?.configuration.gate?.isOptional == false
+            return waits ? KraftError.unreadTokens.message : nil
+        case .stale:
+            let waits = hasSeenTokens && kraft?.configuration.gate?.isOptional == false
+            return waits ? KraftError.staleTokens.message : nil
+        }
     }
 
     /// While tokens are optional, a stranger must not make one that works afterwards.

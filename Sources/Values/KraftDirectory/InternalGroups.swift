@@ -4,6 +4,14 @@ extension GroupName {
     /// The group that replicates the directory.
     public static let directory = internalName("directory")
 
+    /// The keyspace that has the tokens.
+    static let tokens: GroupName = {
+        guard let name = GroupName("kraft") else {
+            preconditionFailure("kraft must be a legal name")
+        }
+        return name
+    }()
+
     private static let internalPrefix = "kraft."
 
     /// Whether the group is Kraft's own. Lists and counts of the users' groups leave it out.

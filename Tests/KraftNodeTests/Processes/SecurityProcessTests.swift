@@ -75,7 +75,7 @@ extension ProcessTests {
                 }
                 let first = "--url \(try cluster.url(1)) --timeout 30000"
                 let token = try await node("token create app --role write --prefix in \(first)")
-                let lasting = try await node("token create other --role read \(first)")
+                let lasting = try await node("token create other --role write \(first)")
                 func curl(_ flags: String, _ path: String, on id: Int = 2) async throws -> String {
                     let url = "https://127.0.0.1:\(try cluster.httpPort(id))\(path)"
                     return try await shell(
@@ -110,14 +110,41 @@ extension ProcessTests {
                 _ = try await open.line(startingWith: "NOAUTH", .seconds(30))
                 #expect(try await curl(bearer, "/v1/kv/in", on: 3) == "401")
 
-                // Alone, and after a restart, a node still knows which tokens are valid.
+                // Alone, and after a restart, a node waits for the tokens, and then serves reads with those it knew.
                 for id in [1, 2] { try cluster.kill9(id) }
                 #expect(try await cluster.terminate(3) == 0)
                 try await cluster.start(3, arguments: cluster.arguments(3) + files.flags(3))
                 #expect(
                     try await curl("\(trust) -H 'api-key: \(lasting)'", "/v1/health", on: 3)
-                        == "200")
-                #expect(try await curl(bearer, "/v1/health", on: 3) == "401")
+                        == "503")
+                let known = ClientCredentials(tls: admin.tls, token: lasting)
+                try await cluster.waitFor("/v1/health", toSay: "takes no writes", on: [3], known)
+                #expect(try await curl(bearer, "/v1/health", on: 3) == "503")
+                #expect(
+                    try await shell("\(redis) --no-auth-warning -a \(lasting) set in 8").text
+                        .contains("LOADING"))
+            }
+        }
+
+        @Test func `a node that has lost its tokens serves nothing, unless that is meant`()
+            async throws
+        {
+            try await TestCluster.unstarted { cluster, files in
+                let file = ["--admin-token-file", files["admin-token"]]
+                let admin = ClientCredentials(tls: nil, token: try files.adminToken)
+                for id in 1...3 { try cluster.launch(id, arguments: cluster.arguments(id) + file) }
+                try await cluster.waitFor("/readyz", toSay: #""ready""#, on: [1, 2, 3], admin)
+                #expect(try await cluster.terminate(3) == 0)
+                for witness in ["this node has required tokens", "requires tokens"] {
+                    let ended = try await TestCluster.command(cluster.arguments(3))
+                    #expect(ended.status == 64 && ended.errors.contains(witness), "\(ended)")
+                    try? FileManager.default.removeItem(
+                        atPath: "\(cluster.directory)/3/tokens-required")
+                }
+                try await cluster.start(3, arguments: cluster.arguments(3) + ["--auth-off"])
+                try await cluster.waitFor(
+                    "/v1/health", toSay: "node 3 serves all data without tokens", on: [1, 2], admin)
+                try await cluster.waitFor("/v1/health", toSay: "requires tokens", on: [3], admin)
             }
         }
 
@@ -168,8 +195,10 @@ extension ProcessTests {
                     #expect(try await cluster.terminate(id) == 0)
                     try await cluster.start(
                         id, arguments: cluster.arguments(id) + files.flags(id) + flags)
-                    try await cluster.waitFor(
-                        "/v1/health", toSay: #""status":"healthy""#, on: [id], admin)
+                    try await cluster.waitFor("/readyz", toSay: #""ready""#, on: [id], admin)
+                    // Until the last node of a round has restarted, the others have other settings.
+                    let text = id == 3 ? #""status":"healthy""# : "and this node"
+                    try await cluster.waitFor("/v1/health", toSay: text, on: [id], admin)
                 }
                 for id in [2, 1, 3] {
                     try await restart(id, ["--tls-optional", "peer,http,redis", "--auth-optional"])
@@ -205,6 +234,11 @@ extension ProcessTests {
                     }
                 }
                 try await change { try files.write(next.text("ca.pem"), to: "ca.pem") }
+                try await waitFor("a link to repeat its handshake") {
+                    try (1...3).contains {
+                        try cluster.process($0).errors.contains("current certificate")
+                    }
+                }
                 // The others haven't been restarted, and must accept it with what they have reloaded.
                 try await restart(1, [])
                 try await cluster.waitFor(

@@ -148,7 +148,7 @@ struct WrittenSettingsTests {
             "| `--\(field.rawValue)` | \(field.manual.standard.map { "`\($0)`" } ?? "") | \(field.manual.meaning) |"
         }
         #expect(rows == wanted, "write:\n\(wanted.joined(separator: "\n"))")
-        for field in SettingsField.allCases where field != .authOptional {
+        for field in SettingsField.allCases where ![.authOptional, .authOff].contains(field) {
             let command = try #require(
                 try KraftNode.parseAsRoot(["run", "--\(field.rawValue)", "${NONE}"]) as? RunCommand)
             let error = #expect(throws: SettingsError.self) {

@@ -53,6 +53,11 @@ struct NodeRunner {
         do throws(KraftError) {
             var configuration = configuration(entry)
             let tokens = try settings.security.apply(to: &configuration)
+            let protection = Protection(configuration)
+            // If the system chooses the port, it is announced once it is known.
+            configuration.info = info(
+                http: settings.reachableHTTP(own: entry.address), entry.record, protection)
+            try requirement(protection).checkFolder()
             let manager = try KraftMultiRaft(configuration)
             try await manager.start()
             do throws(KraftError) {
@@ -91,8 +96,6 @@ struct NodeRunner {
         configuration.clusterID = settings.clusterID
         configuration.advertise = entry.address?.description
         configuration.logger = logger
-        // If the system chooses the port, it is announced once it is known.
-        configuration.info = info(http: settings.reachableHTTP(own: entry.address), entry.record)
         configuration.machines = MachineProvider { [services = NodeRunner.services(nil)] in
             KeyValueService.owns($0, beside: services) ? NodeRunner.makeStore() : nil
         }
@@ -114,8 +117,8 @@ struct NodeRunner {
         return configuration
     }
 
-    private func info(http: String?, _ record: NodeRecord) -> String {
-        NodeInfo(
+    private func info(http: String?, _ record: NodeRecord, _ protection: Protection) -> String {
+        var info = NodeInfo(
             http: http,
             routing: record.routing.map { .init(router: $0.name, groupCount: $0.groupCount) },
             // A node that joins learns the default placement together with the routing.
@@ -123,7 +126,15 @@ struct NodeRunner {
                 && record.placement(given: settings.placement) == .automatic,
             datacenter: settings.datacenter, version: KraftNode.shortVersion,
             isManualByDefault: record.isManualByDefault
-        ).text
+        )
+        info.protection = protection
+        return info.text
+    }
+
+    private func requirement(_ protection: Protection) -> TokenRequirement {
+        TokenRequirement(
+            in: settings.dataDirectory, tokens: protection.tokens,
+            isTurnedOff: settings.security.isAuthOff)
     }
 
     // MARK: Serving
@@ -136,6 +147,8 @@ struct NodeRunner {
         _ post: AsyncStream<Event>.Continuation
     ) async throws(KraftError) -> (KraftError?, isUnknown: Bool) {
         let record = entry.record
+        let requirement = requirement(Protection(manager.configuration))
+        if let objection = await requirement.objection(by: manager) { throw objection }
         let services = NodeRunner.services(tokens)
         let store = KeyValueService(
             manager, router: try record.routing.map(NodeRunner.router),
@@ -165,6 +178,12 @@ struct NodeRunner {
                     default: continue
                     }
                 }
+            }
+            tasks.addTask {
+                guard let objection = await requirement.watch(manager) else { return }
+                post.yield(.notOpened(objection))
+                // This closes all ports to requests at once.
+                await manager.shutdown()
             }
             if !isOpen {
                 logger.notice("this node waits for its cluster; found one with 'kraft-node init'")
@@ -243,12 +262,20 @@ struct NodeRunner {
         return nil
     }
 
-    /// Tells the other nodes what they need to know about this one.
+    /// Tells the other nodes, and this one's next start, what they need to know about it.
     private func tell(
         _ manager: KraftMultiRaft, _ http: String?, _ record: NodeRecord
     ) async {
+        let protection = Protection(manager.configuration)
+        if record.routing != nil {
+            do throws(LoopError) { try requirement(protection).record() } catch {
+                logger.warning(
+                    "the data folder doesn't record whether tokens are required",
+                    metadata: ["error": "\(error)"])
+            }
+        }
         do throws(KraftError) {
-            try await manager.setInfo(info(http: http, record))
+            try await manager.setInfo(info(http: http, record, protection))
         } catch {
             // Then other nodes can't forward requests to this one. Everything else works.
             logger.warning(

@@ -66,6 +66,7 @@ struct RunCommand: AsyncParsableCommand {
     @Option(help: SettingsField.allowOrigins.help) var allowOrigins: String?
     @Option(help: SettingsField.allowHosts.help) var allowHosts: String?
     @Flag(help: SettingsField.authOptional.help) var authOptional = false
+    @Flag(help: SettingsField.authOff.help) var authOff = false
     @Option(help: "A YAML file with settings.") var config: String?
     @Flag(help: .hidden) var dieWithStdin = false
 
@@ -101,6 +102,7 @@ struct RunCommand: AsyncParsableCommand {
                 (.tlsKey, tlsKey),
                 (.tlsAuthorities, tlsCa), (.tlsOptional, tlsOptional),
                 (.adminTokenFile, adminTokenFile), (.authOptional, authOptional ? "true" : nil),
+                (.authOff, authOff ? "true" : nil),
                 (.allowOrigins, allowOrigins), (.allowHosts, allowHosts),
             ]),
             SettingsLayer(environment: environment),

@@ -180,7 +180,9 @@ struct NodeRecordFile {
         do {
             let draft = path + ".new"
             guard
-                FileManager.default.createFile(atPath: draft, contents: Data(record.text.utf8))
+                FileManager.default.createFile(
+                    atPath: draft, contents: Data(record.text.utf8),
+                    attributes: [.posixPermissions: 0o600])
             else { throw CocoaError(.fileWriteUnknown) }
             try NodeRecordFile.sync(draft)
             guard rename(draft, path) == 0 else {

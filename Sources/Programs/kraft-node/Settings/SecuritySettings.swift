@@ -13,6 +13,7 @@ struct SecuritySettings: Equatable {
     private var optionalPorts: [String]
     private var adminTokenFile: String?
     private var isAuthOptional: Bool
+    let isAuthOff: Bool
     let browsers: BrowserPolicy
 
     init(_ reader: SettingsReader) {
@@ -25,9 +26,15 @@ struct SecuritySettings: Equatable {
             reader.refuse(file, "missing; TLS needs --tls-cert, --tls-key and --tls-ca")
         }
         adminTokenFile = reader.text(.adminTokenFile)
-        isAuthOptional = reader.value(.authOptional, "true or false") { text in
-            let words = ["true", "1", "yes", "on", "false", "0", "no", "off"]
-            return words.firstIndex(of: text.lowercased()).map { $0 < 4 }
+        func flag(_ field: SettingsField) -> Bool {
+            reader.value(field, "true or false") { text in
+                let words = ["true", "1", "yes", "on", "false", "0", "no", "off"]
+                return words.firstIndex(of: text.lowercased()).map { $0 < 4 }
+            }
+        }
+        (isAuthOptional, isAuthOff) = (flag(.authOptional), flag(.authOff))
+        if isAuthOff, adminTokenFile != nil {
+            reader.refuse(.authOff, "excludes --admin-token-file")
         }
         if isAuthOptional, adminTokenFile == nil {
             reader.refuse(.adminTokenFile, "missing; --auth-optional needs it")

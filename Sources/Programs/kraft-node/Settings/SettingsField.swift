@@ -37,6 +37,7 @@ enum SettingsField: String, CaseIterable, Sendable {
     case tlsOptional = "tls-optional"
     case adminTokenFile = "admin-token-file"
     case authOptional = "auth-optional"
+    case authOff = "auth-off"
     case allowOrigins = "allow-origins"
     case allowHosts = "allow-hosts"
 
@@ -138,6 +139,7 @@ enum SettingsField: String, CaseIterable, Sendable {
         case .tlsOptional: (nil, "Ports that take plain connections too: peer,http,redis.")
         case .adminTokenFile: (nil, "A file with the admin token. With it, requests need a token.")
         case .authOptional: ("false", "Let requests without a token pass, and count them.")
+        case .authOff: ("false", "Serve without tokens, although the cluster has required them.")
         case .allowOrigins:
             (nil, "Other web pages that may use the HTTP port: https://app.example.com,…")
         case .allowHosts: (nil, "The only names that HTTP requests may have as their Host.")

@@ -15,33 +15,79 @@ public final class AccessGate: Sendable {
     public static let strangerLimitBytes = 32 << 10
     public static let strangerLimitNanoseconds: UInt64 = 10_000_000_000
 
+    /// How long a port waits for news of the cluster's tokens before it gives up on one that it doesn't know.
+    private static let lookUpLimit = Nanoseconds.seconds(3)
+
+    /// What a port does with a client that has shown a token.
+    package enum SignIn {
+        case accepted(AccessIdentity)
+        /// Ask again after `pauseMilliseconds`.
+        case paused(since: Instant)
+        /// As `unauthenticated`, or as `unavailable` if the token may be valid.
+        case refused(KraftError)
+    }
+
     /// Whether requests without a token pass. They are counted. A wrong token is refused all the same.
     public let isOptional: Bool
     private let identify: @Sendable (String) -> AccessIdentity?
     private let ownCheck: Check?
+    package let tokens: (any ClusterTokens)?
     private let anonymous = Atomic<UInt64>(0)
     private let failures = Atomic<UInt64>(0)
 
     /// - `identify`: returns whom a token stands for, or nil. Runs on the node's loop, must not block, and must
     ///   compare secrets in constant time.
-    public init(
+    public convenience init(
         isOptional: Bool = false,
         identify: @escaping @Sendable (_ token: String) -> AccessIdentity?,
         check: Check? = nil
     ) {
-        (self.isOptional, self.identify, ownCheck) = (isOptional, identify, check)
+        self.init(isOptional: isOptional, identify: identify, check: check, tokens: nil)
     }
+
+    package init(
+        isOptional: Bool, identify: @escaping @Sendable (String) -> AccessIdentity?, check: Check?,
+        tokens: (any ClusterTokens)?
+    ) {
+        (self.isOptional, self.identify, ownCheck) = (isOptional, identify, check)
+        self.tokens = tokens
+    }
+
+    /// Calls a token wrong only if this node has read the cluster's tokens since the client showed it.
+    ///
+    /// - `pausedSince`: from the last answer; nil at the first try.
+    package func signIn(
+        _ token: String, pausedSince: Instant?, now: @autoclosure () -> Instant = .loopClock
+    ) -> SignIn {
+        // Before the look-up, because a read may end in between.
+        let isConfirmed = pausedSince.flatMap { tokens?.freshness.isConfirmed(since: $0) } ?? true
+        let mayBeNew = !isConfirmed && tokens?.mayBeNew(token) == true
+        if let identity = identity(of: token, isLastTry: pausedSince != nil && !mayBeNew) {
+            return .accepted(identity)
+        }
+        guard let pausedSince else { return .paused(since: now()) }
+        guard mayBeNew else { return .refused(.invalidToken) }
+        let now = now()
+        let isLate =
+            now - pausedSince >= AccessGate.lookUpLimit
+            || tokens?.freshness.state(at: now) != .current
+        return isLate ? .refused(.unreadTokens) : .paused(since: pausedSince)
+    }
+
+    /// For a request whose signature isn't that of its token.
+    package func countFailure() { failures.add(1, ordering: .relaxed) }
 
     /// Nil if the token isn't valid.
     ///
     /// - `isLastTry`: the port has paused, and refuses the token if this fails.
     public func identity(of token: String, isLastTry: Bool) -> AccessIdentity? {
         if let identity = identify(token), identity.isValid { return identity }
-        if isLastTry { failures.add(1, ordering: .relaxed) }
+        if isLastTry { countFailure() }
         return nil
     }
 
-    /// The first check of each request. Throws `unauthenticated` or `forbidden`.
+    /// The first check of each request. Throws `unauthenticated`, `forbidden`, or `unavailable` if this node can't tell
+    /// whether the token was revoked.
     ///
     /// - `identity`: nil if the client has shown no token.
     ///
@@ -63,7 +109,7 @@ public final class AccessGate: Sendable {
         identity.prefixes != nil || ownCheck != nil
     }
 
-    /// Throws `unauthenticated` or `forbidden`.
+    /// Throws the same errors as `admit`.
     public func check(_ identity: AccessIdentity, _ request: AccessRequest) throws(KraftError) {
         try check(identity, request.role)
         if request.keys != .none, identity.prefixes?.contains(where: request.keys.lie) == false {
@@ -82,6 +128,7 @@ public final class AccessGate: Sendable {
             throw KraftError(
                 .forbidden, "this needs the role \(role), and the token has \(identity.role)")
         }
+        try identity.freshness?.check(role, at: .loopClock)
     }
 
     /// How many requests have passed without a token.

@@ -10,14 +10,25 @@ public final class AccessIdentity: Sendable {
     public let prefixes: [[UInt8]]?
     /// When it ends, in milliseconds since 1970 on the node's clock; nil if it doesn't.
     public let expiresUnixMilliseconds: UInt64?
+    /// Nil unless the token can be revoked through another node.
+    package let freshness: TokenFreshness?
     private let isRevoked = Atomic(false)
 
-    public init(
+    public convenience init(
         name: String, role: AccessRole, prefixes: [[UInt8]]? = nil,
         expiresUnixMilliseconds: UInt64? = nil
     ) {
+        self.init(
+            name: name, role: role, prefixes: prefixes,
+            expiresUnixMilliseconds: expiresUnixMilliseconds, freshness: nil)
+    }
+
+    package init(
+        name: String, role: AccessRole, prefixes: [[UInt8]]?, expiresUnixMilliseconds: UInt64?,
+        freshness: TokenFreshness?
+    ) {
         (self.name, self.role, self.prefixes) = (name, role, prefixes)
-        self.expiresUnixMilliseconds = expiresUnixMilliseconds
+        (self.expiresUnixMilliseconds, self.freshness) = (expiresUnixMilliseconds, freshness)
     }
 
     /// Refuses all its further requests on this node, on open connections too.

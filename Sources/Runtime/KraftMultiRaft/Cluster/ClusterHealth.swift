@@ -35,6 +35,7 @@ public struct ClusterHealth: Hashable, Sendable {
     package init(
         _ status: NodeStatus, shortages: [Shortage] = [], at now: Instant = .zero,
         unixMilliseconds: UInt64 = 0, certificate: CertificateTerm? = nil,
+        tlsFault: String? = nil,
         table: DirectoryTable = DirectoryTable()
     ) {
         let absent = Set(status.peers.filter { !$0.isAlive && !$0.hasLeft }.map(\.node))
@@ -55,6 +56,7 @@ public struct ClusterHealth: Hashable, Sendable {
         if status.isShutOut { worsen(to: .critical, Engine.shutOutReason) }
         if status.awaitsInitialization { worsen(to: .critical, ClusterHealth.unfoundedReason) }
         if status.isJoining { worsen(to: .critical, "no cluster has let this node in yet") }
+        judgeProtection(status)
         for node in absent.sorted() { worsen(to: .degraded, "nothing is heard from node \(node)") }
         if verdict != .healthy { reasons += status.neededDialFailures.map(\.description) }
         for group in status.groups where !group.name.isInternal { count(group, absent: absent) }
@@ -70,6 +72,16 @@ public struct ClusterHealth: Hashable, Sendable {
         }
         if let warning = certificate?.warning(atUnixSeconds: Int(unixMilliseconds / 1_000)) {
             worsen(to: warning.isUrgent ? .degraded : .healthy, warning.text)
+        }
+        if let tlsFault { worsen(to: .degraded, "this node can't use its TLS files: \(tlsFault)") }
+    }
+
+    /// A cluster is as open as its most open node.
+    private mutating func judgeProtection(_ status: NodeStatus) {
+        guard let own = Protection(info: status.info) else { return }
+        for peer in status.peers where peer.isAlive && !peer.hasLeft {
+            guard let other = Protection(info: peer.info) else { continue }
+            for text in own.differences(to: other, of: peer.node) { worsen(to: .degraded, text) }
         }
     }
 
@@ -179,7 +191,7 @@ public struct ClusterHealth: Hashable, Sendable {
         index < other && other - index > lagLimitEntries
     }
 
-    private mutating func worsen(to verdict: Verdict, _ reason: String) {
+    fileprivate mutating func worsen(to verdict: Verdict, _ reason: String) {
         if verdict == .critical || self.verdict == .healthy { self.verdict = verdict }
         reasons.append(reason)
     }
@@ -194,8 +206,12 @@ extension KraftCluster {
         var health = ClusterHealth(
             await kraft.status(), shortages: kraft.agent.shortages, at: .loopClock,
             unixMilliseconds: EventLoop.wallClockMilliseconds,
-            certificate: kraft.configuration.tls?.source.term, table: kraft.agent.table)
+            certificate: kraft.configuration.tls?.source.term,
+            tlsFault: kraft.configuration.tls?.source.fault, table: kraft.agent.table)
         health.warnings = kraft.configuration.exposures
+        for fault in kraft.configuration.gate?.tokens?.faults ?? [] {
+            health.worsen(to: .degraded, fault)
+        }
         return health
     }
 }

@@ -228,7 +228,7 @@ final class ServedClient: TCPConnectionDelegate {
                 : "this node understands version \(ClientHello.currentVersion) of clients"
             return refuse(number, KraftError(.conflict, reason))
         }
-        signIn(number, hello.token, isLastTry: false)
+        signIn(number, hello.token, pausedSince: nil)
     }
 
     private func refuse(_ number: UInt64, _ error: KraftError) {
@@ -237,14 +237,15 @@ final class ServedClient: TCPConnectionDelegate {
         close()
     }
 
-    private func signIn(_ number: UInt64, _ token: String?, isLastTry: Bool) {
+    private func signIn(_ number: UInt64, _ token: String?, pausedSince: Instant?) {
         if let gate = port.gate, let token {
-            identity = gate.identity(of: token, isLastTry: isLastTry)
-            isPausing = identity == nil
-            guard identity != nil else {
-                guard !isLastTry else { return refuse(number, .invalidToken) }
+            switch gate.signIn(token, pausedSince: pausedSince) {
+            case .accepted(let found): (identity, isPausing) = (found, false)
+            case .refused(let error): return refuse(number, error)
+            case .paused(let since):
+                isPausing = true
                 return port.delays.add(AccessGate.pauseMilliseconds) { [self] in
-                    signIn(number, token, isLastTry: true)
+                    signIn(number, token, pausedSince: since)
                 }
             }
         } else if port.gate?.isOptional == false {

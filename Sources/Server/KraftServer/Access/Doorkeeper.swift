@@ -20,7 +20,12 @@ struct Doorkeeper {
     enum Verdict {
         case pass(RequestHead)
         /// Ask again after `AccessGate.pauseMilliseconds`.
-        case pause
+        case pause(since: Instant)
+    }
+
+    /// A request's signature is wrong. It is answered after a pause, like a wrong token.
+    struct WrongSignature: Error {
+        let fault: HTTPFault
     }
 
     let gate: AccessGate?
@@ -36,7 +41,7 @@ struct Doorkeeper {
 
     /// Finds a request's route, and checks all that doesn't depend on its body.
     func admit(
-        _ head: HTTPHead, _ routes: RouteTable, _ visitor: inout Visitor, isLastTry: Bool
+        _ head: HTTPHead, _ routes: RouteTable, _ visitor: inout Visitor, pausedSince: Instant?
     ) throws(HTTPFault) -> Verdict {
         guard let gate else { return .pass(try RequestHead(head, routes)) }
         let found = Result { () throws(HTTPFault) in try RequestHead(head, routes) }
@@ -55,10 +60,10 @@ struct Doorkeeper {
             visitor.claimedToken = claim == "" && gate.isOptional ? nil : claim
         }
         if let token = visitor.claimedToken ?? head.token {
-            visitor.identity = gate.identity(of: token, isLastTry: isLastTry)
-            guard visitor.identity != nil else {
-                guard isLastTry else { return .pause }
-                throw HTTPFault(thrown: KraftError.invalidToken)
+            switch gate.signIn(token, pausedSince: pausedSince) {
+            case .accepted(let identity): visitor.identity = identity
+            case .paused(let since): return .pause(since: since)
+            case .refused(let error): throw HTTPFault(thrown: error)
             }
         }
         do { visitor.isLimited = try gate.admit(visitor.identity, as: role) != nil } catch {
@@ -73,7 +78,13 @@ struct Doorkeeper {
     ) throws {
         guard let gate, let identity = visitor.identity else { return }
         guard identity.isValid else { throw KraftError.invalidToken }
-        if let token = visitor.claimedToken { try route.needs.signature?.verify(request(), token) }
+        if let role = route.needs.role { try identity.freshness?.check(role, at: .loopClock) }
+        if let token = visitor.claimedToken {
+            do { try route.needs.signature?.verify(request(), token) } catch {
+                gate.countFailure()
+                throw WrongSignature(fault: HTTPFault(thrown: error))
+            }
+        }
         if visitor.isLimited || route.needs.mayNeedMore {
             try route.needs.check(identity, gate, request())
         }

@@ -44,15 +44,18 @@ struct BackupHandler {
         ]
     }
 
+    /// Otherwise a program may use the name of their keyspace itself.
+    private var hasTokens: Bool { manager.configuration.gate != nil }
+
     private func group(of request: ServerRequest) throws(HTTPFault) -> GroupName {
         let name = try request.group()
-        guard !name.isInternal else { throw BackupHandler.ownGroups }
+        guard !name.isInternal || !hasTokens else { throw BackupHandler.ownGroups }
         return name
     }
 
     /// This node's share in a backup or restore of a keyspace. Failures are part of the answer.
     func step(_ request: ServerRequest) async throws(HTTPFault) -> HTTPAnswer {
-        guard request.parameters["keyspace"] != Keyspaces.ownName else {
+        guard request.parameters["keyspace"] != Keyspaces.ownName || !hasTokens else {
             throw BackupHandler.ownGroups
         }
         guard

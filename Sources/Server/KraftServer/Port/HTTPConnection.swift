@@ -138,7 +138,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
                 guard reserve() else { continue }
                 if stream.isEnding || !stream.output.isEmpty { port.touch(self) }
                 return regulate()
-            case .head: begin(isLastTry: false)
+            case .head: begin(pausedSince: nil)
             case .request: if reserve() { complete() }
             case .tooLarge:
                 let limit = request?.route.bodyLimitBytes ?? 0
@@ -169,7 +169,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     private func limit(_ bytes: Int) -> Int { isStranger ? AccessGate.strangerLimitBytes : bytes }
 
     /// The current request, if it may go on. Nil if it is answered, or will be looked at again.
-    private func admit(isLastTry: Bool) throws(HTTPFault) -> RequestHead? {
+    private func admit(pausedSince: Instant?) throws(HTTPFault) -> RequestHead? {
         guard case .socket(let socket) = client else {
             return try RequestHead(stream.head, port.routes)
         }
@@ -183,15 +183,17 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
                 return nil
             }
         }
-        switch try port.doorkeeper.admit(stream.head, port.routes, &visitor, isLastTry: isLastTry) {
+        switch try port.doorkeeper.admit(
+            stream.head, port.routes, &visitor, pausedSince: pausedSince)
+        {
         case .pass(let request):
             if visitor.claimedToken == nil { welcome() }
             if request.route.needs.audit != nil { visitor.address = socket.peerAddress }
             return request
-        case .pause:
+        case .pause(let since):
             port.delays.add(AccessGate.pauseMilliseconds) { [self] in
                 guard !isClosed else { return }
-                begin(isLastTry: true)
+                begin(pausedSince: since)
                 goOn()
             }
             return nil
@@ -203,9 +205,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         (isStranger, socket.isStranger) = (false, false)
     }
 
-    private func begin(isLastTry: Bool) {
+    private func begin(pausedSince: Instant?) {
         do throws(HTTPFault) {
-            guard let request = try admit(isLastTry: isLastTry) else { return }
+            guard let request = try admit(pausedSince: pausedSince) else { return }
             let route = request.route
             if port.isStopping, !route.options.contains(.whileStopping) {
                 throw HTTPFault(.unavailable, "the node is shutting down")
@@ -253,6 +255,12 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
                 Task { [port, whole] in await send(whole, self, port) }
             } else if try request.route.onLoop?(LoopRequest(connection: self)) != true {
                 runTask()
+            }
+        } catch let wrong as Doorkeeper.WrongSignature {
+            port.delays.add(AccessGate.pauseMilliseconds) { [self] in
+                guard !isClosed else { return }
+                refuse(wrong.fault)
+                goOn()
             }
         } catch {
             refuse(HTTPFault(thrown: error))
@@ -355,7 +363,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     private func streamBody() throws(HTTPFault) {
         do { try port.doorkeeper.check(visitor, current.route, whole) } catch {
-            throw HTTPFault(thrown: error)
+            throw (error as? Doorkeeper.WrongSignature)?.fault ?? HTTPFault(thrown: error)
         }
         stream.streamBody()
         parts = PartQueue { [port] in

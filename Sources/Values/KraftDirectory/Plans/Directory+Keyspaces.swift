@@ -79,7 +79,9 @@ extension Directory {
     // MARK: Plans
 
     func create(_ new: NewKeyspace, _ reports: Reports) -> PlanStep {
+        var new = new
         let name = new.name
+        if name == .tokens { new.record.settings.copies = table.tokenCopies }
         guard table.keyspace(name) == nil else {
             let late = table.groups.first { $0.keyspace == name && $0.isUnfounded }
             return late.map { .wait(.committing, for: "\($0.name) to have a leader") } ?? .done

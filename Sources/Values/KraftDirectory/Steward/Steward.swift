@@ -187,6 +187,7 @@ public struct Steward: Sendable {
         for group in spared where group.until <= now { spared.remove(group.name) }
         var errands = Errands()
         errands.commands = directory.news(in: reports, keepsPins: keepsPins)
+        if let change = table.tokenCopiesChange { errands.commands.append(change) }
         account(at: now, &errands)
         advancePlans(directory, at: now, &errands)
         place(directory, at: now, &errands)

@@ -4,8 +4,6 @@ import KraftServer
 
 /// Asks the gate about the commands of one connection. Loop-confined.
 final class RedisTokens: RedisDoor {
-    private enum Pause { case none, running, over }
-
     static let missingToken = "NOAUTH Authentication required."
 
     private let gate: AccessGate
@@ -13,7 +11,11 @@ final class RedisTokens: RedisDoor {
     private let socket: PortSocket
     // Unchecked: accesses can't overlap, and each command makes several.
     @exclusivity(unchecked) private var identity: AccessIdentity?
-    @exclusivity(unchecked) private var pause = Pause.none
+    @exclusivity(unchecked) private(set) var isPausing = false
+    /// When the client showed the token that is being looked up.
+    private var pausedSince: Instant?
+    /// The answer to the `AUTH` or `HELLO` whose token may be valid, although this node doesn't know it.
+    @exclusivity(unchecked) private var doubt: KraftError?
     /// Since when the client needs a valid token, and has none.
     @exclusivity(unchecked) private var strangerSince: UInt64?
     private var strangerBytes = 0
@@ -25,8 +27,6 @@ final class RedisTokens: RedisDoor {
         strangerSince = gate.isOptional ? nil : port.now
         socket.setStranger(!gate.isOptional)
     }
-
-    var isPausing: Bool { pause == .running }
 
     /// Counts received bytes. Returns false if a stranger has sent too many.
     func allows(byteCount: Int) -> Bool {
@@ -49,27 +49,31 @@ final class RedisTokens: RedisDoor {
 
     func signIn(_ token: [UInt8]) -> Bool? {
         guard !isPausing else { return nil }
-        let isLastTry = pause == .over
-        pause = .none
-        if let found = gate.identity(
-            of: String(decoding: token, as: UTF8.self), isLastTry: isLastTry)
-        {
+        let answer = gate.signIn(String(decoding: token, as: UTF8.self), pausedSince: pausedSince)
+        pausedSince = nil
+        switch answer {
+        case .accepted(let found):
             (identity, strangerSince) = (found, nil)
             socket.setStranger(false)
             return true
+        case .refused(let error):
+            // The stream asks `refusal` next, unless the password is wrong.
+            doubt = error.code == .unavailable ? error : nil
+            return doubt != nil
+        case .paused(let since):
+            (isPausing, pausedSince) = (true, since)
+            port.after(milliseconds: AccessGate.pauseMilliseconds) { [self] in
+                isPausing = false
+                whenPauseEnds()
+            }
+            return nil
         }
-        guard !isLastTry else { return false }
-        pause = .running
-        port.after(milliseconds: AccessGate.pauseMilliseconds) { [self] in
-            pause = .over
-            whenPauseEnds()
-        }
-        return nil
     }
 
     func signOut() { identity = nil }
 
     func refusal(of command: RedisCommand?, _ reader: borrowing RedisReader) -> String? {
+        if doubt != nil { return doubt.take().map(RedisTokens.text) }
         guard let (role, reach) = command.map(\.needs) ?? (.read, .nothing) else { return nil }
         do throws(KraftError) {
             // Other clients' scripts would be gone.
@@ -87,8 +91,7 @@ final class RedisTokens: RedisDoor {
             }
             return nil
         } catch {
-            guard error.code == .unauthenticated else { return "NOPERM \(error.message)" }
-            return identity == nil ? RedisTokens.missingToken : "NOAUTH \(error.message)"
+            return identity == nil ? RedisTokens.missingToken : RedisTokens.text(error)
         }
     }
 
@@ -100,7 +103,16 @@ final class RedisTokens: RedisDoor {
             }
             return nil
         } catch {
-            return "\(error.code == .unauthenticated ? "NOAUTH" : "NOPERM") \(error.message)"
+            return RedisTokens.text(error)
+        }
+    }
+
+    /// Clients try again after `LOADING`.
+    private static func text(_ error: KraftError) -> String {
+        switch error.code {
+        case .unauthenticated: "NOAUTH \(error.message)"
+        case .unavailable: "LOADING \(error.message)"
+        default: "NOPERM \(error.message)"
         }
     }
 

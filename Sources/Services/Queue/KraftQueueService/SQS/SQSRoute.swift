@@ -146,18 +146,17 @@ struct SQSRoute: Sendable {
 
     private var permission: Permission {
         let signature = Permission.Signature { request in
-            SignatureV4(request).map { signature in
-                tokens?.secret(of: signature.keyID).map {
-                    AccessTokens.token(id: signature.keyID, secret: $0)
-                } ?? ""
-            }
+            SignatureV4(request).map { tokens?.standIn(forID: $0.keyID) ?? "" }
         } verify: { request, _ in
             guard let signature = SignatureV4(request),
-                let secret = tokens?.secret(of: signature.keyID)
+                let key = tokens?.signingKey(of: signature.keyID)
             else {
-                throw KraftError(.unauthenticated, "the access key is unknown")
+                throw KraftError(
+                    .unauthenticated,
+                    "the signature can't be checked without the admin token with which the token was made"
+                )
             }
-            try signature.verify(request, secret: secret)
+            try signature.verify(request, key: key)
         }
         return Permission.read.accepting(signature).requests { request in
             // The handler refuses it in the same way, and does nothing.

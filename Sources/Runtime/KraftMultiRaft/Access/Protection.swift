@@ -1,0 +1,58 @@
+/// A node's settings for tokens and TLS, as it tells them to the others in its info.
+package struct Protection: Hashable, Sendable {
+    package enum Tokens: String, Sendable {
+        case off = "0"
+        case optional = "1"
+        case required = "2"
+    }
+
+    package let tokens: Tokens
+    /// "0" without TLS. Otherwise "1", and the initials of the ports that take plain connections too.
+    package let tls: String
+
+    package init(_ configuration: KraftConfiguration) {
+        tokens = configuration.gate.map { $0.isOptional ? .optional : .required } ?? .off
+        let initials = configuration.tlsOptional.compactMap(\.first).filter(\.isLetter).sorted()
+        tls = configuration.tls == nil ? "0" : "1" + String(initials.prefix(8))
+    }
+
+    /// Nil for a node that doesn't say, such as one of an earlier release.
+    package init?(info: String) {
+        guard let tokens = info.part("auth").flatMap(Tokens.init), let tls = info.part("tls")
+        else { return nil }
+        (self.tokens, self.tls) = (tokens, tls)
+    }
+
+    package var info: String { "auth=\(tokens.rawValue);tls=\(tls)" }
+
+    /// A sentence for each setting in which another node differs.
+    package func differences(to other: Protection, of node: NodeID) -> [String] {
+        var sentences: [String] = []
+        if other.tokens != tokens {
+            sentences.append("node \(node) \(other.tokenUse), and this node \(tokenUse)")
+        }
+        if other.tls != tls {
+            sentences.append(
+                other.tlsUse == tlsUse
+                    ? "TLS is optional on other ports of node \(node) than of this node"
+                    : "node \(node) \(other.tlsUse), and this node \(tlsUse)")
+        }
+        return sentences
+    }
+
+    private var tokenUse: String {
+        switch tokens {
+        case .off: "serves all data without tokens"
+        case .optional: "lets requests without a token pass"
+        case .required: "requires tokens"
+        }
+    }
+
+    private var tlsUse: String {
+        switch tls {
+        case "0": "has no TLS"
+        case "1": "requires TLS"
+        default: "also takes connections without TLS"
+        }
+    }
+}

@@ -1,0 +1,122 @@
+import KraftMultiRaft
+import Logging
+import Synchronization
+
+/// When a node has last looked for tokens without a signing key.
+private struct SigningKeyCompletion {
+    var digest: UInt64?
+    var nextLook: ContinuousClock.Instant = .now
+}
+
+/// Each node polls the tokens' group, and knows how long ago that last succeeded.
+extension AccessTokens {
+    /// How often a node reads the tokens, and how long it waits for them. Together less than a second.
+    private static let interval = Duration.milliseconds(200)
+    private static let readTimeout = Duration.milliseconds(500)
+    /// A node whose reads take longer waits up to this time, or it would never learn of a revocation.
+    private static let readTimeoutLimit = Duration.seconds(8)
+
+    /// Keeps this node's tokens up to date until the task is cancelled. A server calls it for its service.
+    public func run(on kraft: KraftMultiRaft) async {
+        attach(to: kraft)
+        // The gate refers to this object, and the node to the gate.
+        defer { state.withLock { $0 = State() } }
+        var lastFailure: KraftError?
+        var wasStale = false
+        var timeout = AccessTokens.readTimeout
+        var completion = SigningKeyCompletion()
+        repeat {
+            let start = ContinuousClock.now
+            do throws(KraftError) {
+                try await refresh(kraft, timeout: timeout)
+                (lastFailure, timeout) = (nil, max(AccessTokens.readTimeout, (.now - start) * 2))
+                await addSigningKeys(&completion, timeout: timeout)
+            } catch {
+                timeout = min(timeout * 2, AccessTokens.readTimeoutLimit)
+                let isPassing = [.unavailable, .cancelled].contains(error.code)
+                if error != lastFailure {
+                    logger.log(
+                        level: isPassing ? .debug : .warning, "the tokens can't be read",
+                        metadata: ["reason": "\(error)"])
+                }
+                lastFailure = error
+            }
+            let isStale = known.digest != nil && freshness.state(at: .loopClock) == .stale
+            if isStale, !wasStale { logger.warning("\(KraftError.staleTokens.message)") }
+            wasStale = isStale
+        } while (try? await Task.sleep(for: AccessTokens.interval)) != nil
+    }
+
+    func attach(to kraft: KraftMultiRaft) {
+        guard state.withLock({ $0.kraft == nil }) else { return }
+        known.open(in: kraft.configuration.dataDirectory, logger)
+        freshness.start(at: .loopClock)
+        state.withLock { $0.kraft = kraft }
+    }
+
+    var kraft: KraftMultiRaft? { state.withLock { $0.kraft } }
+
+    /// Only `run` calls this, so no older answer can replace a newer one.
+    private func refresh(_ kraft: KraftMultiRaft, timeout: Duration) async throws(KraftError) {
+        guard let keyspace = state.withLock({ $0.keyspace }) else {
+            let opened = try await kraft.ownKeyspace { TokenList() }
+            state.withLock { $0.keyspace = opened }
+            return try await refresh(kraft, timeout: timeout)
+        }
+        let (query, start) = (TokenList.Query(knownDigest: known.digest), Instant.loopClock)
+        if let contents = try await keyspace.read(query, timeout: timeout) {
+            known.replace(by: contents)
+        }
+        freshness.confirm(readAt: start)
+    }
+
+    var storesSigningKeys: Bool {
+        get async {
+            let isAllowed = await kraft?.onDriver { driver in
+                driver.objection(to: "signing keys", of: .withSigningKeys) == nil
+            }
+            return isAllowed ?? false
+        }
+    }
+
+    /// Stores the signing keys of earlier tokens while their admin token is still in the file.
+    private func addSigningKeys(_ completion: inout SigningKeyCompletion, timeout: Duration) async {
+        guard completion.digest != known.digest || completion.nextLook <= .now,
+            let keyspace = state.withLock({ $0.keyspace }), await storesSigningKeys
+        else { return }
+        (completion.digest, completion.nextLook) = (known.digest, .now + .seconds(10))
+        let keys = known.idsWithoutSigningKey.lazy.compactMap { id in
+            self.signingKey(of: id).map { TokenList.SigningKey(id: id, key: $0) }
+        }
+        let some = Array(keys.prefix(1_000))
+        guard !some.isEmpty else { return }
+        _ = try? await keyspace.propose(.addSigningKeys(some), timeout: timeout)
+    }
+
+    func keyspace(
+        until deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> Keyspace<TokenList> {
+        var pause = GrowingPause()
+        let failure = KraftError(
+            .unavailable,
+            "the tokens' group hasn't begun: enough nodes must run with an admin token")
+        while true {
+            if let keyspace = state.withLock({ $0.keyspace }) { return keyspace }
+            try await pause.wait(after: failure, deadline: deadline)
+        }
+    }
+}
+
+extension AccessTokens: ClusterTokens {
+    package var freshness: TokenFreshness { known.freshness }
+
+    package var faults: [String] {
+        let isStale = freshness.state(at: .loopClock) == .stale
+        return (isStale ? [KraftError.staleTokens.message] : []) + [admins.fault].compactMap { $0 }
+    }
+
+    package func mayBeNew(_ token: String) -> Bool {
+        let id = AccessTokens.id(in: token)
+        return AccessTokens.isID(id) && known.find(id) == nil
+    }
+}
