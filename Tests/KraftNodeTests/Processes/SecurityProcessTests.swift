@@ -135,11 +135,12 @@ extension ProcessTests {
                 for id in 1...3 { try cluster.launch(id, arguments: cluster.arguments(id) + file) }
                 try await cluster.waitFor("/readyz", toSay: #""ready""#, on: [1, 2, 3], admin)
                 #expect(try await cluster.terminate(3) == 0)
+                let folder = try #require(
+                    cluster.arguments(3).drop { $0 != "--data-dir" }.dropFirst().first)
                 for witness in ["this node has required tokens", "requires tokens"] {
                     let ended = try await TestCluster.command(cluster.arguments(3))
                     #expect(ended.status == 64 && ended.errors.contains(witness), "\(ended)")
-                    try? FileManager.default.removeItem(
-                        atPath: "\(cluster.directory)/3/tokens-required")
+                    try? FileManager.default.removeItem(atPath: "\(folder)/tokens-required")
                 }
                 try await cluster.start(3, arguments: cluster.arguments(3) + ["--auth-off"])
                 try await cluster.waitFor(
@@ -191,17 +192,19 @@ extension ProcessTests {
                 let load = Counting(try KeyValueClient(nodes: hosts, requestTimeout: .seconds(30)))
                 let writers = ["a", "b", "c", "d"].map { key in Task { try await load.count(key) } }
                 defer { load.use(nil) }
-                func restart(_ id: Int, _ flags: [String]) async throws {
+                func restart(_ id: Int, _ flags: [String], isLast: Bool) async throws {
                     #expect(try await cluster.terminate(id) == 0)
                     try await cluster.start(
                         id, arguments: cluster.arguments(id) + files.flags(id) + flags)
                     try await cluster.waitFor("/readyz", toSay: #""ready""#, on: [id], admin)
                     // Until the last node of a round has restarted, the others have other settings.
-                    let text = id == 3 ? #""status":"healthy""# : "and this node"
+                    let text = isLast ? #""status":"healthy""# : "and this node"
                     try await cluster.waitFor("/v1/health", toSay: text, on: [id], admin)
                 }
                 for id in [2, 1, 3] {
-                    try await restart(id, ["--tls-optional", "peer,http,redis", "--auth-optional"])
+                    try await restart(
+                        id, ["--tls-optional", "peer,http,redis", "--auth-optional"],
+                        isLast: id == 3)
                 }
                 let made = try await HTTPClient.shared.send(
                     HTTPClientRequest(
@@ -213,7 +216,7 @@ extension ProcessTests {
                     nodes: hosts, tls: admin.tls, token: made["token"], requestTimeout: .seconds(30)
                 )
                 load.use(secured)
-                for id in 1...3 { try await restart(id, []) }
+                for id in 1...3 { try await restart(id, [], isLast: id == 3) }
 
                 func change(_ body: () throws -> Void) async throws {
                     func reloads() throws -> [Int] {
@@ -240,7 +243,7 @@ extension ProcessTests {
                     }
                 }
                 // The others haven't been restarted, and must accept it with what they have reloaded.
-                try await restart(1, [])
+                try await restart(1, [], isLast: true)
                 try await cluster.waitFor(
                     "/readyz", toSay: "ready", on: [2, 3], ClientCredentials(tls: try next.client())
                 )

@@ -140,7 +140,7 @@ private struct Sums: RecordStateMachine {
             var texts: [String] = []
             for line in [
                 "GET /v1/tokens", "GET /metrics", "DELETE /v1/tokens/\(token)",
-                "GET /v1/groups/kraft.1/backup",
+                "GET /v1/groups/kv-0/backup",
             ] {
                 texts.append(try await node.send(line, as: "second-admin-token").text)
             }
