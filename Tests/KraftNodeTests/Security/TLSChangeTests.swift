@@ -1,4 +1,3 @@
-import COpenSSL
 import Foundation
 import KraftHarness
 import KraftLoop
@@ -8,6 +7,17 @@ import Testing
 
 @testable import KraftMultiRaft
 @testable import kraft_node
+
+/// Leaves an error in this thread's queue, as another library in the process might. No code of ours does that.
+private func leaveOpenSSLError() {
+    typealias OpenFile =
+        @convention(c) (UnsafePointer<CChar>, UnsafePointer<CChar>) ->
+        OpaquePointer?
+    guard let function = dlsym(dlopen(nil, RTLD_NOW), "BIO_new_file") else {
+        preconditionFailure("OpenSSL isn't loaded")
+    }
+    _ = unsafeBitCast(function, to: OpenFile.self)("", "r")
+}
 
 /// Keeps numbered bytes in flight if it has dialled, and echoes otherwise.
 ///
@@ -42,8 +52,7 @@ private final class Streamer: TCPConnectionDelegate, @unchecked Sendable {
 
     func received(_ connection: TCPConnection, _ bytes: UnsafeRawBufferPointer) {
         self.connection = connection
-        // Leaves an error in this thread's queue, as another user of OpenSSL might.
-        defer { _ = BIO_new_file("", "r") }
+        defer { leaveOpenSSLError() }
         guard connection.isDialled else { return connection.send(bytes) }
         let count = bytes.count
         if Array(bytes) != numbered(from: seen.byteCount, count: count) {
