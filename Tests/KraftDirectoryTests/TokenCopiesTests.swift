@@ -34,6 +34,37 @@ import Testing
         #expect(copies(at: 2) == 3)
         _ = scene.begin(.copies("a", 4))
         #expect(copies(at: 3) == 4)
+        _ = scene.begin(.copies("kraft.1", 1))
+        #expect([4, 5].map(copies).last == 4, "a number that is set by hand is overruled")
         #expect(scene.directory.table.tokenCopiesChange == nil)
+    }
+
+    @Test func `nodes without tokens delay their beginning only for a moment`() {
+        var scene = Scene()
+        _ = scene.begin(.createKeyspace(tokens))
+        func founders(at seconds: UInt64) -> [NodeID]? {
+            let now = Instant.zero + .seconds(seconds)
+            for node: NodeID in [1, 2, 3, 4, 5] {
+                var report = NodeReport(node, groups: [])
+                report.profile = .init(serves: node == 5 ? ["kv"] : ["kraft", "kv"])
+                scene.steward.take(report, [], at: now)
+            }
+            for command in scene.steward.next(scene.directory, at: now).commands {
+                scene.directory.take(command)
+            }
+            return scene.directory.table.group("kraft.1")?.founders
+        }
+        #expect(founders(at: 1) == nil)
+        #expect(founders(at: 6) == [1, 2, 3, 4])
+    }
+
+    @Test func `tokens that no node opens don't keep a node from its maintenance`() {
+        var scene = Scene()
+        scene.directory.take(.foundKeyspace(tokens, founders: [[1, 2, 3]]))
+        let plan = scene.begin(.maintenance(5))
+        scene.serve(["kraft", "kv"], on: [1])
+        #expect(scene.step(plan).waitsFor == "news of kraft.1")
+        scene.serve(["kv"], on: [1, 2, 3, 4, 5])
+        #expect(scene.step(plan) == .done)
     }
 }

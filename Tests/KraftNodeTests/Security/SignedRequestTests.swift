@@ -2,6 +2,7 @@ import Foundation
 import KraftHarness
 import KraftMultiRaft
 import KraftTLS
+import Synchronization
 import Testing
 
 @testable import KraftTokens
@@ -68,6 +69,25 @@ import Testing
                 #expect(.now - start > .milliseconds(250))
                 #expect(node.kraft.configuration.gate?.failureCount == UInt64(number + 1))
             }
+        }
+    }
+
+    @Test func `a transaction of Redis is checked again when it is executed`() async throws {
+        // The first check is that of `SET`, when it is queued.
+        let writeCount = Mutex(0)
+        let check: AccessGate.Check = { _, request in
+            request.role == .read
+                || writeCount.withLock { count in
+                    count += 1
+                    return count == 1
+                }
+        }
+        try await SecuredNode.with(check: check) { node in
+            let replies = await node.redis(
+                ["MULTI", "SET a 1", "EXEC", "EXISTS a"], as: try await node.token(.write))
+            #expect(replies.count == 4 && replies[1].contains("QUEUED"), "\(replies)")
+            #expect(replies.dropFirst(2).first?.contains("NOPERM") == true, "\(replies)")
+            #expect(replies.last?.contains("0") == true)
         }
     }
 

@@ -497,7 +497,11 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     /// Whether the client has been idle for too long, or takes too long.
     func isOverdue(now: UInt64) -> Bool {
-        if parts != nil || waitingTask != nil, visitor.identity?.isValid == false { return true }
+        if parts != nil || waitingTask != nil, let identity = visitor.identity,
+            !identity.isValid || identity.freshness?.state(at: .loopClock) == .stale
+        {
+            return true
+        }
         let idle = now - min(now, lastActive)
         let limit = isStranger ? AccessGate.strangerLimitNanoseconds : HTTPPort.idleLimitNanoseconds
         if queuedBytes > 0 { return idle > limit }

@@ -12,6 +12,8 @@ struct RedisQueue: Sendable {
     private(set) var isComputed = false
     /// The database of the next commands, after a `SELECT` among them.
     private(set) var database: Int?
+    /// Some key that a command writes. `EXEC` asks again whether the client may, because that may be long after.
+    private(set) var writtenKey: [UInt8]?
     private var keyCount = 0
     /// The commands, as clients send them.
     private var commands = RedisWriter()
@@ -65,6 +67,10 @@ struct RedisQueue: Sendable {
             let number = try? RedisSession.database(reader, 1, isUpgraded: isUpgraded)
         {
             database = number
+        }
+        if writtenKey == nil, command.isWrite {
+            // `FLUSHALL` has none. Only a token without prefixes has got this far with it.
+            writtenKey = command.keys.first > 0 ? reader[command.keys.first] : []
         }
         count += 1
         keyCount += newKeyCount

@@ -195,6 +195,8 @@ public struct RedisServerStream: ~Copyable {
         } else if let command, !queue.isOpen, let token = reader.token(of: command) {
             guard let isValid = door.signIn(token) else { return false }
             if !isValid { refusal = RedisSession.wrongPassword }
+        } else if command == .exec, let key = queue.writtenKey {
+            refusal = door.refusal(ofKey: key, isWrite: true)
         }
         guard let refusal = refusal ?? door.refusal(of: command, reader) else { return nil }
         if command == .exec { queue = RedisQueue() } else { queue.spoil() }

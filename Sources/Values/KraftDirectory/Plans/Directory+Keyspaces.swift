@@ -78,7 +78,8 @@ extension Directory {
 
     // MARK: Plans
 
-    func create(_ new: NewKeyspace, _ reports: Reports) -> PlanStep {
+    /// - `isUrgent`: as many nodes as the policy names are enough to begin with.
+    func create(_ new: NewKeyspace, _ reports: Reports, isUrgent: Bool = false) -> PlanStep {
         var new = new
         let name = new.name
         if name == .tokens { new.record.settings.copies = table.tokenCopies }
@@ -97,7 +98,8 @@ extension Directory {
         let active = living.filter { table.node($0.id)?.mode == .active && $0.hasRoom }
         let hosts = active.filter { $0.serves(name) }.map(\.id)
         let copies = new.record.settings.copies ?? table.policy.copies
-        let count = max(1, min(copies, active.count))
+        var count = max(1, min(copies, active.count))
+        if isUrgent { count = min(count, max(hosts.count, table.policy.copies)) }
         guard hosts.count >= count else {
             return .wait(.planned, for: "\(count) nodes to open \(name); \(hosts.count) have")
         }

@@ -395,7 +395,12 @@ extension Directory {
         _ isLeft: (GroupReport) -> Bool
     ) -> PlanStep {
         var (count, first) = (0, GroupName?.none)
-        for group in table.groups {
+        // Once tokens are turned off, no node opens their group, so it can't move.
+        let hasTokens = table.nodes.contains { node in
+            guard node.mode != .left else { return false }
+            return reports.node(node.id).map { $0.silence == nil && $0.serves(.tokens) } ?? true
+        }
+        for group in table.groups where group.keyspace != .tokens || hasTokens {
             guard let report = reports.group(group.name) else {
                 return .wait(.planned, for: "news of \(group.name)")
             }

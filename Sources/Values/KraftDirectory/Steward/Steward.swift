@@ -39,6 +39,8 @@ public struct Steward: Sendable {
     /// Whether plans or many orders are under way and get on, so that somebody may be waiting for what nodes report.
     public private(set) var isInHaste = false
     private var turn = 0
+    /// When this steward first saw the plan that creates the tokens.
+    private var tokensWantedSince: Instant?
     /// For all nodes. Changes with each `next`.
     public private(set) var leaders = LeaderHints()
     /// What was ordered and can't be seen in the reports yet.
@@ -262,7 +264,13 @@ public struct Steward: Sendable {
             if let left = directory.bytesLeft(for: plan, reports) {
                 bytesToMove[plan.id] = max(bytesToMove[plan.id] ?? 0, left)
             }
-            let step = directory.nextAction(for: plan, reports)
+            var step = directory.nextAction(for: plan, reports)
+            if case .createKeyspace(let new) = plan.goal, new.name == .tokens {
+                // Some nodes may run without tokens for good.
+                let since = tokensWantedSince ?? now
+                tokensWantedSince = since
+                step = directory.create(new, reports, isUrgent: now - since >= Steward.patience)
+            }
             let expiry = deadlines.expiry(of: plan, directory.table, reports, at: now)
             switch (step.next, expiry) {
             case (.end(let outcome), _): errands.commands.append(.end(plan.id, outcome))

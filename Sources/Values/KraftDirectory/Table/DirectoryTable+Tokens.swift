@@ -15,10 +15,12 @@ extension DirectoryTable {
 
     /// The command that gives the tokens that many copies; nil if they have them, or there are no tokens.
     var tokenCopiesChange: DirectoryCommand? {
-        guard var settings = keyspace(.tokens)?.settings, case let wanted = tokenCopies,
-            settings.copies ?? policy.copies != wanted
-        else { return nil }
-        settings.copies = wanted
+        guard var settings = keyspace(.tokens)?.settings else { return nil }
+        let (wanted, stated) = (tokenCopies, settings.copies ?? policy.copies)
+        let actual = groups.first { $0.keyspace == .tokens && !$0.isAnchored }?.copies ?? stated
+        guard stated != wanted || actual != wanted else { return nil }
+        // Only a change of the setting reaches a group whose number was set by hand, so that takes two commands.
+        settings.copies = stated == wanted ? actual : wanted
         return .setKeyspace(.tokens, settings)
     }
 }
