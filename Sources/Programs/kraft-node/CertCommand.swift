@@ -112,6 +112,11 @@ struct CertCommand: ParsableCommand {
                 authority = try CertificateAuthority(
                     certificate: folder.path(of: "ca.pem"), key: folder.path(of: "ca-key.pem"))
             } else {
+                if renew {
+                    complain(
+                        "\(to) has no CA, so nothing is renewed: this makes another CA, which no node trusts yet"
+                    )
+                }
                 authority = try CertificateAuthority(days: Create.authorityDays)
                 try write(authority.issued, as: "ca", folder)
             }

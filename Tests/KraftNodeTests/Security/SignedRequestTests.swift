@@ -93,10 +93,14 @@ import Testing
 
     @Test func `an emptied admin token file is in health`() async throws {
         try await SecuredNode.with { node in
+            let admin = try node.files.adminToken
             try node.files.write("", to: "admin-token")
             try await waitFor("the reason") {
                 await node.kraft.cluster.health().reasons.contains { $0.contains("admin-token") }
             }
+            let answer = try await node.send(
+                "GET /v1/cluster/explain", as: nil, [("api-key", admin)])
+            #expect(answer.text.contains("has trouble with tokens"))
         }
     }
 }

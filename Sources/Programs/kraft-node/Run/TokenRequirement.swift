@@ -47,7 +47,9 @@ struct TokenRequirement {
             !peer.hasLeft && members?.contains(peer.node) != false
                 && Protection(info: peer.info)?.tokens == .required
         }
-        return strict.map { TokenRequirement.refusal("node \($0.node) requires tokens") }
+        return strict.map {
+            TokenRequirement.refusal("node \($0.node) of its cluster requires tokens")
+        }
     }
 
     /// Waits for the nodes that this one meets first, and returns their objection.

@@ -133,6 +133,9 @@ extension KraftCluster {
             whole.condition.troubles.append(
                 .init(.certificate, "can't use its TLS files: \(fault)"))
         }
+        for fault in configuration.gate?.tokens?.faults ?? [] {
+            whole.condition.troubles.append(.init(.tokens, "has trouble with tokens: \(fault)"))
+        }
         if await kraft.awaitsInitialization {
             whole.condition.troubles.append(
                 .init(.notFounded, "waits for its cluster to be founded"))

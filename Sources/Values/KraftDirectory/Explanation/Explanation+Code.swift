@@ -25,6 +25,7 @@ extension Explanation {
         public static let diskFailed = Code(rawValue: "disk_failed")
         public static let memoryFull = Code(rawValue: "memory_full")
         public static let certificate = Code(rawValue: "certificate")
+        package static let tokens = Code(rawValue: "tokens")
         public static let clock = Code(rawValue: "clock")
         public static let shutOut = Code(rawValue: "shut_out")
         public static let hasLeft = Code(rawValue: "has_left")
@@ -79,6 +80,8 @@ extension Explanation {
             case .memoryFull: "Delete data, raise its memory limit, or add nodes."
             case .certificate:
                 "Replace the certificate's files; the node reads them again by itself."
+            case .tokens:
+                "Mend the admin token file if it is named. Otherwise bring back a majority of the nodes that have kraft.1."
             case .clock:
                 "Run NTP on all nodes. No write is at risk, but keys and leases may expire early or late."
             case .shutOut:
