@@ -1,0 +1,41 @@
+/// The clock, random numbers and threads of tasks that wait for calls.
+///
+/// They are the system's, unless the task runs in the simulator. Code that the simulator runs takes
+/// them from here, never from `ContinuousClock`, `Task.sleep`, `Task.init` or `random`, so that a
+/// seed decides all that it does.
+package enum Environment {
+    /// Set in the simulator. Tasks inherit it.
+    @TaskLocal package static var simulated: (any SimulatedEnvironment)?
+
+    package static var now: ContinuousClock.Instant { simulated?.now ?? .now }
+
+    /// Never 0.
+    package static func randomNumber() -> UInt64 {
+        simulated?.randomNumber() ?? .random(in: 1...(.max))
+    }
+
+    /// Throws `CancellationError` if the task is cancelled.
+    package static func sleep(until end: ContinuousClock.Instant) async throws {
+        guard let simulated else { return try await Task.sleep(until: end) }
+        try await simulated.sleep(until: end)
+    }
+
+    package static func sleep(for span: Duration) async throws {
+        try await sleep(until: now + span)
+    }
+
+    /// Starts a task that isn't cancelled with the present one.
+    @discardableResult
+    package static func spawn<Value: Sendable>(
+        _ body: @escaping @Sendable () async -> Value
+    ) -> Task<Value, Never> {
+        Task(executorPreference: simulated, operation: body)
+    }
+}
+
+/// Runs tasks one step at a time, in simulated time.
+package protocol SimulatedEnvironment: TaskExecutor {
+    var now: ContinuousClock.Instant { get }
+    func randomNumber() -> UInt64
+    func sleep(until end: ContinuousClock.Instant) async throws
+}
