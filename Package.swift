@@ -125,10 +125,11 @@ let package = Package(
         module("Sources/Runtime/KraftTLS", ["COpenSSL", "KraftLoop", "KraftBase", logging]),
         module("Sources/Runtime/KraftSQLite", ["CSQLite", "KraftMachines"]),
         module("Sources/Runtime/KraftKeyspaces", ["KraftBase"]),
+        module("Sources/Runtime/KraftCalls", ["KraftKeyspaces", "KraftDirectory"]),
         module(
             "Sources/Runtime/KraftMultiRaft",
             [
-                "KraftDirectory", "KraftKeyspaces", "KraftLoop", logging,
+                "KraftCalls", "KraftLoop", logging,
                 .product(name: "Metrics", package: "swift-metrics"),
                 .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
             ]),
@@ -187,7 +188,7 @@ let package = Package(
             path: "Examples/Ledger", exclude: ["README.md", "outgrow-memory"], swiftSettings: ours),
 
         // The simulator: the same engine on simulated network, disk and clock.
-        module("Sources/Testing/KraftTestKit", ["KraftEngine"]),
+        module("Sources/Testing/KraftTestKit", ["KraftCalls"]),
 
         // Runs of the simulator that need more than the engine. Users' tests don't.
         module(

@@ -54,9 +54,3 @@ struct BoxAccess<S: StateMachine & Sendable>: Sendable {
         }
     }
 }
-
-extension StateMachine {
-    /// An object would change under the worker.
-    @inline(__always)
-    static func needsWorker(_ query: Query) -> Bool { isSlow(query) && !(self is AnyObject.Type) }
-}

@@ -1,3 +1,4 @@
+@_exported import KraftCalls
 @_exported import KraftEngine
 @_exported import KraftKeyspaces
 @_exported import KraftRouting

@@ -128,16 +128,6 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
     }
 }
 
-extension ReadConsistency {
-    package var freshness: ReadFreshness {
-        switch self {
-        case .linearizable, .local: .linearizable
-        case .lease: .lease
-        case .bounded(let staleness): .bounded(Nanoseconds(staleness))
-        }
-    }
-}
-
 extension Instant {
     /// A deadline from now, on the loop's clock. If the timeout isn't positive, the deadline is
     /// now.

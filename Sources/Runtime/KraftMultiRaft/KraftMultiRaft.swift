@@ -32,7 +32,8 @@ public final class KraftMultiRaft: Service, Sendable {
 
     package let configuration: KraftConfiguration
     let hub = EventHub()
-    package let keyspaces = Keyspaces()
+    package let keyspaces: Keyspaces
+    let rareRequests = RareRequests()
     package let agent = DirectoryAgent()
     let ownPlans = OwnPlans()
     let lifecycle = Mutex(Lifecycle.idle)
@@ -49,8 +50,9 @@ public final class KraftMultiRaft: Service, Sendable {
             configuration.machines = configuration.machines.map(directory.or) ?? directory
         }
         self.configuration = configuration
-        keyspaces.belong(to: self)
-        keyspaces.serveCluster { [weak self] group, call, timeout throws(KraftError) in
+        keyspaces = Keyspaces(serve: rareRequests.serve)
+        rareRequests.belong(to: self)
+        rareRequests.serveCluster { [weak self] group, call, timeout throws(KraftError) in
             guard let self else { throw .notRunning() }
             return try await cluster.answer(call, about: group, timeout)
         }

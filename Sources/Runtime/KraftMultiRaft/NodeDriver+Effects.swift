@@ -122,7 +122,7 @@ extension NodeDriver {
         call.hindrance = cause(of: outcome, in: group)
     }
 
-    func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
+    package func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
         if case .refused(.malformed, _) = outcome { return refusalReason }
         if case .refused(let refusal, _) = outcome, refusal == .overloaded || refusal == .tooLarge {
             return engine.slot(of: group).flatMap { engine.limit(behind: refusal, in: $0) }

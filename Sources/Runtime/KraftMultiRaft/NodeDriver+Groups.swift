@@ -192,12 +192,6 @@ final class OpenCall: Call, @unchecked Sendable {
 }
 
 extension KraftError {
-    static func notRunning(_ group: GroupName? = nil) -> KraftError {
-        KraftError(.unavailable, "the node is not running", group: group)
-    }
-    static func noSuchGroup(_ name: GroupName) -> KraftError {
-        KraftError(.notFound, "no group \(name) on this node", group: name)
-    }
     static func tooManyCalls(_ name: GroupName) -> KraftError {
         KraftError(.overloaded, "too many requests are under way", group: name)
     }

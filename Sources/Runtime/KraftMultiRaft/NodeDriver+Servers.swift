@@ -1,27 +1,5 @@
 import KraftLoop
 
-/// A server on the node's own loop, such as the HTTP port. It makes requests without a lock, a hop or
-/// an allocation. All calls come on the loop.
-package protocol LoopServer: AnyObject {
-    /// A proposal ended, or a read failed before it was ready. `reply` is valid during the call.
-    func completed(
-        _ token: RequestToken, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer)
-    /// A read may run now, and must run at once.
-    func readReady(_ token: RequestToken, _ slot: GroupSlot)
-    /// A message from another node's server.
-    func received(_ message: [UInt8], from node: NodeID)
-    /// The connection to a node was lost. Messages sent to it may not have arrived.
-    func disconnected(from node: NodeID)
-    /// The turn's last request has been completed. Send the answers now.
-    func turnEnds()
-    /// The node is shutting down, or its disk has failed. Requests that are still open will never
-    /// be completed.
-    func abandoned()
-    /// The node has shut down. Calls `then` when the last answers have been sent, or after a
-    /// bounded time.
-    func end(then: @escaping () -> Void)
-}
-
 extension NodeDriver {
     /// A server's requests carry its number in bits 56 to 62 of their tokens. 0 is `sink`'s.
     private static let serverShift: UInt64 = 56
@@ -45,28 +23,6 @@ extension NodeDriver {
 
     /// Whether new requests are accepted. Each accepted one is completed, or `abandoned` is called.
     package var acceptsRequests: Bool { isServing }
-
-    /// Like `propose`, for a command that a router assigned to this group.
-    package func propose(
-        _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, route: Epoch, token: RequestToken,
-        deadline: Instant
-    ) {
-        noteNews()
-        engine.propose(
-            slot, command, route: route, token: token | NodeDriver.localBit, deadline: deadline,
-            now: now)
-    }
-
-    /// The same, within a session of the group.
-    package func propose(
-        _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, session: SessionTag, route: Epoch,
-        token: RequestToken, deadline: Instant
-    ) {
-        noteNews()
-        engine.propose(
-            slot, command, session: session, route: route, token: token | NodeDriver.localBit,
-            deadline: deadline, now: now)
-    }
 
     /// Why the cluster can't use a feature of this format yet; nil if it can.
     package func objection(to feature: String, of format: FormatVersion) -> KraftError? {

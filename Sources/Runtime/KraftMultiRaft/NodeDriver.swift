@@ -34,9 +34,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
 
     /// The groups that have a state machine, by slot.
     @exclusivity(unchecked) var groups: [DrivenGroup?] = []
-    /// By slot: whether the group's state or leader may have changed since `TransactionSweeper` found it without
-    /// transactions.
-    @exclusivity(unchecked) var isUnswept: [Bool] = []
+    @exclusivity(unchecked) package var isUnswept: [Bool] = []
     /// The groups that are being opened.
     var opening: [GroupName: OpenCall] = [:]
     @exclusivity(unchecked) var calls = CallTable()
@@ -45,6 +43,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     var begunChanges: [ChangeID] = []
     /// What groups that were split have lost, until the new groups use it.
     var parts: [SnapshotName: MachineBox] = [:]
+    let delays: Delays
     var workerReads: [Call] = []
     var workerReadTimer: LoopTimer?
     /// Groups into which a backup is being restored.
@@ -56,7 +55,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     var memory: MemoryWatch?
     @exclusivity(unchecked) var memoryLooks = MemoryLooks()
     @exclusivity(unchecked) var folderCheck = FolderCheck()
-    var isFenced = false
+    package var isFenced = false
     var shutdown = Shutdown.none
     var whenDown: @Sendable () -> Void = {}
     var meter: NodeMeter
@@ -92,6 +91,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         self.machines = machines
         self.engine = engine
         self.loop = loop
+        delays = Delays(loop)
         self.transport = transport
         self.files = files
         self.snapshots = snapshots

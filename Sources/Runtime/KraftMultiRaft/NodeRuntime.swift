@@ -14,8 +14,7 @@ final class NodeRuntime: Sendable {
     let boundAddress: String
     let bootID: UInt64
     let executor: LoopExecutor
-    let caller: Caller
-    let sweeper: TransactionSweeper
+    let calls: AdapterCalls
     private let lock: FolderLock
     private let workerJobs: DispatchGroup
 
@@ -30,11 +29,12 @@ final class NodeRuntime: Sendable {
         workerJobs = driver.states.jobs
         executor = LoopExecutor(driver.loop)
         driver.caches = CacheKeeper(driver, dataDirectory: configuration.dataDirectory)
-        let calls = NodeCalls(driver, configuration, keyspaces)
-        keyspaces.add(calls, at: driver.place)
-        caller = Caller(calls)
-        sweeper = TransactionSweeper(driver, node: configuration.node, caller, keyspaces)
+        calls = AdapterCalls(
+            driver, node: configuration.node, keyspaces,
+            requestTimeout: configuration.requestTimeout, evicts: configuration.evicts)
     }
+
+    var caller: Caller { calls.caller }
 
     /// Starts a loop and the adapter on it.
     static func start(

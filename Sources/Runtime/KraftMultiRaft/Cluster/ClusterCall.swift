@@ -340,8 +340,3 @@ extension KraftError {
         return code == .elsewhere || code == .notFound
     }
 }
-
-extension PeerStatus {
-    /// Whether the peer's program doesn't know `ClusterCall`.
-    var isEarlierRelease: Bool { newestFormat.map { $0 < FormatVersion(4) } ?? false }
-}

@@ -100,7 +100,7 @@ extension KraftMultiRaft {
             guard let host = keyspaces.host(named: name) else {
                 throw KraftError(.conflict, "\(name) isn't open on this node: open it, or force it")
             }
-            let caller = try await started().runtimes[host.place].caller
+            let caller = try await started().runtimes[host.adapterIndex].caller
             try await LoopKeyspace(host.table, caller).seal(deadline: deadline)
         }
         return try await cluster.begin(.begin(goal), .directory, deadline.timeLeft)
@@ -174,16 +174,20 @@ extension KraftMultiRaft {
                 await agent.catchUp(until: deadline)
             }
         }
-        let opened = await node.shared.run { [keyspaces, configuration] driver in
-            Result { () throws(KraftError) in try keyspaces.openClientPort(driver, configuration) }
+        let opened = await node.shared.run { [self] driver in
+            Result { () throws(KraftError) in
+                try rareRequests.openClientPort(driver, configuration, keyspaces)
+            }
         }
         try opened?.get()
         let (table, isNew) = try keyspaces.enter(
-            KeyedKeyspace<Machine>(fresh, place: runtime.driver.place, dormancy))
+            KeyedKeyspace<Machine>(
+                fresh, adapterIndex: runtime.driver.place,
+                attachment: KeyspaceAttachment(fresh, dormancy: dormancy)))
         // A later call won't be the first one. So nothing may fail before what only this one starts, unless the node
         // is stopping.
         let found = await runtime.run { driver in
-            runtime.sweeper.start()
+            runtime.calls.startSweeping()
             // For groups that are split off, or add this node, while it runs.
             if isNew { driver.provide(MachineProvider { table.contains($0) ? make() : nil }) }
             return driver.engine.slots.map { driver.engine.name(of: $0) }.filter(table.contains)

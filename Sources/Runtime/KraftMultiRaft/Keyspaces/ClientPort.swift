@@ -298,13 +298,3 @@ final class ServedClient: TCPConnectionDelegate {
         ClientFrames.write(number, content, into: &output)
     }
 }
-
-extension NodeDriver {
-    /// The leader of a group, if this node knows it.
-    func leader(of name: GroupName) -> NodeID? {
-        guard let slot = engine.slot(of: name), groups.indices.contains(slot.rawValue),
-            let leader = groups[slot.rawValue]?.leader, !leader.isNone
-        else { return nil }
-        return leader
-    }
-}

@@ -12,9 +12,11 @@ extension KraftMultiRaft {
             name, first: first, lockedReply: Machine.lockedReply, owner: hub)
         let shared = try await started().shared
         let keyspace = LoopKeyspace(
-            try keyspaces.enter(AdoptedKeyspace<Machine>(table)).table, shared.caller)
+            try keyspaces.enter(
+                AdoptedKeyspace<Machine>(table, attachment: KeyspaceAttachment(table))
+            ).table, shared.caller)
         _ = await shared.run { _ in
-            shared.sweeper.start()
+            shared.calls.startSweeping()
             keyspace.learn()
         }
         return keyspace
@@ -23,7 +25,7 @@ extension KraftMultiRaft {
     /// Updates the tables of all keyspaces with what the groups on this node say about their keys.
     package func learnClaims() async {
         for host in keyspaces.hosts {
-            guard let runtime = running?.runtimes[host.place] else { return }
+            guard let runtime = running?.runtimes[host.adapterIndex] else { return }
             _ = await runtime.run { _ in LoopKeyspace(host.table, runtime.caller).learn() }
         }
     }
@@ -40,7 +42,7 @@ extension KraftMultiRaft {
         await running?.shared.caller.ask(node, request).content ?? KeyspaceAnswer(.notRunning())
     }
 
-    /// Asks a node's cluster layer: see `Keyspaces.ServeCluster`. Throws `notFound` if it hasn't carried the request
+    /// Asks a node's cluster layer: see `RareRequests.ServeCluster`. Throws `notFound` if it hasn't carried the request
     /// out, `outcomeUnknown` if its answer is missing.
     package func ask(
         _ node: NodeID, about group: GroupName? = nil, cluster request: [UInt8], timeout: Duration
@@ -60,7 +62,7 @@ extension KraftMultiRaft {
 
     /// Where programs outside the cluster reach this node's keyspaces, as `host:port`; nil if they can't, or while
     /// no keyspace was opened.
-    public var clientAddress: String? { keyspaces.clientAddress }
+    public var clientAddress: String? { rareRequests.clientAddress }
 
     /// The nodes that clients can reach, encoded.
     func clientNodes() async -> [UInt8] {

@@ -150,15 +150,6 @@ extension NodeDriver {
         return entry.box
     }
 
-    /// What the groups on this node say about their keys.
-    package var claims: [Claim] {
-        engine.slots.compactMap { slot in
-            engine.owned(slot).map {
-                Claim(group: engine.name(of: slot), epoch: $0.epoch, part: $0.part)
-            }
-        }
-    }
-
     /// Whether a group serves requests that were sent to it at this epoch.
     package func serves(_ route: Epoch?, _ slot: GroupSlot) -> Bool { engine.serves(route, slot) }
 }

@@ -188,6 +188,14 @@ extension DispatchGroup {
 }
 
 extension MachineBox {
+    var worker: MachineWorker? {
+        get { anyWorker.map { unsafeDowncast($0, to: MachineWorker.self) } }
+        set { anyWorker = newValue }
+    }
+
+    /// For the loop.
+    var size: StateSize? { worker == nil ? measure() : worker?.size }
+
     /// Looks at the machine as it is when all that it was given is applied. At once, unless it has a worker.
     func later<Value>(
         isBounded: Bool = true, _ body: @escaping @Sendable (MachineBox) throws -> Value

@@ -1,5 +1,3 @@
-import KraftLoop
-
 /// Asks other nodes about groups, and answers them. Each adapter has one; only that of the shared adapter talks to other
 /// nodes. Loop-confined.
 ///
@@ -30,39 +28,41 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
     private static let patience = Nanoseconds.milliseconds(200)
 
     let node: NodeID
-    private let driver: NodeDriver
+    private let host: any CallHost
     private let keyspaces: Keyspaces
     private var asked: [UInt64: Asked] = [:]
     /// Starts at a random number, so that late answers to an earlier process match nothing here.
-    private var nextNumber = UInt64.random(in: 0...UInt64.max >> 1)
-    private var timer: LoopTimer?
+    private var nextNumber: UInt64
+    private var timer: (any RepeatingTimer)?
 
-    init(_ driver: NodeDriver, node: NodeID, _ keyspaces: Keyspaces) {
-        (self.driver, self.node, self.keyspaces) = (driver, node, keyspaces)
+    init(_ host: any CallHost, node: NodeID, _ keyspaces: Keyspaces) {
+        (self.host, self.node, self.keyspaces) = (host, node, keyspaces)
+        nextNumber = host.randomNumber() >> 1
         // It makes no requests of its own on the loop, so it needs no tokens.
-        _ = driver.add(self)
+        _ = host.add(self)
     }
 
     // MARK: Asking
 
     /// The answer is `notFound` if the node can't be reached. Then it has certainly not seen the request.
     func ask(_ node: NodeID, _ request: KeyspaceRequest, then: @escaping (NodeAnswer) -> Void) {
-        guard driver.acceptsRequests else { return then(NodeAnswer(.notRunning())) }
+        guard host.acceptsRequests else { return then(NodeAnswer(.notRunning())) }
         guard asked.count < KeyspacePort.askedLimit else {
             return then(NodeAnswer(KraftError(.overloaded, "other nodes are asked too much")))
         }
         let number = nextNumber
         nextNumber += 1
         let deadline =
-            driver.now + .milliseconds(request.timeoutMilliseconds) + KeyspacePort.patience
+            host.now + .milliseconds(request.timeoutMilliseconds) + KeyspacePort.patience
         asked[number] = Asked(
             node: node, group: request.group, deadline: deadline,
-            isForwarded: node != self.node && driver.place == 0 && !request.isOfCluster, then: then)
+            isForwarded: node != self.node && host.adapterIndex == 0 && !request.isOfCluster,
+            then: then)
         startTimer()
         if node == self.node {
-            keyspaces.answer(request, on: driver) { [self] in settle(number, $0) }
-        } else if driver.place > 0 {
-            keyspaces.hop(from: driver, to: 0) { shared, then in
+            keyspaces.answer(request, on: host) { [self] in settle(number, $0) }
+        } else if host.adapterIndex > 0 {
+            keyspaces.hop(from: host, to: 0) { shared, then in
                 shared.port.ask(node, request, then: then)
             } then: { [self] in
                 settle(number, $0)
@@ -73,27 +73,27 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
     }
 
     private func send(_ request: KeyspaceRequest, _ number: UInt64, to node: NodeID) -> Bool {
-        if driver.speaksEarlierCalls, !request.isOfCluster,
+        if host.speaksEarlierCalls, !request.isOfCluster,
             keyspaces.host(forGroup: request.group)?.isAdopted == true
         {
             // A node that is still starting would give no answer. It names its HTTP port when it is done.
-            guard driver.peers.contains(where: { $0.node == node && $0.info.contains("http=") }),
+            guard host.peers.contains(where: { $0.node == node && $0.info.contains("http=") }),
                 let message = EarlierCalls.message(request, number)
             else { return false }
-            return driver.sendToServer(of: node, message)
+            return host.sendToServer(of: node, message)
         }
         // Nodes of format 3 may give no answer.
-        if driver.speaksEarlierCalls, request.isOfCluster,
-            driver.peers.contains(where: { $0.node == node && $0.isEarlierRelease })
+        if host.speaksEarlierCalls, request.isOfCluster,
+            host.peers.contains(where: { $0.node == node && $0.isEarlierRelease })
         {
             return false
         }
         var writer = head(.briefRequest, number)
-        if driver.speaksEarlierCalls || !request.writeBrief(to: &writer) {
+        if host.speaksEarlierCalls || !request.writeBrief(to: &writer) {
             writer = head(.request, number)
             request.encode(into: &writer)
         }
-        return driver.sendToServer(of: node, writer.bytes)
+        return host.sendToServer(of: node, writer.bytes)
     }
 
     private func head(_ mark: Mark, _ number: UInt64) -> ByteWriter {
@@ -105,22 +105,20 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
 
     private func settle(_ number: UInt64, _ answer: NodeAnswer) {
         guard let asked = asked.removeValue(forKey: number) else { return }
-        if asked.isForwarded {
-            driver.countForward(hasFailed: ![.ok, .clientError].contains(answer.content.ending))
-        }
+        if asked.isForwarded { host.countForward(answer.content) }
         asked.then(answer)
     }
 
     private func lose(_ reason: String, where isLost: (Asked) -> Bool) {
-        for number in asked.filter({ isLost($0.value) }).keys {
+        for number in asked.filter({ isLost($0.value) }).keys.sorted() {
             settle(number, NodeAnswer(KraftError(.outcomeUnknown, reason)))
         }
     }
 
     private func startTimer() {
         guard timer == nil else { return }
-        timer = LoopTimer(driver.loop, everyMilliseconds: 50) { [unowned self] in
-            let now = driver.now
+        timer = host.every(milliseconds: 50) { [unowned self] in
+            let now = host.now
             lose("no answer in time") { $0.deadline <= now }
             // Without open requests there are no deadlines to check.
             if asked.isEmpty { timer.take()?.stop() }
@@ -179,13 +177,13 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
             writer.write((answer.leader ?? .none).rawValue)
             writer.write(answer.index.rawValue)
             writer.write(raw: brief ?? [])
-            return driver.sendToServer(of: node, writer.bytes)
+            return host.sendToServer(of: node, writer.bytes)
         }
-        guard let request, driver.acceptsRequests else {
+        guard let request, host.acceptsRequests else {
             _ = reply(NodeAnswer(.cannotServe))
             return
         }
-        keyspaces.answer(request, on: driver) { answer in
+        keyspaces.answer(request, on: host) { answer in
             if reply(answer) { return }
             // A shorter one may fit. If there is no connection, the other node has noticed that.
             _ = reply(NodeAnswer(KraftError(.outcomeUnknown, "the answer is too long to be sent")))
@@ -193,13 +191,16 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
     }
 
     private func serveEarlier(_ request: KeyspaceRequest, _ number: UInt64, for node: NodeID) {
-        guard let host = keyspaces.host(forGroup: request.group), host.isAdopted else { return }
-        keyspaces.answer(request, on: driver) { [driver, keyspaces] answer in
-            let message = EarlierCalls.message(answer.content, to: request, number, host.table) {
-                keyspaces.calls(at: 0)?.service.claims(in: host) ?? []
+        guard let keyspace = keyspaces.host(forGroup: request.group), keyspace.isAdopted else {
+            return
+        }
+        keyspaces.answer(request, on: host) { [host, keyspaces] answer in
+            let message = EarlierCalls.message(answer.content, to: request, number, keyspace.table)
+            {
+                keyspaces.calls(at: 0)?.service.claims(in: keyspace) ?? []
             }
             // If this fails, the other node will notice the lost connection or reach its deadline.
-            _ = driver.sendToServer(of: node, message)
+            _ = host.sendToServer(of: node, message)
         }
     }
 
@@ -207,14 +208,14 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
 
     func disconnected(from node: NodeID) {
         // The requests of a dedicated adapter are on the shared one's connections.
-        if driver.place == 0 { lose("the connection was lost") { $0.node == node } }
+        if host.adapterIndex == 0 { lose("the connection was lost") { $0.node == node } }
     }
 
     func abandoned() { lose("the node is shutting down") { _ in true } }
 
     func end(then: @escaping () -> Void) {
         abandoned()
-        keyspaces.remove(callsAt: driver.place)
+        keyspaces.remove(callsAt: host.adapterIndex)
         then()
     }
 
@@ -226,13 +227,6 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
 
     func readReady(_ token: RequestToken, _ slot: GroupSlot) {
         preconditionFailure("it has no requests on the loop")
-    }
-}
-
-extension KeyspaceAnswer {
-    var ending: RequestEnding {
-        guard case .failed(let code, _, _) = self else { return .ok }
-        return RequestEnding(KraftError.Code(rawValue: code))
     }
 }
 

@@ -1,5 +1,3 @@
-import KraftLoop
-
 /// Finishes what attempts at transactions have left behind in the groups that one adapter leads, because their
 /// coordinators are gone or slow. Loop-confined.
 ///
@@ -20,70 +18,67 @@ final class TransactionSweeper: @unchecked Sendable {
         var id: TransactionID
     }
 
-    private let driver: NodeDriver
+    private let host: any CallHost
     private let node: NodeID
     private let caller: Caller
     private let keyspaces: Keyspaces
     private var underWay = Set<Cleaning>()
-    private var timer: LoopTimer?
+    private var timer: (any RepeatingTimer)?
     private var sweepCount = 0
 
-    init(_ driver: NodeDriver, node: NodeID, _ caller: Caller, _ keyspaces: Keyspaces) {
-        (self.driver, self.node, self.caller, self.keyspaces) = (driver, node, caller, keyspaces)
+    init(_ host: any CallHost, node: NodeID, _ caller: Caller, _ keyspaces: Keyspaces) {
+        (self.host, self.node, self.caller, self.keyspaces) = (host, node, caller, keyspaces)
     }
 
     /// Sweeps from now on, until the loop ends.
     func start() {
         guard timer == nil else { return }
-        timer = LoopTimer(driver.loop, everyMilliseconds: TransactionSweeper.intervalMilliseconds) {
+        timer = host.every(milliseconds: TransactionSweeper.intervalMilliseconds) {
             [weak self] in self?.sweep()
         }
     }
 
     private func sweep() {
-        guard driver.acceptsRequests else { return }
-        let hosts = keyspaces.hosts
+        guard host.acceptsRequests else { return }
+        let hosted = keyspaces.hosts
         sweepCount += 1
         let isWhole = sweepCount.isMultiple(of: TransactionSweeper.wholePeriod)
-        for (slot, isUnswept) in driver.isUnswept.enumerated() where isUnswept || isWhole {
-            guard let group = driver.groups[slot], group.leader == node else {
-                driver.isUnswept[slot] = false
+        for (index, isUnswept) in host.isUnswept.enumerated() where isUnswept || isWhole {
+            let slot = GroupSlot(rawValue: index)
+            guard let group = host.openReplica(at: slot), group.leader == node else {
+                host.isUnswept[index] = false
                 continue
             }
-            guard group.box.readiness == .ready,
-                let host = hosts.first(where: {
-                    $0.holds(group.box) && ($0.isAdopted || $0.table.contains(group.name))
-                })
-            else { continue }
             let (box, name) = (group.box, group.name)
-            let time = driver.time(of: GroupSlot(rawValue: slot))
-            guard let worker = box.worker else {
-                let leftovers = Self.leftovers(in: box, host, at: time)
-                driver.isUnswept[slot] = leftovers != nil
-                for one in leftovers ?? [] { clean(one, name, host.table) }
+            guard box.readiness == .ready,
+                let keyspace = hosted.first(where: { $0.holds(box) && $0.contains(name, box) })
+            else { continue }
+            let (time, start) = (host.time(of: slot), Int(host.randomNumber() >> 1))
+            guard box.anyWorker != nil else {
+                let leftovers = Self.leftovers(in: box, keyspace, at: time, from: start)
+                host.isUnswept[index] = leftovers != nil
+                for one in leftovers ?? [] { clean(one, name, keyspace.table) }
                 continue
             }
-            if worker.isOnDisk { continue }
-            worker.read(box) {
-                Self.leftovers(in: box, host, at: time) ?? []
+            if box.kind == .onDisk { continue }
+            host.offload(for: box, deadline: .never) {
+                Self.leftovers(in: box, keyspace, at: time, from: start) ?? []
             } then: { [self] result in
-                guard let leftovers = try? result.get(), !leftovers.isEmpty else { return }
-                driver.loop.execute { [self] in
-                    guard driver.acceptsRequests else { return }
-                    for one in leftovers { clean(one, name, host.table) }
-                }
+                guard host.acceptsRequests, let leftovers = try? result.get() else { return }
+                for one in leftovers { clean(one, name, keyspace.table) }
             }
         }
     }
 
     /// Nil if the group has no locks or decisions at all.
+    ///
+    /// - Parameter start: A random number, so that no leftover is always beyond the limit.
     private static func leftovers(
-        in box: MachineBox, _ host: HostedKeyspace, at time: GroupTime
+        in box: MachineBox, _ keyspace: HostedKeyspace, at time: GroupTime, from start: Int
     ) -> [TransactionLeftover]? {
         var leftovers: [TransactionLeftover]?
-        host.withTransactions(in: box) { state in
-            leftovers = state.leftovers(
-                at: time, olderThan: age, from: .random(in: 0...Int.max), limit: limit)
+        keyspace.withTransactions(in: box) { state in
+            leftovers = state.leftovers(at: time, olderThan: age, from: start, limit: limit)
         }
         return leftovers
     }

@@ -1,5 +1,3 @@
-import KraftLoop
-
 /// Makes attempts on the replicas of one adapter: those of its own `Caller`, and those that other nodes and clients
 /// ask for. It never repeats a command. Loop-confined.
 ///
@@ -11,8 +9,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     /// How often waiting queries are checked for their ends.
     private static let waitTickMilliseconds: UInt64 = 20
 
-    let driver: NodeDriver
-    let delays: Delays
+    let host: any CallHost
     private let node: NodeID
     private let keyspaces: Keyspaces
     private var tokenStart: RequestToken = 0
@@ -20,53 +17,42 @@ final class GroupService: LoopServer, @unchecked Sendable {
     @exclusivity(unchecked) private var calls: [GroupCall?] = []
     @exclusivity(unchecked) private var freeTokens: [Int] = []
     @exclusivity(unchecked) private var waiting = WaitingQueries()
-    private var waitTimer: LoopTimer?
+    private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
     /// The groups whose leaders are being asked for a moment without locks.
     private var crowded = Set<GroupName>()
 
-    init(_ driver: NodeDriver, node: NodeID, _ keyspaces: Keyspaces) {
-        (self.driver, self.node, self.keyspaces) = (driver, node, keyspaces)
-        delays = Delays(driver.loop)
-        tokenStart = driver.add(self)
+    init(_ host: any CallHost, node: NodeID, _ keyspaces: Keyspaces) {
+        (self.host, self.node, self.keyspaces) = (host, node, keyspaces)
+        tokenStart = host.add(self)
     }
 
     // MARK: Finding replicas
 
     @inline(__always)
-    func host(of group: GroupContact) -> HostedKeyspace? {
+    func keyspace(of group: GroupContact) -> HostedKeyspace? {
         if group.host == nil { group.host = group.table.flatMap { keyspaces.host(named: $0.name) } }
         return group.host.map { unsafeDowncast($0, to: HostedKeyspace.self) }
     }
 
     /// Leaves the replica's slot in the contact.
     func replica(of group: GroupContact) -> ReplicaRole {
-        if group.slot >= driver.groups.count || driver.groups[group.slot]?.name != group.name {
-            guard let slot = driver.engine.slot(of: group.name)?.rawValue,
-                slot < driver.groups.count
-            else { return .absent }
-            group.slot = slot
+        var found = host.openReplica(at: GroupSlot(rawValue: group.slot))
+        if found?.name != group.name {
+            guard let slot = host.slot(of: group.name) else { return .absent }
+            (group.slot, found) = (slot.rawValue, host.openReplica(at: slot))
         }
-        guard let box = driver.groups[group.slot]?.box, host(of: group)?.holds(box) == true else {
-            return .absent
-        }
+        guard let found, keyspace(of: group)?.holds(found.box) == true else { return .absent }
         // Other nodes can answer queries sooner than a state that is being restored.
-        if box.readiness != .ready, driver.peersSeen.values.contains(where: \.isAlive) {
-            return .witness
-        }
-        if driver.groups[group.slot]?.leader == node { return .leader }
-        return driver.engine.holdsData(GroupSlot(rawValue: group.slot)) ? .follower : .witness
+        if found.box.readiness != .ready, host.peers.contains(where: \.isAlive) { return .witness }
+        if found.leader == node { return .leader }
+        let slot = GroupSlot(rawValue: group.slot)
+        return host.inspect { $0.holdsData(slot) } ? .follower : .witness
     }
 
     /// What the groups of a keyspace that are on this adapter say about their keys.
-    func claims(in host: HostedKeyspace) -> [Claim] {
-        driver.claims.filter { claim in
-            guard host.isAdopted else { return host.table.contains(claim.group) }
-            guard let slot = driver.engine.slot(of: claim.group)?.rawValue,
-                slot < driver.groups.count, let box = driver.groups[slot]?.box
-            else { return false }
-            return host.holds(box)
-        }
+    func claims(in keyspace: HostedKeyspace) -> [Claim] {
+        host.claims.filter { keyspace.contains($0.group, host.openReplica(of: $0.group)?.box) }
     }
 
     // MARK: Attempts
@@ -77,7 +63,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
         let slot = GroupSlot(rawValue: group.slot)
         switch call.attempt.work {
         case .write, .transact:
-            guard gate.concerns(call, group), driver.groups[group.slot]?.leader == node else {
+            guard gate.concerns(call, group), host.openReplica(at: slot)?.leader == node else {
                 return propose(call, group, slot)
             }
             gate.take(call, group)
@@ -91,11 +77,13 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     /// For a command that may have waited.
     func propose(_ call: GroupCall) {
-        guard let group = call.attempt.contact, driver.acceptsRequests,
+        guard let group = call.attempt.contact, host.acceptsRequests,
             replica(of: group) != .absent
         else {
             // Its failure lets the next one in line go, and there may be thousands.
-            return delays.add(0) { [self] in fail(call, .refused(.groupNotFound, leader: .none)) }
+            return host.after(milliseconds: 0) { [self] in
+                fail(call, .refused(.groupNotFound, leader: .none))
+            }
         }
         propose(call, group, GroupSlot(rawValue: group.slot))
     }
@@ -104,53 +92,46 @@ final class GroupService: LoopServer, @unchecked Sendable {
         guard case .transact = call.attempt.work else {
             return propose(call.attempt.payload, call, slot)
         }
-        if driver.working(slot)?.worker.isOnDisk == true,
+        if host.openReplica(at: slot)?.box.kind == .onDisk,
             ByteReader.value(TransactionCommand.self, of: call.attempt.payload, as: .command)?
                 .touchesKeys == true
         {
             let reason = "transactions need a state machine in memory, and this one is on disk"
             return call.refused(KraftError(.notImplemented, reason, group: group.name))
         }
-        guard host(of: group)?.isAdopted == false else {
-            return propose(call.attempt.payload, call, slot)
-        }
-        var marked = ByteWriter(capacity: TransactionMark.byteCount + call.attempt.payload.count)
-        TransactionMark.write(to: &marked)
-        marked.write(raw: call.attempt.payload)
-        propose(marked.bytes, call, slot)
+        let prefix = keyspace(of: group)?.transactionPrefix ?? []
+        propose(prefix.isEmpty ? call.attempt.payload : prefix + call.attempt.payload, call, slot)
     }
 
     private func propose(_ command: [UInt8], _ call: GroupCall, _ slot: GroupSlot) {
         let (token, epoch, deadline) = (token(for: call), call.attempt.epoch, call.attempt.deadline)
-        command.withUnsafeBytes { command in
-            if let tag = call.attempt.tag {
-                driver.propose(
-                    slot, command, session: tag, route: epoch, token: token, deadline: deadline)
-            } else {
-                driver.propose(slot, command, route: epoch, token: token, deadline: deadline)
-            }
+        command.withUnsafeBytes {
+            host.propose(
+                slot, $0, session: call.attempt.tag, route: epoch, token: token, deadline: deadline)
         }
+    }
+
+    private func serves(_ call: GroupCall, _ slot: GroupSlot) -> Bool {
+        let epoch = call.attempt.epoch
+        return host.inspect { $0.serves(epoch, slot) }
     }
 
     private func read(_ call: GroupCall, _ slot: GroupSlot) {
         guard call.attempt.consistency != .local else {
-            guard driver.serves(call.attempt.epoch, slot) else {
+            guard serves(call, slot) else {
                 return fail(call, .refused(.staleRoute, leader: .none))
             }
             return answer(call, slot)
         }
         // A lease that has expired before the query arrived must not look valid.
-        driver.refreshClock()
-        driver.read(
+        host.refreshClock()
+        host.read(
             slot, call.attempt.consistency.freshness, route: call.attempt.epoch,
             token: token(for: call), deadline: call.attempt.deadline)
     }
 
     func changeSessions(_ change: SessionChange, _ call: GroupCall, _ slot: GroupSlot) {
-        driver.noteNews()
-        driver.engine.changeSessions(
-            slot, change, token: token(for: call) | NodeDriver.localBit,
-            deadline: call.attempt.deadline, now: driver.now)
+        host.changeSessions(slot, change, token: token(for: call), deadline: call.attempt.deadline)
     }
 
     private func token(for call: GroupCall) -> RequestToken {
@@ -171,44 +152,43 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     /// - `end`: of the wait of a query that has waited before.
     private func answer(_ call: GroupCall, _ slot: GroupSlot, waitingUntil end: Instant? = nil) {
-        guard let group = call.attempt.contact, let host = host(of: group),
-            let box = driver.groups[slot.rawValue]?.box, host.holds(box)
+        guard let group = call.attempt.contact, let keyspace = keyspace(of: group),
+            let box = host.openReplica(at: slot)?.box, keyspace.holds(box)
         else { return fail(call, .refused(.groupNotFound, leader: .none)) }
         if let obstacle = box.obstacle(group: group.name) { return call.refused(obstacle) }
-        let answer = host.answer(call, from: box, at: driver.time(of: slot))
-        let index = driver.engine.queriedIndex(of: slot)
-        guard box.worker != nil, case .slow(let work) = answer else {
-            return give(answer, to: call, group, at: index, waitingUntil: end)
-        }
-        run(work, on: box, for: call, at: index, waitingUntil: end)
+        let answer = keyspace.answer(call, from: box, at: host.time(of: slot))
+        let index = host.inspect { $0.queriedIndex(of: slot) }
+        give(answer, of: box, to: call, group, at: index, waitingUntil: end)
     }
 
     private func give(
-        _ answer: EncodedAnswer, to call: GroupCall, _ group: GroupContact, at index: LogIndex,
-        waitingUntil end: Instant? = nil
+        _ answer: EncodedAnswer, of box: MachineBox, to call: GroupCall, _ group: GroupContact,
+        at index: LogIndex, waitingUntil end: Instant?
     ) {
         switch answer {
         case .bytes(let bytes):
             if !bytes.isEmpty, bytes == group.table?.lockedReply { makeRoom(in: group) }
             bytes.withUnsafeBytes { call.answered($0, at: index) }
-        case .slow(let work): run(work, for: call, at: index)
+        case .slow(let work): run(work, of: box, for: call, at: index, waitingUntil: end)
         case .failed(let error): call.refused(error)
         case .locked(let lock):
             call.attempt.lastLock = lock
             if lock == LogIndex(.max) { makeRoom(in: group) }
-            delays.add(GroupService.lockPauseMilliseconds) { [self] in readAgain(call, group) }
+            host.after(milliseconds: GroupService.lockPauseMilliseconds) { [self] in
+                readAgain(call, group)
+            }
         case .waiting(let span):
             // The answer needs some of the time.
-            let rest = Duration(call.attempt.deadline - driver.now) * 3 / 4
+            let rest = Duration(call.attempt.deadline - host.now) * 3 / 4
             wait(
-                .init(call: call, end: end ?? driver.now + Nanoseconds(min(span, rest))), group,
+                .init(call: call, end: end ?? host.now + Nanoseconds(min(span, rest))), group,
                 GroupSlot(rawValue: group.slot))
         }
     }
 
     /// A query can't pass any lock, and those who wait in line leave no gap by themselves.
     private func makeRoom(in group: GroupContact) {
-        guard let calls = keyspaces.calls(at: driver.place), let leader = calls.line(of: group)
+        guard let calls = keyspaces.calls(at: host.adapterIndex), let leader = calls.line(of: group)
         else { return gate.makeRoom(in: group.name) }
         guard crowded.insert(group.name).inserted else { return }
         calls.ask(leader, KeyspaceRequest(group.name, .makeRoom, timeout: .milliseconds(100))) {
@@ -218,45 +198,18 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     /// The call has a token meanwhile, so that it ends if the node does.
     private func run(
-        _ work: @escaping @Sendable () -> @Sendable () -> EncodedAnswer, for call: GroupCall,
-        at index: LogIndex
-    ) {
-        let (token, deadline) = (token(for: call) & ~tokenStart, call.attempt.deadline)
-        let isTaken = Workers.queries.run { [self] in
-            let late = KraftError(.unavailable, "the query has waited too long for a worker")
-            let finish = Instant.loopClock < deadline ? work() : nil
-            driver.loop.execute { [self] in
-                guard let call = take(token), let group = call.attempt.contact else { return }
-                give(finish?() ?? .failed(late), to: call, group, at: index)
-            }
-        }
-        if !isTaken { take(token)?.refused(.tooManySlowQueries(call.group)) }
-    }
-
-    private func run(
-        _ work: @escaping @Sendable () -> @Sendable () -> EncodedAnswer, on box: MachineBox,
+        _ work: @escaping @Sendable () -> @Sendable () -> EncodedAnswer, of box: MachineBox,
         for call: GroupCall, at index: LogIndex, waitingUntil end: Instant?
     ) {
         let token = token(for: call) & ~tokenStart
-        let watch = WorkerQuery(group: call.group) { [self] in take(token)?.refused($0) }
-        watch.deadline = call.attempt.deadline
-        driver.watchDeadline(of: watch)
-        box.worker?.read(box) { [deadline = watch.deadline] () -> @Sendable () -> EncodedAnswer in
-            guard Instant.loopClock >= deadline else { return work() }
-            return { .failed(.lateQuery(nil)) }
-        } then: { [self] result in
-            driver.loop.execute { [self] in
-                guard !watch.hasEnded else { return }
-                watch.end()
-                guard let call = take(token), let group = call.attempt.contact else { return }
-                guard replica(of: group) != .absent else {
-                    return fail(call, .refused(.groupNotFound, leader: .none))
-                }
-                switch result {
-                case .success(let finish):
-                    give(finish(), to: call, group, at: index, waitingUntil: end)
-                case .failure(let error): call.refused(error)
-                }
+        host.offload(for: box, deadline: call.attempt.deadline, work) { [self] result in
+            guard let call = take(token), let group = call.attempt.contact else { return }
+            switch result {
+            case .success where box.anyWorker != nil && replica(of: group) == .absent:
+                fail(call, .refused(.groupNotFound, leader: .none))
+            case .success(let finish):
+                give(finish(), of: box, to: call, group, at: index, waitingUntil: end)
+            case .failure(let error): call.refused(error)
             }
         }
     }
@@ -264,16 +217,17 @@ final class GroupService: LoopServer, @unchecked Sendable {
     // MARK: Queries that wait
 
     private func wait(_ waiter: WaitingQueries.Waiter, _ group: GroupContact, _ slot: GroupSlot) {
-        guard waiting.add(waiter, to: group.name, slot, at: driver.appliedIndex(of: slot)) else {
+        let index = host.inspect { $0.appliedIndex(of: slot) }
+        guard waiting.add(waiter, to: group.name, slot, at: index) else {
             return waiter.call.refused(
                 KraftError(
                     .overloaded, "the limit of \(WaitingQueries.limit) waiting queries is reached",
                     group: group.name))
         }
         guard waitTimer == nil else { return }
-        waitTimer = LoopTimer(driver.loop, everyMilliseconds: GroupService.waitTickMilliseconds) {
+        waitTimer = host.every(milliseconds: GroupService.waitTickMilliseconds) {
             [unowned self] in
-            for waiter in waiting.takeEnded(at: driver.now) {
+            for waiter in waiting.takeEnded(at: host.now) {
                 waiter.call.attempt.mayWait = false
                 resume(waiter)
             }
@@ -284,22 +238,22 @@ final class GroupService: LoopServer, @unchecked Sendable {
     /// The query was linearizable when it began to wait, and the replica has only gone on since.
     private func resume(_ waiter: WaitingQueries.Waiter) {
         let call = waiter.call
-        guard let group = call.attempt.contact, driver.acceptsRequests,
+        guard let group = call.attempt.contact, host.acceptsRequests,
             [.leader, .follower].contains(replica(of: group))
         else { return fail(call, .refused(.groupNotFound, leader: .none)) }
         let slot = GroupSlot(rawValue: group.slot)
-        guard driver.serves(call.attempt.epoch, slot) else {
+        guard serves(call, slot) else {
             return fail(call, .refused(.staleRoute, leader: .none))
         }
         answer(call, slot, waitingUntil: waiter.end)
     }
 
     private func readAgain(_ call: GroupCall, _ group: GroupContact) {
-        guard driver.now < call.attempt.deadline else {
+        guard host.now < call.attempt.deadline else {
             return call.refused(.lockedForTooLong(group.name))
         }
         let replica = replica(of: group)
-        guard driver.acceptsRequests,
+        guard host.acceptsRequests,
             replica == .leader || replica == .follower && !call.needsLeader
         else { return fail(call, .refused(.groupNotFound, leader: .none)) }
         read(call, GroupSlot(rawValue: group.slot))
@@ -311,7 +265,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
             return call.answered(.forgotten)
         }
         let reason =
-            outcome.mayBeHindered ? call.group.flatMap { driver.cause(of: outcome, in: $0) } : nil
+            outcome.mayBeHindered ? call.group.flatMap { host.cause(of: outcome, in: $0) } : nil
         guard let error = KraftError(outcome, group: call.group, hindrance: reason) else {
             preconditionFailure("the attempt has failed")
         }
@@ -326,14 +280,14 @@ final class GroupService: LoopServer, @unchecked Sendable {
         guard let call = take(token) else { return }
         guard case .done(let index, _, _) = outcome else { return fail(call, outcome) }
         guard case .transact = call.attempt.work, let group = call.attempt.contact,
-            host(of: group)?.isAdopted == false
+            let prefix = keyspace(of: group)?.transactionPrefix, !prefix.isEmpty
         else { return call.answered(reply, at: index) }
-        guard TransactionMark.begins(reply), reply.count > TransactionMark.byteCount else {
+        guard reply.count > prefix.count, reply.starts(with: prefix) else {
             let reason = "the session has used the number for another command"
             return call.refused(KraftError(.badRequest, reason, group: group.name))
         }
         call.answered(
-            UnsafeRawBufferPointer(rebasing: reply[TransactionMark.byteCount...]), at: index)
+            UnsafeRawBufferPointer(rebasing: reply[prefix.count...]), at: index)
     }
 
     func readReady(_ token: RequestToken, _ slot: GroupSlot) {
@@ -348,7 +302,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
             let reason = "the node shut down while the request was in progress"
             call.refused(KraftError(.outcomeUnknown, reason, group: call.group))
         }
-        delays.fireAll()
+        host.endDelays()
     }
 
     func end(then: @escaping () -> Void) {
@@ -361,24 +315,20 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     func turnEnds() {
         guard !waiting.isEmpty else { return }
-        let changed = waiting.takeChanged { [driver] name, slot in
-            driver.groups[slot.rawValue]?.name == name ? driver.appliedIndex(of: slot) : nil
+        let changed = waiting.takeChanged { [host] name, slot in
+            host.openReplica(at: slot)?.name == name
+                ? host.inspect { $0.appliedIndex(of: slot) } : nil
         }
         for waiter in changed { resume(waiter) }
     }
 }
 
-/// Stands for a query that a worker has, so that it ends at its deadline. Loop-confined.
-private final class WorkerQuery: Call, @unchecked Sendable {
-    private var refuse: ((KraftError) -> Void)?
-
-    init(group: GroupName?, refuse: @escaping (KraftError) -> Void) {
-        self.refuse = refuse
-        super.init(group: group)
+extension ReadConsistency {
+    package var freshness: ReadFreshness {
+        switch self {
+        case .linearizable, .local: .linearizable
+        case .lease: .lease
+        case .bounded(let staleness): .bounded(Nanoseconds(staleness))
+        }
     }
-
-    override var hasEnded: Bool { refuse == nil }
-    func end() { refuse = nil }
-    override func fail(_ error: KraftError) { refuse.take()?(error) }
-    override func abandon() { fail(.notRunning(group)) }
 }

@@ -1,5 +1,3 @@
-import KraftLoop
-
 /// Keeps a `LockLine` for each group of one adapter in which attempts at transactions wait for each other. Other groups
 /// have none, and their commands pass untouched. Loop-confined.
 final class LockGate {
@@ -22,11 +20,11 @@ final class LockGate {
     private var waiters: [LockLine.Item: Waiter] = [:]
     private var lastNumber = 0
     private var sizeBytes = 0
-    private var timer: LoopTimer?
+    private var timer: (any RepeatingTimer)?
 
     init(_ service: GroupService) { self.service = service }
 
-    private var now: Instant { service.driver.now }
+    private var now: Instant { service.host.now }
 
     /// Whether `take` has to see a command.
     @inline(__always)
@@ -35,13 +33,14 @@ final class LockGate {
         guard case .transact = call.attempt.work else { return false }
         // In format 3, the commands of other nodes can't join a line, and would never find its keys free.
         return TransactionCommand.waitsInLine(call.attempt.payload)
-            && !service.driver.speaksEarlierCalls
+            && !service.host.speaksEarlierCalls
     }
 
     /// Proposes a command for a group that is led here, now or later.
     func take(_ call: GroupCall, _ group: GroupContact) {
         guard case .transact = call.attempt.work else {
-            return enter(call, service.host(of: group)?.keys(of: call.attempt.payload), group.name)
+            return enter(
+                call, service.keyspace(of: group)?.keys(of: call.attempt.payload), group.name)
         }
         switch call.attempt.payload.withUnsafeBytes({ TransactionCommand($0) }) {
         case .prepare(let head, let share) where head.id.waitsInLine && call.attempt.tag == nil:
@@ -63,7 +62,7 @@ final class LockGate {
     /// Takes all calls out that wait. None of them has had an effect.
     func removeAll() -> [GroupCall] {
         defer { (lines, waiters, sizeBytes) = ([:], [:], 0) }
-        return waiters.values.map(\.call)
+        return waiters.sorted { $0.key < $1.key }.map(\.value.call)
     }
 
     private func enter(
@@ -78,7 +77,7 @@ final class LockGate {
         let end = now + Nanoseconds(Duration(call.attempt.deadline - now) / 2)
         sizeBytes += waiter.sizeBytes
         if timer == nil {
-            timer = LoopTimer(service.driver.loop, everyMilliseconds: LockGate.tickMilliseconds) {
+            timer = service.host.every(milliseconds: LockGate.tickMilliseconds) {
                 [weak self] in self?.tick()
             }
         }
@@ -95,7 +94,7 @@ final class LockGate {
     }
 
     private func tick() {
-        for group in Array(lines.keys) {
+        for group in lines.keys.sorted() {
             carryOut(lines[group]?.tick(at: now) ?? [], group)
             if lines[group]?.isEmpty == true { lines[group] = nil }
         }
@@ -111,7 +110,7 @@ final class LockGate {
             case .turnAway(let number):
                 guard let waiter = remove(number) else { continue }
                 // Its coordinator may be the one that is calling.
-                service.delays.add(0) { waiter.call.answered(.locked) }
+                service.host.after(milliseconds: 0) { waiter.call.answered(.locked) }
             }
         }
     }

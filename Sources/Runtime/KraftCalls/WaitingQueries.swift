@@ -35,6 +35,7 @@ struct WaitingQueries {
     /// - `index`: how far a group has applied its log; nil if it has gone.
     mutating func takeChanged(_ index: (GroupName, GroupSlot) -> LogIndex?) -> [Waiter] {
         let slots = lines.compactMap { index($1.group, $0) == $1.index ? nil : $0 }
+            .sorted { $0.rawValue < $1.rawValue }
         let taken = slots.flatMap { lines.removeValue(forKey: $0)?.waiters ?? [] }
         count -= taken.count
         return taken
@@ -42,7 +43,8 @@ struct WaitingQueries {
 
     mutating func takeEnded(at now: Instant) -> [Waiter] {
         var taken: [Waiter] = []
-        for (slot, line) in lines where line.waiters.contains(where: { $0.end <= now }) {
+        let ended = lines.filter { $0.value.waiters.contains { $0.end <= now } }
+        for (slot, line) in ended.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
             taken += line.waiters.filter { $0.end <= now }
             lines[slot]?.waiters.removeAll { $0.end <= now }
             if lines[slot]?.waiters.isEmpty == true { lines[slot] = nil }

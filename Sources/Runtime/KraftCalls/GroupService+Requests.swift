@@ -3,27 +3,29 @@ extension GroupService {
     /// Carries out a request on this adapter, and calls `then` once unless the loop ends first. The answer is `notFound`
     /// if the group isn't here.
     func answer(
-        _ request: KeyspaceRequest, _ host: HostedKeyspace, then: @escaping (NodeAnswer) -> Void
+        _ request: KeyspaceRequest, _ keyspace: HostedKeyspace, then: @escaping (NodeAnswer) -> Void
     ) {
-        guard let name = GroupName(request.group), driver.acceptsRequests else {
+        guard let name = GroupName(request.group), host.acceptsRequests else {
             return then(NodeAnswer(.cannotServe))
         }
-        if case .claims = request.work { return then(NodeAnswer(.done(claims(in: host).bytes))) }
-        let group = GroupContact(name, in: host.table)
-        group.host = host
-        let call = ClosureCall { [driver] outcome in
+        if case .claims = request.work {
+            return then(NodeAnswer(.done(claims(in: keyspace).bytes)))
+        }
+        let group = GroupContact(name, in: keyspace.table)
+        group.host = keyspace
+        let call = ClosureCall { [host] outcome in
             switch outcome {
             case .failure(let error): then(NodeAnswer(error))
             case .success((let reply, let index)):
-                var answer = NodeAnswer(.done(Array(reply)), leader: driver.leader(of: name))
+                var answer = NodeAnswer(.done(Array(reply)), leader: host.leader(of: name))
                 answer.index = index
                 then(answer)
             }
         }
         call.attempt.contact = group
-        call.attempt.deadline = driver.now + .milliseconds(request.timeoutMilliseconds)
+        call.attempt.deadline = host.now + .milliseconds(request.timeoutMilliseconds)
         do throws(KraftError) {
-            try begin(request.work, call, group, host)
+            try begin(request.work, call, group, keyspace)
         } catch {
             call.failed(error)
         }
@@ -31,11 +33,11 @@ extension GroupService {
 
     private func begin(
         _ work: KeyspaceRequest.Work, _ call: GroupCall, _ group: GroupContact,
-        _ host: HostedKeyspace
+        _ keyspace: HostedKeyspace
     ) throws(KraftError) {
         if case .open(session: 0) = work {
             var writer = ByteWriter()
-            if let birth = driver.engine.sessionBirth(now: driver.now) {
+            if let birth = host.sessionBirth {
                 writer.write(birth.milliseconds)
             }
             return writer.bytes.withUnsafeBytes { call.succeeded($0, at: .zero) }
@@ -50,7 +52,7 @@ extension GroupService {
             if session != 0 {
                 call.attempt.tag = SessionTag(session: SessionID(session), sequence: sequence)
             }
-            if !host.isAdopted { try checkKeys(call.attempt, group.name, host) }
+            if !keyspace.isAdopted { try checkKeys(call.attempt, group.name, keyspace) }
         case .read(let query, let freshness, let epoch):
             if case .leader = freshness { call.needsLeader = true }
             guard replica == .leader || replica == .follower && !call.needsLeader else {
@@ -71,24 +73,24 @@ extension GroupService {
 
     /// Programs outside the cluster decide by themselves what a command's key is, perhaps as an older version did.
     private func checkKeys(
-        _ attempt: Attempt, _ name: GroupName, _ host: HostedKeyspace
+        _ attempt: Attempt, _ name: GroupName, _ keyspace: HostedKeyspace
     ) throws(KraftError) {
         let undecodable = KraftError(.badRequest, "the command can't be decoded", group: name)
-        let (table, route) = (host.table, Route(group: name, epoch: attempt.epoch))
+        let (table, route) = (keyspace.table, Route(group: name, epoch: attempt.epoch))
         if case .transact = attempt.work {
             let command = ByteReader.value(
                 TransactionCommand.self, of: attempt.payload, as: .command)
             guard let command else { throw undecodable }
             guard table.objection(to: command, for: route) != nil else { return }
             // The table may be old, or know of only one of the two groups between which keys have moved.
-            _ = try? table.learn(claims(in: host))
+            _ = try? table.learn(claims(in: keyspace))
             if let objection = table.objection(to: command, for: route) { throw objection }
             return
         }
-        guard let key = host.key(ofCommand: attempt.payload) else { throw undecodable }
+        guard let key = keyspace.key(ofCommand: attempt.payload) else { throw undecodable }
         // At any other epoch the group refuses the command itself.
-        guard table.route(key).route != route, let slot = driver.engine.slot(of: name),
-            let owned = driver.engine.owned(slot), owned.epoch == attempt.epoch,
+        guard table.route(key).route != route, let slot = host.slot(of: name),
+            let owned = host.inspect({ $0.owned(slot) }), owned.epoch == attempt.epoch,
             !owned.part.contains(key)
         else { return }
         throw KraftError(
@@ -115,7 +117,7 @@ extension LoopKeyspace {
     /// The format that the node's cluster uses.
     public var format: FormatVersion {
         guard type(of: caller.network) == NodeCalls.self else { return .oldest }
-        return unsafeDowncast(caller.network as AnyObject, to: NodeCalls.self).driver.engine.format
+        return unsafeDowncast(caller.network as AnyObject, to: NodeCalls.self).host.format
     }
 
     /// Opens, touches or closes sessions in one group, on whichever node that is. Repeating it is harmless. Can be called
@@ -135,7 +137,7 @@ extension LoopKeyspace {
 
 extension KraftError {
     /// The request may come from a newer version, too.
-    static var cannotServe: KraftError {
+    package static var cannotServe: KraftError {
         KraftError(.notFound, "this node can't serve the request")
     }
 }

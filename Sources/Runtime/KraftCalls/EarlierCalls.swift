@@ -130,7 +130,7 @@ enum EarlierCalls {
     }
 }
 
-extension NodeDriver {
+extension CallHost {
     /// Whether some nodes may know only `EarlierCalls`.
-    var speaksEarlierCalls: Bool { engine.format < FormatVersion(4) }
+    var speaksEarlierCalls: Bool { format < FormatVersion(4) }
 }

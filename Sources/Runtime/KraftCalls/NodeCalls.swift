@@ -1,5 +1,3 @@
-import KraftLoop
-
 /// The world of one adapter's `Caller`: the replicas on its loop, and other nodes. Loop-confined.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
@@ -8,47 +6,52 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
     let evicts: Bool
     let service: GroupService
     let port: KeyspacePort
-    let driver: NodeDriver
+    let host: any CallHost
     private let keyspaces: Keyspaces
 
-    init(_ driver: NodeDriver, _ configuration: KraftConfiguration, _ keyspaces: Keyspaces) {
-        (self.driver, self.keyspaces) = (driver, keyspaces)
-        (requestTimeout, evicts) = (configuration.requestTimeout, configuration.evicts)
+    init(
+        _ host: any CallHost, node: NodeID, _ keyspaces: Keyspaces, requestTimeout: Duration,
+        evicts: Bool
+    ) {
+        (self.host, self.keyspaces) = (host, keyspaces)
+        (self.requestTimeout, self.evicts) = (requestTimeout, evicts)
         // The port comes first, because the service ends the pauses that the port's last answers begin.
-        port = KeyspacePort(driver, node: configuration.node, keyspaces)
-        service = GroupService(driver, node: configuration.node, keyspaces)
+        port = KeyspacePort(host, node: node, keyspaces)
+        service = GroupService(host, node: node, keyspaces)
     }
 
-    func execute(_ job: @escaping @Sendable () -> Void) -> Bool { driver.loop.execute(job) }
+    func execute(_ job: @escaping @Sendable () -> Void) -> Bool { host.execute(job) }
 
-    var now: Instant { driver.now }
+    var now: Instant { host.now }
 
     func after(_ pause: Duration, _ then: @escaping () -> Void) {
-        service.delays.add(pause.wholeMilliseconds, then: then)
+        host.after(milliseconds: pause.wholeMilliseconds, then)
     }
 
+    func randomNumber() -> UInt64 { host.randomNumber() }
+
     var obstacleToCalls: KraftError? {
-        guard !driver.acceptsRequests else { return nil }
+        guard !host.acceptsRequests else { return nil }
         return KraftError(
             .unavailable,
-            driver.isFenced ? "the node has stopped serving" : "the node is shutting down")
+            host.isFenced ? "the node has stopped serving" : "the node is shutting down")
     }
 
     /// Those that this node hears, first those that report having groups. Further adapters of this node come last.
     var nodes: [NodeID] {
-        let peers = driver.peers.filter { $0.isAlive && !$0.hasLeft }
+        let peers = host.peers.filter { $0.isAlive && !$0.hasLeft }
         return (peers.filter { $0.groups > 0 } + peers.filter { $0.groups == 0 }).map(\.node)
-            + (driver.places == nil ? [] : [port.node])
+            + (host.hasAdapters ? [port.node] : [])
     }
 
     func leader(of group: GroupContact) -> NodeID? {
-        let leader = driver.leader(of: group.name) ?? keyspaces.leader(of: group.name)
-        return leader.flatMap { driver.isAlive($0) ? $0 : nil }
+        let leader = host.leader(of: group.name) ?? keyspaces.leader(of: group.name)
+        return leader.flatMap { host.isAlive($0) ? $0 : nil }
     }
 
     func line(of group: GroupContact) -> NodeID? {
-        guard !driver.speaksEarlierCalls, let leader = driver.leader(of: group.name),
-            leader != port.node, driver.isAlive(leader)
+        guard !host.speaksEarlierCalls, let leader = host.leader(of: group.name),
+            leader != port.node, host.isAlive(leader)
         else { return nil }
         return leader
     }
@@ -66,22 +69,26 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
     }
 
     func sessionStart(in group: GroupContact) -> SessionStart {
-        if let birth = driver.engine.sessionBirth(now: driver.now) { return .brief(birth: birth) }
-        return service.host(of: group)?.isAdopted == true && driver.speaksEarlierCalls
+        if let birth = host.sessionBirth { return .brief(birth: birth) }
+        return service.keyspace(of: group)?.isAdopted == true && host.speaksEarlierCalls
             ? .impossible : .opened
     }
 
-    var isMemoryShort: Bool { driver.engine.isMemoryShort }
+    var isMemoryShort: Bool { host.inspect { $0.isMemoryShort } }
 
     func evictionPerMille(of group: GroupContact) -> Int {
         guard replica(of: group) == .leader else { return 0 }
-        return driver.engine.evictionPerMille(of: GroupSlot(rawValue: group.slot))
+        let slot = GroupSlot(rawValue: group.slot)
+        return host.inspect { $0.evictionPerMille(of: slot) }
     }
 
-    var clusterTime: GroupTime? { driver.clusterTime }
+    var clusterTime: GroupTime? {
+        let now = now
+        return host.inspect { $0.clusterTime(now: now) }
+    }
 
     func time(of group: GroupContact) -> GroupTime {
-        guard replica(of: group) != .absent else { return driver.clusterTime }
-        return driver.time(of: GroupSlot(rawValue: group.slot))
+        guard replica(of: group) != .absent else { return clusterTime ?? .zero }
+        return host.time(of: GroupSlot(rawValue: group.slot))
     }
 }

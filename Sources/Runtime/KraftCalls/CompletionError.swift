@@ -25,7 +25,7 @@ extension KraftError {
 }
 
 extension Completion.Refusal {
-    var code: KraftError.Code {
+    package var code: KraftError.Code {
         switch self {
         case .unavailable, .groupStopped, .nodeStopped, .transferFailed, .diskFull: .unavailable
         case .overloaded: .overloaded
@@ -39,7 +39,7 @@ extension Completion.Refusal {
         }
     }
 
-    var message: String {
+    package var message: String {
         switch self {
         case .unavailable: "the group has no leader that can serve this in time"
         case .overloaded: "too many requests wait; try again later"
@@ -63,12 +63,22 @@ extension Completion.Refusal {
 
 extension Completion.Outcome {
     /// Whether the engine may know the reason.
-    var mayBeHindered: Bool {
+    package var mayBeHindered: Bool {
         switch self {
         case .refused(.unavailable, _), .refused(.divided, _), .refused(.conflict, _), .unknown,
             .refused(.overloaded, _), .refused(.tooLarge, _), .refused(.malformed, _):
             true
         default: false
         }
+    }
+}
+
+extension KraftError {
+    package static func notRunning(_ group: GroupName? = nil) -> KraftError {
+        KraftError(.unavailable, "the node is not running", group: group)
+    }
+
+    package static func noSuchGroup(_ name: GroupName) -> KraftError {
+        KraftError(.notFound, "no group \(name) on this node", group: name)
     }
 }

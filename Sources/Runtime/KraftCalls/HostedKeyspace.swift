@@ -1,77 +1,51 @@
-/// A state machine that keeps the locks of transactions itself and reads its own encoded queries, like the key-value
-/// store. See `KraftMultiRaft.adoptKeyspace`.
-public protocol LockingStateMachine: StateMachine, Sendable {
-    /// The whole reply to a command that had no effect, because a transaction has locked one of its keys.
-    static var lockedReply: [UInt8] { get }
-
-    /// Answers a query. May rearrange the machine's memory, but must not change its state.
-    ///
-    /// - `lastLock`: locks that were taken by later entries don't matter.
-    mutating func answer(
-        encoded query: UnsafeRawBufferPointer, at now: GroupTime, lastLock: LogIndex
-    ) -> EncodedAnswer
-
-    /// The keys whose locks would refuse a command, each once. Then it can wait in line for them. Nil, as by default,
-    /// if they aren't known.
-    static func keys(ofEncoded command: UnsafeRawBufferPointer) -> [KeyBytes]?
-}
-
-extension LockingStateMachine {
-    public static func keys(ofEncoded command: UnsafeRawBufferPointer) -> [KeyBytes]? { nil }
-}
-
-public enum EncodedAnswer: Sendable {
-    case bytes([UInt8])
-    /// A transaction that may already be committed hasn't reached a key yet. The query is asked again soon, with this
-    /// as its `lastLock`.
-    case locked(upTo: LogIndex)
-    case failed(KraftError)
-    /// See `KeyedStateMachine.patience(for:)`. The machine is asked again when it has changed.
-    case waiting(Duration)
-    /// See `StateMachine.isSlow`. This runs on a worker, and what it returns on the loop.
-    case slow(@Sendable () -> @Sendable () -> EncodedAnswer)
-}
-
-/// A query that looks at a `LockingStateMachine` itself if the replica is on this node, so that nothing is encoded.
-open class MachineRead<Machine: LockingStateMachine>: GroupCall, @unchecked Sendable {
-    /// If it returns true, the call succeeds with an empty reply. Otherwise its `encodedQuery` is answered.
-    open func read(_ machine: borrowing Machine, at now: GroupTime) -> Bool { false }
-}
-
 /// How a node serves the groups of one keyspace. Subclasses know the type of its state machine.
 ///
 /// `@unchecked Sendable`: nothing in it changes.
-class HostedKeyspace: @unchecked Sendable {
+package class HostedKeyspace: @unchecked Sendable {
     typealias Visit = (MachineBox, (any TransactionalState) -> Void) -> Void
 
-    let table: KeyspaceTable
+    package let table: KeyspaceTable
     /// The adapter that its groups are on.
-    let place: Int
+    package let adapterIndex: Int
     let boxType: ObjectIdentifier
-    let backups: BackupService
-    /// Set for a keyspace whose groups begin when it is first used.
-    let dormancy: Dormancy?
+    /// What else the node keeps for the keyspace.
+    package let attachment: (any Sendable)?
+    /// What stands before a transaction's command in the log, and before its reply, so that the state
+    /// machine can tell them from others.
+    let transactionPrefix: [UInt8]
 
-    init(_ table: KeyspaceTable, place: Int, boxType: MachineBox.Type, dormancy: Dormancy? = nil) {
-        self.dormancy = dormancy
-        (self.table, self.place, self.boxType) = (table, place, ObjectIdentifier(boxType))
-        backups = BackupService(
-            contains: { table.contains($0) }, firstPart: { table.firstPart(of: $0) })
+    init(
+        _ table: KeyspaceTable, adapterIndex: Int, boxType: MachineBox.Type,
+        transactionPrefix: [UInt8], attachment: (any Sendable)?
+    ) {
+        (self.table, self.adapterIndex) = (table, adapterIndex)
+        self.boxType = ObjectIdentifier(boxType)
+        (self.transactionPrefix, self.attachment) = (transactionPrefix, attachment)
     }
 
-    /// Whether the program has opened its groups itself.
-    final var isAdopted: Bool { table.division == nil }
+    /// Whether the program has opened and named its groups itself. Programs outside the cluster can't
+    /// reach such a keyspace, and nodes of format 3 ask for it with `EarlierCalls`.
+    package final var isAdopted: Bool { table.division == nil }
 
-    final func holds(_ box: MachineBox) -> Bool { ObjectIdentifier(type(of: box)) == boxType }
+    package final func holds(_ box: MachineBox) -> Bool {
+        ObjectIdentifier(type(of: box)) == boxType
+    }
+
+    /// Whether a group on this node is one of the keyspace, even if the table doesn't list it yet.
+    ///
+    /// - Parameter box: Nil if the group isn't open.
+    func contains(_ group: GroupName, _ box: @autoclosure () -> MachineBox?) -> Bool {
+        table.contains(group)
+    }
 
     /// The key of a command from another node or a client; nil if it can't be decoded.
-    func key(ofCommand bytes: [UInt8]) -> [UInt8]? { nil }
+    package func key(ofCommand bytes: [UInt8]) -> [UInt8]? { nil }
     /// The keys whose locks would refuse a command, each once; nil if they aren't known.
     func keys(of command: [UInt8]) -> [KeyBytes]? {
         key(ofCommand: command).flatMap { KeyBytes($0) }.map { [$0] }
     }
     /// Also nil if the query is about all keys.
-    func key(ofQuery bytes: [UInt8]) -> [UInt8]? { nil }
+    package func key(ofQuery bytes: [UInt8]) -> [UInt8]? { nil }
 
     /// The box must be one that it `holds`.
     func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime) -> EncodedAnswer {
@@ -79,24 +53,28 @@ class HostedKeyspace: @unchecked Sendable {
     }
 
     /// Calls `body` unless the machine has no transactions.
-    func withTransactions(in box: MachineBox, _ body: (any TransactionalState) -> Void) {}
+    package func withTransactions(in box: MachineBox, _ body: (any TransactionalState) -> Void) {}
 }
 
-final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: HostedKeyspace,
+package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: HostedKeyspace,
     @unchecked Sendable
 {
     private typealias Held = TransactionalMachine<Machine>
     private typealias Box = TypedMachineBox<Held>
 
-    init(_ table: KeyspaceTable, place: Int, _ dormancy: Dormancy?) {
-        super.init(table, place: place, boxType: Box.self, dormancy: dormancy)
+    package init(_ table: KeyspaceTable, adapterIndex: Int = 0, attachment: (any Sendable)? = nil) {
+        var mark = ByteWriter()
+        TransactionMark.write(to: &mark)
+        super.init(
+            table, adapterIndex: adapterIndex, boxType: Box.self, transactionPrefix: mark.bytes,
+            attachment: attachment)
     }
 
-    override func key(ofCommand bytes: [UInt8]) -> [UInt8]? {
+    package override func key(ofCommand bytes: [UInt8]) -> [UInt8]? {
         ByteReader.value(Machine.Command.self, of: bytes, as: .command).map { Machine.key(of: $0) }
     }
 
-    override func key(ofQuery bytes: [UInt8]) -> [UInt8]? {
+    package override func key(ofQuery bytes: [UInt8]) -> [UInt8]? {
         ByteReader.value(Machine.Query.self, of: bytes, as: .command).flatMap {
             Machine.key(of: $0)
         }
@@ -118,7 +96,7 @@ final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: HostedKeyspace
         let box = unsafeDowncast(box, to: Box.self)
         var query = Held.Query(own)
         query.lastLock = call.attempt.lastLock
-        guard box.worker == nil else {
+        guard box.anyWorker == nil else {
             return .slow { [query, mayWait = call.attempt.mayWait] in
                 if mayWait, let span = box.withMachine({ $0.machine.patience(for: own) }) {
                     return { .waiting(span) }
@@ -165,19 +143,31 @@ final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: HostedKeyspace
         }
     }
 
-    override func withTransactions(in box: MachineBox, _ body: (any TransactionalState) -> Void) {
+    package override func withTransactions(
+        in box: MachineBox, _ body: (any TransactionalState) -> Void
+    ) {
         unsafeDowncast(box, to: Box.self).withMachine { if !$0.transactions.isEmpty { body($0) } }
     }
 }
 
-final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspace, @unchecked Sendable {
+package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspace,
+    @unchecked Sendable
+{
     private typealias Box = TypedMachineBox<Machine>
 
     /// Looked up once, because each sweep needs it for each group.
     private let visit = (Machine.self as? any (TransactionalState & LockingStateMachine).Type)?
         .visit
 
-    init(_ table: KeyspaceTable) { super.init(table, place: 0, boxType: Box.self) }
+    package init(_ table: KeyspaceTable, attachment: (any Sendable)? = nil) {
+        super.init(
+            table, adapterIndex: 0, boxType: Box.self, transactionPrefix: [], attachment: attachment
+        )
+    }
+
+    override func contains(_ group: GroupName, _ box: @autoclosure () -> MachineBox?) -> Bool {
+        box().map(holds) ?? false
+    }
 
     override func keys(of command: [UInt8]) -> [KeyBytes]? {
         command.withUnsafeBytes { Machine.keys(ofEncoded: $0) }
@@ -187,14 +177,14 @@ final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspace, @unch
         -> EncodedAnswer
     {
         let box = unsafeDowncast(box, to: Box.self)
-        if box.worker == nil, let direct = call as? MachineRead<Machine>,
+        if box.anyWorker == nil, let direct = call as? MachineRead<Machine>,
             box.withMachine({ direct.read($0, at: now) })
         {
             return .bytes([])
         }
         do throws(KraftError) {
             let (query, lastLock) = (try call.encodedQuery(), call.attempt.lastLock)
-            guard box.worker != nil else { return Self.answer(query, box, now, lastLock) }
+            guard box.anyWorker != nil else { return Self.answer(query, box, now, lastLock) }
             return .slow {
                 let answer = Self.answer(query, box, now, lastLock)
                 return { answer }
@@ -213,7 +203,9 @@ final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspace, @unch
         }
     }
 
-    override func withTransactions(in box: MachineBox, _ body: (any TransactionalState) -> Void) {
+    package override func withTransactions(
+        in box: MachineBox, _ body: (any TransactionalState) -> Void
+    ) {
         visit?(box, body)
     }
 }

@@ -1,0 +1,134 @@
+/// What the calls of one adapter need of the node around them: its engine, state machines, timers and
+/// connections.
+///
+/// `NodeDriver` is a host, and so is each node of a simulated cluster. A host carries things out and
+/// decides nothing. Everything but `execute` is confined to its loop.
+package protocol CallHost: AnyObject, Sendable {
+    // MARK: The loop
+
+    /// Which of the node's adapters this is. The shared one is 0.
+    var adapterIndex: Int { get }
+    /// Whether the node has dedicated adapters.
+    var hasAdapters: Bool { get }
+    /// Whether new requests are accepted. Each accepted one is completed, or `abandoned` is called.
+    var acceptsRequests: Bool { get }
+    var isFenced: Bool { get }
+    /// Never goes back.
+    var now: Instant { get }
+    /// Brings `now` up to date within a turn.
+    func refreshClock()
+    /// Never 0.
+    func randomNumber() -> UInt64
+
+    /// Adds a server for as long as the node runs. Returns the prefix of its tokens.
+    func add(_ server: any LoopServer) -> RequestToken
+    /// Runs a job on the loop soon. False if the loop has ended.
+    func execute(_ job: @escaping @Sendable () -> Void) -> Bool
+    /// Calls `then` once, and never before this call returns.
+    func after(milliseconds: UInt64, _ then: @escaping () -> Void)
+    /// Ends all waits of `after` now, because the node has stopped serving.
+    func endDelays()
+    func every(milliseconds: UInt64, _ body: @escaping () -> Void) -> any RepeatingTimer
+
+    /// Runs `work` off the loop, and then calls `then` on the loop, unless that has ended.
+    ///
+    /// - Parameter box: If it has a worker, `work` runs there and may use its machine. Otherwise `work`
+    ///   runs on a thread for slow queries.
+    /// - Parameter deadline: `then` gets an error if `work` hasn't begun by this time.
+    func offload<Value: Sendable>(
+        for box: MachineBox, deadline: Instant, _ work: @escaping @Sendable () -> Value,
+        then: @escaping (Result<Value, KraftError>) -> Void)
+
+    // MARK: Replicas
+
+    func inspect<Value>(_ body: (borrowing Engine) -> Value) -> Value
+    /// The format that the cluster uses.
+    var format: FormatVersion { get }
+    /// Nil unless a group is open in this slot.
+    func openReplica(at slot: GroupSlot) -> OpenReplica?
+    /// By slot: whether the group's state or leader may have changed since `TransactionSweeper` found it
+    /// without transactions. The host sets these flags, and the sweeper clears them.
+    var isUnswept: [Bool] { get set }
+    /// Why a request has ended like this, if the engine knows.
+    func cause(of outcome: Completion.Outcome, in group: GroupName) -> String?
+
+    // These end with a call of the server that the token belongs to.
+    func propose(
+        _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, session: SessionTag?, route: Epoch,
+        token: RequestToken, deadline: Instant)
+    func read(
+        _ slot: GroupSlot, _ freshness: ReadFreshness, route: Epoch?, token: RequestToken,
+        deadline: Instant)
+    func changeSessions(
+        _ slot: GroupSlot, _ change: SessionChange, token: RequestToken, deadline: Instant)
+
+    // MARK: Other nodes
+
+    func isAlive(_ node: NodeID) -> Bool
+    /// Sends a message to another node's servers. False if there is no connection or no room.
+    func sendToServer(of node: NodeID, _ message: [UInt8]) -> Bool
+    /// For metrics: another node was asked on behalf of a client, and this is its answer.
+    func countForward(_ answer: KeyspaceAnswer)
+}
+
+package protocol RepeatingTimer: AnyObject {
+    func stop()
+}
+
+/// A group whose state machine is on a host.
+package struct OpenReplica {
+    package var name: GroupName
+    package var box: MachineBox
+    /// `none` if no leader is known.
+    package var leader: NodeID
+
+    package init(name: GroupName, box: MachineBox, leader: NodeID) {
+        (self.name, self.box, self.leader) = (name, box, leader)
+    }
+}
+
+extension CallHost {
+    func slot(of group: GroupName) -> GroupSlot? { inspect { $0.slot(of: group) } }
+
+    func openReplica(of group: GroupName) -> OpenReplica? {
+        slot(of: group).flatMap { openReplica(at: $0) }
+    }
+
+    /// Nil unless the group is open here and has a leader.
+    package func leader(of group: GroupName) -> NodeID? {
+        openReplica(of: group).flatMap { $0.leader.isNone ? nil : $0.leader }
+    }
+
+    func time(of slot: GroupSlot) -> GroupTime {
+        let now = now
+        return inspect { $0.time(of: slot, now: now) }
+    }
+
+    var peers: [PeerStatus] {
+        let now = now
+        return inspect { $0.peerStatus(now: now) }
+    }
+
+    /// The birth of a brief session that begins now; nil if there can be none.
+    var sessionBirth: GroupTime? {
+        let now = now
+        return inspect { $0.sessionBirth(now: now) }
+    }
+
+    /// What the groups that keep track of their keys say about them.
+    package var claims: [Claim] {
+        inspect { engine in
+            var claims: [Claim] = []
+            for slot in engine.slots {
+                guard let (part, epoch) = engine.owned(slot) else { continue }
+                claims.append(Claim(group: engine.name(of: slot), epoch: epoch, part: part))
+            }
+            return claims
+        }
+    }
+}
+
+extension PeerStatus {
+    /// Whether the peer's program doesn't know `ClusterCall`.
+    package var isEarlierRelease: Bool { newestFormat.map { $0 < FormatVersion(4) } ?? false }
+}

@@ -1,0 +1,2 @@
+@_exported import KraftEngine
+@_exported import KraftKeyspaces

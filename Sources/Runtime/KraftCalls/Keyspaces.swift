@@ -1,0 +1,150 @@
+import Synchronization
+
+/// The keyspaces that were opened on a node, and who answers requests about them.
+package final class Keyspaces: Sendable {
+    /// Carries out the requests that are rare enough to afford a task.
+    package typealias RareRequests = @Sendable (KeyspaceRequest) async -> KeyspaceAnswer
+
+    /// The keyspace whose groups are Kraft's own.
+    package static let ownName = "kraft"
+
+    private struct State {
+        var hosts: [String: HostedKeyspace] = [:]
+        /// The nodes that lead groups, as far as the directory has told.
+        var leaders: [GroupName: NodeID] = [:]
+        /// By the index of their adapter, while it runs.
+        var calls: [Int: NodeCalls] = [:]
+    }
+
+    private let state = Mutex(State())
+    package let serve: RareRequests
+
+    package init(serve: @escaping RareRequests = { _ in KeyspaceAnswer(.cannotServe) }) {
+        self.serve = serve
+    }
+
+    // MARK: Keyspaces
+
+    /// Adds a keyspace. Returns the one that is there already, if there is one, and whether it is new.
+    package func enter(_ host: HostedKeyspace) throws(KraftError) -> (
+        table: KeyspaceTable, isNew: Bool
+    ) {
+        let name = host.table.name
+        let known = state.withLock { state in
+            defer { if state.hosts[name] == nil { state.hosts[name] = host } }
+            return state.hosts[name]
+        }
+        guard let known else { return (host.table, true) }
+        guard known.table.beganLike(host.table) else { throw KeyspaceTable.otherBorders(name, nil) }
+        guard known.boxType == host.boxType else {
+            throw KraftError(.conflict, "the keyspace \(name) is open with another type")
+        }
+        return (known.table, false)
+    }
+
+    /// The keyspace was deleted. Its calls fail with `notFound` from now on, and its name can be entered again.
+    package func remove(named name: String) {
+        state.withLock { $0.hosts.removeValue(forKey: name) }?.table.close()
+    }
+
+    /// By name.
+    package var hosts: [HostedKeyspace] {
+        state.withLock { Array($0.hosts.values) }.sorted { $0.table.name < $1.table.name }
+    }
+
+    package func host(named name: String) -> HostedKeyspace? { state.withLock { $0.hosts[name] } }
+
+    package func table(named name: String) -> KeyspaceTable? { host(named: name)?.table }
+
+    /// The keyspace that a group belongs to; nil if there is none.
+    package func table(of group: GroupName) -> KeyspaceTable? {
+        host(forGroup: group.string).flatMap { $0.table.contains(group) ? $0.table : nil }
+    }
+
+    /// The keyspace that a group may belong to. An adopted one may have groups that its routing doesn't list yet.
+    package func host(forGroup name: String) -> HostedKeyspace? {
+        guard let group = GroupName(name) else { return nil }
+        // No keyspace's name has a dot.
+        if let host = host(named: String(name.prefix { $0 != "." })), host.table.contains(group) {
+            return host
+        }
+        let adopted = state.withLock { $0.hosts.values.filter(\.isAdopted) }
+        return adopted.first { $0.table.contains(group) } ?? adopted.first
+    }
+
+    /// The node that probably leads a group. Nothing depends on it but how soon a request gets there.
+    package func leader(of group: GroupName) -> NodeID? { state.withLock { $0.leaders[group] } }
+
+    package func learn(leaders: some Sequence<(group: GroupName, leader: NodeID)>) {
+        state.withLock { state in for hint in leaders { state.leaders[hint.group] = hint.leader } }
+    }
+
+    package func forgetLeaders(where isGone: (GroupName) -> Bool) {
+        state.withLock { $0.leaders = $0.leaders.filter { !isGone($0.key) } }
+    }
+
+    // MARK: Adapters
+
+    func add(_ calls: NodeCalls, at index: Int) { state.withLock { $0.calls[index] = calls } }
+
+    func calls(at index: Int) -> NodeCalls? { state.withLock { $0.calls[index] } }
+
+    func remove(callsAt index: Int) { state.withLock { $0.calls[index] = nil } }
+
+    /// Runs `body` on another adapter's loop, and `then` on the present one with its answer.
+    func hop(
+        from adapter: any CallHost, to index: Int,
+        _ body: @escaping @Sendable (NodeCalls, @escaping (NodeAnswer) -> Void) -> Void,
+        then: @escaping (NodeAnswer) -> Void
+    ) {
+        let reply = LoopReply(adapter, then)
+        guard let other = calls(at: index), other.execute({ body(other, reply.send) }) else {
+            return then(NodeAnswer(.cannotServe))
+        }
+    }
+
+    // MARK: Requests
+
+    /// Carries out a request, and calls `then` on the adapter's loop unless that ends first.
+    package func answer(
+        _ request: KeyspaceRequest, on adapter: any CallHost, then: @escaping (NodeAnswer) -> Void
+    ) {
+        switch request.work {
+        case .track, .division, .clientAddress, .nodes, .backup, .cluster, .begin, .hasBegun:
+            let reply = LoopReply(adapter, then)
+            let leader = GroupName(request.group).flatMap { adapter.leader(of: $0) }
+            Environment.spawn { [serve] in
+                reply.send(NodeAnswer(await serve(request), leader: leader))
+            }
+        default:
+            guard let host = host(forGroup: request.group) else {
+                return then(NodeAnswer(Keyspaces.notOpen))
+            }
+            if host.adapterIndex == adapter.adapterIndex, let calls = calls(at: host.adapterIndex) {
+                return calls.service.answer(request, host, then: then)
+            }
+            hop(
+                from: adapter, to: host.adapterIndex,
+                { $0.service.answer(request, host, then: $1) },
+                then: then)
+        }
+    }
+
+    package static var notOpen: KraftError {
+        KraftError(.notFound, "the keyspace isn't open on this node")
+    }
+}
+
+/// Brings an answer back to the loop that waits for it.
+///
+/// `@unchecked Sendable`: `then` runs only on that loop.
+private final class LoopReply: @unchecked Sendable {
+    private let loop: any CallHost
+    private let then: (NodeAnswer) -> Void
+
+    init(_ loop: any CallHost, _ then: @escaping (NodeAnswer) -> Void) {
+        (self.loop, self.then) = (loop, then)
+    }
+
+    func send(_ answer: NodeAnswer) { _ = loop.execute { [self] in then(answer) } }
+}

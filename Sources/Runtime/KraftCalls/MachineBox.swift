@@ -1,0 +1,168 @@
+/// A group's state machine with its type erased. Belongs to the loop, except during a restore, or to
+/// its worker if it has one.
+///
+/// `@unchecked Sendable`: a caller creates it and hands it to the loop for good. During a restore
+/// it is used on the pool, and `readiness` keeps the loop from touching the machine.
+package class MachineBox: @unchecked Sendable {
+    package enum Readiness {
+        case ready
+        /// A thread of the pool is using the machine.
+        case restoring
+        /// A restore failed half-way, so the machine's state is undefined.
+        case broken
+    }
+
+    /// Loop-confined.
+    @exclusivity(unchecked) package final var readiness = Readiness.ready
+
+    /// Loop-confined. If it is set, the loop must leave the machine to it.
+    @exclusivity(unchecked) package final var anyWorker: AnyObject?
+
+    package var kind: MachineKind { preconditionFailure("abstract") }
+    /// Returns the machine's next deadline.
+    package func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
+        preconditionFailure("abstract")
+    }
+    package var nextDeadline: GroupTime? { preconditionFailure("abstract") }
+    package var commandCheck: CommandCheck { preconditionFailure("abstract") }
+    package func digest() -> UInt64 { preconditionFailure("abstract") }
+    /// Calculates the digest of the current state on any thread. Nil if it is cheap enough for the
+    /// loop.
+    package var digester: (@Sendable () -> UInt64)? { preconditionFailure("abstract") }
+    package func snapshot() -> any StateSnapshot { preconditionFailure("abstract") }
+    /// Called on the pool, while `readiness` is `restoring`.
+    package func restore(from pieces: inout SnapshotPieces) throws {
+        preconditionFailure("abstract")
+    }
+    package var isSplittable: Bool { preconditionFailure("abstract") }
+    /// Takes a part of the state out. Traps unless `isSplittable`.
+    package func split(off part: KeyPart) -> MachineBox { preconditionFailure("abstract") }
+    /// Gives a part of the state to another group, or takes one in. Traps unless `isSplittable`.
+    /// Returns the failure of the part's disk.
+    @discardableResult
+    package func exchange(_ exchange: PartExchange, _ replies: inout ReplyBuffer) -> (any Error)? {
+        preconditionFailure("abstract")
+    }
+    /// A position that divides the part evenly; nil if there is none or the machine can't tell.
+    package func middle(of part: KeyPart) -> [UInt8]? { preconditionFailure("abstract") }
+    /// Positions that divide the part into slices of about this size.
+    package func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
+        preconditionFailure("abstract")
+    }
+    package func measure() -> StateSize? { preconditionFailure("abstract") }
+    /// A copy of the machine, if it has a cache.
+    package var caching: (any CachingStateMachine)? { preconditionFailure("abstract") }
+    /// Takes another box's state over. False if it is of another type.
+    package func adopt(_ other: MachineBox) -> Bool { preconditionFailure("abstract") }
+
+    // See `DiskStateMachine`. These do nothing with other machines.
+    package func open(in folder: String) throws -> DiskCheckpoint? {
+        preconditionFailure("abstract")
+    }
+    package func persist(_ checkpoint: DiskCheckpoint) throws { preconditionFailure("abstract") }
+    package func close() { preconditionFailure("abstract") }
+    package var diskFailure: (any Error)? { preconditionFailure("abstract") }
+    package var confined: (any ConfinedStateMachine)? { preconditionFailure("abstract") }
+
+    /// A box for a machine. If it has keys, transactions can change several of them.
+    package static func holding<S: StateMachine & Sendable>(_ machine: S) -> MachineBox {
+        func hold(_ machine: some KeyedStateMachine) -> MachineBox {
+            TypedMachineBox(TransactionalMachine(machine))
+        }
+        guard let keyed = machine as? any KeyedStateMachine else {
+            return TypedMachineBox(machine)
+        }
+        return hold(keyed)
+    }
+
+    /// Why the machine can't be used now; nil if it can.
+    package final func obstacle(group: GroupName?) -> KraftError? {
+        switch readiness {
+        case .ready: nil
+        case .restoring:
+            KraftError(.unavailable, "the group's state is being restored here", group: group)
+        case .broken:
+            KraftError(.unavailable, "the group's state can't be restored here", group: group)
+        }
+    }
+}
+
+package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @unchecked Sendable {
+    private var machine: S
+
+    package init(_ machine: S) { self.machine = machine }
+
+    /// Passes the machine on without a copy, which would retain and release everything that it holds.
+    package func withMachine<Result>(_ body: (borrowing S) -> Result) -> Result {
+        // Only an `inout` argument is passed in place.
+        func lend(_ machine: inout S) -> Result { body(machine) }
+        return lend(&machine)
+    }
+
+    /// A copy, which commands don't change unless the machine is an object.
+    package var frozen: S { machine }
+
+    /// For reads that rearrange the machine's memory. They must not change its state.
+    package func withArrangeable<Result>(_ body: (inout S) -> Result) -> Result { body(&machine) }
+
+    package override func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
+        machine.apply(work, replies: &replies)
+        return machine.nextDeadline
+    }
+    package override var nextDeadline: GroupTime? { machine.nextDeadline }
+    package override var commandCheck: CommandCheck { CommandCheck(S.self) }
+    package override func digest() -> UInt64 { machine.digest() }
+    package override var digester: (@Sendable () -> UInt64)? {
+        // Objects could change in the meantime.
+        guard !S.isDigestCheap, !(S.self is AnyObject.Type) else { return nil }
+        return { [machine] in machine.digest() }
+    }
+    package override func snapshot() -> any StateSnapshot { machine.snapshot() }
+    package override func restore(from pieces: inout SnapshotPieces) throws {
+        try machine.restore(from: &pieces)
+    }
+    package override var isSplittable: Bool { S.isSplittable }
+    package override func split(off part: KeyPart) -> MachineBox {
+        TypedMachineBox(machine.cut(off: part))
+    }
+    package override func exchange(_ exchange: PartExchange, _ replies: inout ReplyBuffer) -> (
+        any Error
+    )? {
+        machine.exchange(exchange, replies: &replies)
+    }
+    package override func middle(of part: KeyPart) -> [UInt8]? {
+        machine.middleOfPart(part)
+    }
+    package override func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
+        machine.bordersInPart(part, every: byteCount)
+    }
+    package override func measure() -> StateSize? { machine.sizeOfState }
+    package override var kind: MachineKind { MachineKind(of: S.self) }
+    package override func open(in folder: String) throws -> DiskCheckpoint? {
+        try machine.onDisk { try $0.open(in: folder) }.flatMap(\.self)
+    }
+    package override func persist(_ checkpoint: DiskCheckpoint) throws {
+        _ = try machine.onDisk { try $0.persist(checkpoint) }
+    }
+    package override func close() { _ = machine.onDisk { $0.close() } }
+    package override var diskFailure: (any Error)? { machine.diskFailure }
+    package override var confined: (any ConfinedStateMachine)? {
+        machine as? any ConfinedStateMachine
+    }
+    package override var caching: (any CachingStateMachine)? {
+        S.self is AnyObject.Type ? nil : machine as? any CachingStateMachine
+    }
+    package override func adopt(_ other: MachineBox) -> Bool {
+        guard let other = other as? TypedMachineBox<S> else { return false }
+        machine = other.machine
+        return true
+    }
+}
+
+extension StateMachine {
+    /// An object would change under the worker.
+    @inline(__always)
+    package static func needsWorker(_ query: Query) -> Bool {
+        isSlow(query) && !(self is AnyObject.Type)
+    }
+}

@@ -1,0 +1,104 @@
+import KraftLoop
+
+extension LoopTimer: RepeatingTimer {}
+
+extension NodeDriver: CallHost {
+    package var adapterIndex: Int { place }
+    package var hasAdapters: Bool { places != nil }
+    package var format: FormatVersion { engine.format }
+
+    package func randomNumber() -> UInt64 { .random(in: 1...(.max)) }
+    package func execute(_ job: @escaping @Sendable () -> Void) -> Bool { loop.execute(job) }
+
+    package func after(milliseconds: UInt64, _ then: @escaping () -> Void) {
+        delays.add(milliseconds, then: then)
+    }
+
+    package func endDelays() { delays.fireAll() }
+
+    package func every(milliseconds: UInt64, _ body: @escaping () -> Void) -> any RepeatingTimer {
+        LoopTimer(loop, everyMilliseconds: milliseconds, body)
+    }
+
+    package func inspect<Value>(_ body: (borrowing Engine) -> Value) -> Value { body(engine) }
+
+    package func openReplica(at slot: GroupSlot) -> OpenReplica? {
+        guard slot.rawValue < groups.count, let group = groups[slot.rawValue] else { return nil }
+        return OpenReplica(name: group.name, box: group.box, leader: group.leader)
+    }
+
+    package func propose(
+        _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, session: SessionTag?, route: Epoch,
+        token: RequestToken, deadline: Instant
+    ) {
+        noteNews()
+        let token = token | NodeDriver.localBit
+        if let session {
+            engine.propose(
+                slot, command, session: session, route: route, token: token, deadline: deadline,
+                now: now)
+        } else {
+            engine.propose(slot, command, route: route, token: token, deadline: deadline, now: now)
+        }
+    }
+
+    package func changeSessions(
+        _ slot: GroupSlot, _ change: SessionChange, token: RequestToken, deadline: Instant
+    ) {
+        noteNews()
+        engine.changeSessions(
+            slot, change, token: token | NodeDriver.localBit, deadline: deadline, now: now)
+    }
+
+    package func countForward(_ answer: KeyspaceAnswer) {
+        countForward(hasFailed: ![.ok, .clientError].contains(answer.ending))
+    }
+
+    package func offload<Value: Sendable>(
+        for box: MachineBox, deadline: Instant, _ work: @escaping @Sendable () -> Value,
+        then: @escaping (Result<Value, KraftError>) -> Void
+    ) {
+        let call = OffloadedCall(then)
+        guard let worker = box.worker else {
+            let isTaken = Workers.queries.run { [loop] in
+                let late = KraftError(.unavailable, "the query has waited too long for a worker")
+                let result = Instant.loopClock < deadline ? Result.success(work()) : .failure(late)
+                loop.execute { call.end(result) }
+            }
+            if !isTaken { call.fail(.tooManySlowQueries(nil)) }
+            return
+        }
+        call.deadline = deadline
+        if deadline != .never { watchDeadline(of: call) }
+        worker.read(box) { () -> Result<Value, KraftError> in
+            Instant.loopClock < deadline ? .success(work()) : .failure(.lateQuery(nil))
+        } then: { [loop] result in
+            loop.execute { call.end(result.flatMap { $0 }) }
+        }
+    }
+}
+
+/// Stands for work that another thread has, so that it ends once: with its result, or at its deadline.
+///
+/// `@unchecked Sendable`: other threads only pass it to the loop.
+private final class OffloadedCall<Value>: Call, @unchecked Sendable {
+    private var then: ((Result<Value, KraftError>) -> Void)?
+
+    init(_ then: @escaping (Result<Value, KraftError>) -> Void) {
+        self.then = then
+        super.init(group: nil)
+    }
+
+    func end(_ result: Result<Value, KraftError>) { then.take()?(result) }
+
+    override var hasEnded: Bool { then == nil }
+    override func fail(_ error: KraftError) { end(.failure(error)) }
+    override func abandon() { fail(.notRunning()) }
+}
+
+extension KeyspaceAnswer {
+    var ending: RequestEnding {
+        guard case .failed(let code, _, _) = self else { return .ok }
+        return RequestEnding(KraftError.Code(rawValue: code))
+    }
+}
