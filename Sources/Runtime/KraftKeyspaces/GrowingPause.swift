@@ -18,7 +18,7 @@ package struct GrowingPause {
         after failure: KraftError, deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
         guard let pause = next(within: deadline.timeLeft) else { throw failure }
-        do { try await Task.sleep(for: pause) } catch {
+        do { try await Environment.sleep(for: pause) } catch {
             guard failure.code != .outcomeUnknown else { throw failure }
             throw .cancelled(failure.group)
         }

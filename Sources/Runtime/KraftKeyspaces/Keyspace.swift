@@ -178,7 +178,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
     }
 
     func deadline(_ timeout: Duration?) -> ContinuousClock.Instant {
-        ContinuousClock.now + (timeout ?? onLoop.caller.network.requestTimeout)
+        Environment.now + (timeout ?? onLoop.caller.network.requestTimeout)
     }
 
     /// Waits until it makes sense to ask all groups again. Throws if it doesn't.

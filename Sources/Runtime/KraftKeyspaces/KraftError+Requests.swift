@@ -72,7 +72,7 @@ extension GroupName {
 
 extension ContinuousClock.Instant {
     /// The time until this moment; zero if it has passed.
-    package var timeLeft: Duration { max(.zero, ContinuousClock.now.duration(to: self)) }
+    package var timeLeft: Duration { max(.zero, Environment.now.duration(to: self)) }
 }
 
 extension Duration {

@@ -79,7 +79,7 @@ package enum SessionStart {
 
 /// A client has no replicas.
 extension CallNetwork {
-    package func randomNumber() -> UInt64 { .random(in: 1...(.max)) }
+    package func randomNumber() -> UInt64 { Environment.randomNumber() }
     package func leader(of group: GroupContact) -> NodeID? { nil }
     package func line(of group: GroupContact) -> NodeID? { nil }
     package func replica(of group: GroupContact) -> ReplicaRole { .absent }

@@ -97,14 +97,15 @@ public final class LoopKeyspace: Sendable {
         _ queries: [(route: Route, query: [UInt8])], _ consistency: ReadConsistency,
         timeout: Duration
     ) async throws(KraftError) -> [[UInt8]] {
-        let deadline = ContinuousClock.now + timeout
+        let deadline = Environment.now + timeout
         let results = await queries.mapAtOnce { route, query -> Result<[UInt8], KraftError> in
             let call = AwaitedGroupCall()
             (call.attempt.payload, call.isPatient) = (query, true)
+            let timeout = Nanoseconds(deadline.timeLeft)
             do throws(KraftError) {
                 return .success(
                     try await call.reply(by: self.caller) {
-                        self.read(route, consistency, timeout: Nanoseconds(deadline.timeLeft), call)
+                        self.read(route, consistency, timeout: timeout, call)
                     })
             } catch {
                 return .failure(error)
@@ -139,8 +140,8 @@ public final class LoopKeyspace: Sendable {
     /// Refuses further transactions of this loop, and waits up to `patience` for those that are under way. A node that
     /// is shutting down can't send their next commands, so they would end with an unknown outcome. For any thread.
     public func drainTransactions(patience: Duration) async {
-        let deadline = ContinuousClock.now + patience
-        while deadline > .now {
+        let deadline = Environment.now + patience
+        while deadline > Environment.now {
             let count = await caller.onLoop(or: 0) { [caller] then in
                 caller.transactions.isDraining = true
                 then(caller.transactions.count)

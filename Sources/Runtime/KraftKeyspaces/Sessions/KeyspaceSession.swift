@@ -51,8 +51,10 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
             throw KraftError(.badRequest, "number: must be from 1 to 2^62 - 1")
         }
         let deadline = keyspace.deadline(timeout)
-        if history.withLock({ $0.needsBirth(at: .now) }) { await renewBirth(deadline: deadline) }
-        let (need, isRepeated) = history.withLock { ($0.need(at: .now), $0.use(number)) }
+        if history.withLock({ $0.needsBirth(at: Environment.now) }) {
+            await renewBirth(deadline: deadline)
+        }
+        let (need, isRepeated) = history.withLock { ($0.need(at: Environment.now), $0.use(number)) }
         switch need {
         case .nothing: break
         case .renewal:
@@ -71,14 +73,14 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
 
     /// Keeps the session open in all groups. Any of them may have to remember a transaction.
     private func open(deadline: ContinuousClock.Instant) async throws(KraftError) {
-        let start = ContinuousClock.now
+        let start = Environment.now
         _ = try await keyspace.openSession(id, mayBeBrief: false, deadline: deadline)
         history.withLock { $0.wasOpened(at: start) }
     }
 
     /// If this fails, new numbers get the last birth. That is safe: groups refuse it if it is too old.
     private func renewBirth(deadline: ContinuousClock.Instant) async {
-        let start = ContinuousClock.now
+        let start = Environment.now
         guard let birth = await keyspace.onLoop.sessionBirth(deadline: deadline) else { return }
         history.withLock { $0.wasBorn(birth, at: start) }
     }
@@ -89,7 +91,7 @@ extension Keyspace {
     public func openSession(
         timeout: Duration? = nil
     ) async throws(KraftError) -> KeyspaceSession<Schema> {
-        let (id, start) = (SessionID.random(), ContinuousClock.now)
+        let (id, start) = (SessionID.random(), Environment.now)
         var history = SessionHistory(start)
         if let birth = try await openSession(id, mayBeBrief: true, deadline: deadline(timeout)) {
             history.wasBorn(birth, at: start)
@@ -148,5 +150,5 @@ extension LoopKeyspace {
 
 extension SessionID {
     /// A random id from the system's generator; never 0.
-    public static func random() -> SessionID { SessionID(.random(in: 1...(.max))) }
+    public static func random() -> SessionID { SessionID(Environment.randomNumber()) }
 }

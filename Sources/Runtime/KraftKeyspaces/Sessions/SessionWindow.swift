@@ -39,8 +39,8 @@ package final class SessionWindow: Sendable {
             state.nextWaiter += 1
             return state.nextWaiter
         }
-        let patience = Task { [self] in
-            try? await Task.sleep(until: deadline, clock: .continuous)
+        let patience = Environment.spawn { [self] in
+            try? await Environment.sleep(until: deadline)
             giveUp(id, KraftError(.overloaded, "the session's window is full", group: group))
         }
         defer { patience.cancel() }

@@ -121,12 +121,13 @@ public struct SpanningTransaction: Sendable {
     ) async throws(KraftError) -> Transaction.Outcome {
         guard let caller = keyspaces.first?.caller else { return .committed(replies: []) }
         let tables = keyspaces.map(\.table)
-        let deadline = ContinuousClock.now + (timeout ?? caller.network.requestTimeout)
+        let deadline = Environment.now + (timeout ?? caller.network.requestTimeout)
         if tables.count > 1 { try await checkCluster(deadline: deadline) }
+        let rest = Nanoseconds(deadline.timeLeft)
         return await caller.onLoop(or: .failed(.loopHasEnded)) { then in
             TransactionRun(
                 transaction, in: tables, session: session, isRepeated: isRepeated, by: caller
-            ).start(timeout: Nanoseconds(deadline.timeLeft), isPatient: true, then: then)
+            ).start(timeout: rest, isPatient: true, then: then)
         }
     }
 

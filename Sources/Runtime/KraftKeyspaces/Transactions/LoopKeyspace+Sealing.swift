@@ -25,10 +25,10 @@ extension LoopKeyspace {
         let call = AwaitedGroupCall()
         call.attempt.work = .transact
         call.attempt.payload = ByteWriter.bytes(of: TransactionCommand.seal) ?? []
+        let timeout = Nanoseconds(deadline.timeLeft)
         do throws(KraftError) {
             let reply = try await call.reply(by: caller) { [self] in
-                caller.start(
-                    call, to: .route(route), in: table, timeout: Nanoseconds(deadline.timeLeft))
+                caller.start(call, to: .route(route), in: table, timeout: timeout)
             }
             guard reply != ByteWriter.bytes(of: TransactionReply.finished) else { return nil }
             return KraftError(

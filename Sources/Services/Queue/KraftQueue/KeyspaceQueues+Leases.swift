@@ -13,12 +13,12 @@ extension KeyspaceQueues {
         _ request: LeaseRequest, from queue: String, wait: Duration?, mustExist: Bool,
         _ timeout: Duration
     ) async throws(KraftError) -> [Delivery] {
-        let start = ContinuousClock.now
+        let start = Environment.now
         var end = start + (wait ?? .zero)
         var (isWatching, maySkipLook) = (false, waiters.takeCredit(of: queue, count: request.count))
         defer { if isWatching { waiters.handOver(queue) } }
         while !Task.isCancelled {
-            if !maySkipLook, !isWatching, end > .now {
+            if !maySkipLook, !isWatching, end > Environment.now {
                 let turn = await waiters.wait(for: queue, count: request.count, until: end)
                 (isWatching, maySkipLook) = (turn == .watch, turn == .lease)
             }
@@ -38,15 +38,15 @@ extension KeyspaceQueues {
                     await moveDeadLetters(of: queue, timeout)
                 }
             } catch {
-                let hasTime = error.code == .unavailable && end > .now
+                let hasTime = error.code == .unavailable && end > Environment.now
                 guard Task.isCancelled || hasTime || error.code == .notFound && !mustExist else {
                     throw error
                 }
-                if hasTime { try? await Task.sleep(for: .milliseconds(50)) }
+                if hasTime { try? await Environment.sleep(for: .milliseconds(50)) }
             }
             if wait == nil, let glance { end = start + .milliseconds(glance.waitMilliseconds) }
             // A lease that has set many jobs aside may have left others.
-            guard end > .now || glance?.readyCount ?? 0 > 0 else { break }
+            guard end > Environment.now || glance?.readyCount ?? 0 > 0 else { break }
             maySkipLook = false
         }
         return []
@@ -71,9 +71,9 @@ extension KeyspaceQueues {
         _ request: LeaseRequest, from queue: String, _ timeout: Duration
     ) async throws(KraftError) -> ([Delivery], QueueGlance) {
         // Not cancelled with the caller, who must learn which jobs it has got.
-        let leasing = Task { () async -> Result<QueueReply, KraftError> in
+        let leasing = Environment.spawn { [self] () async -> Result<QueueReply, KraftError> in
             var request = request
-            request.nonce = .random(in: .min ... .max)
+            request.nonce = Environment.randomNumber()
             do throws(KraftError) {
                 return .success(try await propose(.lease(request), to: queue, timeout))
             } catch {
@@ -85,14 +85,16 @@ extension KeyspaceQueues {
         }
         waiters.setCredit(of: queue, to: rest.readyCount)
         if rest.leavingCount > 0 {
-            let move = Task { await moveDeadLetters(of: queue, timeout) }
+            let move = Environment.spawn { [self] in await moveDeadLetters(of: queue, timeout) }
             // Leases must not run out meanwhile.
             if jobs.isEmpty { await move.value }
         }
         guard Task.isCancelled, !jobs.isEmpty else { return (jobs, rest) }
         // If this fails, they come back when their leases end.
         let releases = jobs.map { Settlement(job: $0.id, lease: $0.job.lease, .release) }
-        await Task { _ = try? await settle(releases, in: queue, isAtomic: false, timeout) }.value
+        await Environment.spawn { [self] in
+            _ = try? await settle(releases, in: queue, isAtomic: false, timeout)
+        }.value
         return ([], rest)
     }
 
@@ -101,7 +103,7 @@ extension KeyspaceQueues {
     private func moveDeadLetters(of queue: String, _ timeout: Duration) async {
         guard moving.withLock({ $0.insert(queue).inserted }) else { return }
         defer { _ = moving.withLock { $0.remove(queue) } }
-        let deadline = ContinuousClock.now + timeout / 2
+        let deadline = Environment.now + timeout / 2
         while (try? await moveSome(of: queue, until: deadline)) == true {}
     }
 
@@ -134,7 +136,7 @@ extension KeyspaceQueues {
         }
         // They stay, and count against their own queue.
         guard target.sizeBytes + size <= target.settings.sizeLimitBytes else { return false }
-        let number = UInt64.random(in: .min ... .max)
+        let number = Environment.randomNumber()
         try await keyspace.transaction(
             commands + [QueueCommand(name, .arrive(number, jobs))], timeout: deadline.timeLeft)
         _ = try await keyspace.read(.arrival(name, number), timeout: deadline.timeLeft)

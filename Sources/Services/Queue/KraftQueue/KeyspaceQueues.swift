@@ -47,7 +47,7 @@ package final class KeyspaceQueues: Sendable {
         _ timeout: Duration,
         _ takes: (QueueStatus) -> Bool
     ) async throws(KraftError) {
-        let (deadline, pageSize) = (ContinuousClock.now + timeout, 1_000)
+        let (deadline, pageSize) = (Environment.now + timeout, 1_000)
         var start = start
         while true {
             let answers = try await keyspace.readAll(
@@ -73,7 +73,7 @@ package final class KeyspaceQueues: Sendable {
     package func configure(
         _ queue: String, _ timeout: Duration, _ change: (QueueSettings?) throws -> QueueSettings?
     ) async throws {
-        let deadline = ContinuousClock.now + timeout
+        let deadline = Environment.now + timeout
         while true {
             let status = try await status(of: queue, deadline.timeLeft)
             guard let settings = try change(status?.settings) else { return }
@@ -126,7 +126,8 @@ extension KeyspaceQueues: QueueBackend {
     }
 
     func settle(_ receipts: [JobReceipt], _ timeout: Duration) async throws(KraftError) {
-        var parts: [String: [(place: Int, settlement: Settlement)]] = [:]
+        typealias Part = [(place: Int, settlement: Settlement)]
+        var parts: [(queue: String, part: Part)] = []
         func failure(_ outcome: Settlement.Outcome, at place: Int) -> KraftError {
             KraftError(outcome, path: receipts.count == 1 ? "" : "jobs[\(place)].")
         }
@@ -135,27 +136,29 @@ extension KeyspaceQueues: QueueBackend {
                 throw failure(.unknown, at: place)
             }
             let lease = UInt64(receipt.leaseID, radix: 16) ?? 0
-            parts[queue, default: []].append(
+            let index = parts.lastIndex { $0.queue == queue } ?? parts.count
+            if index == parts.count { parts.append((queue, [])) }
+            parts[index].part.append(
                 (place, Settlement(job: id, lease: lease, receipt.verdict)))
         }
-        let deadline = ContinuousClock.now + timeout
-        func check(_ outcomes: [Settlement.Outcome], of queue: String) throws(KraftError) {
+        let deadline = Environment.now + timeout
+        func check(_ outcomes: [Settlement.Outcome], of part: Part) throws(KraftError) {
             guard let first = outcomes.firstIndex(where: { $0 != .done }) else { return }
-            throw failure(outcomes[first], at: parts[queue]?[first].place ?? 0)
+            throw failure(outcomes[first], at: part[first].place)
         }
         // Only one queue's jobs change together. So look at all first.
         for (queue, part) in parts where parts.count > 1 {
             let answer = try await keyspace.read(
                 .outcomes(queue, part.map(\.settlement)), timeout: deadline.timeLeft)
             guard case .outcomes(let outcomes) = answer else { throw KraftError(.noQueue, queue) }
-            try check(outcomes, of: queue)
+            try check(outcomes, of: part)
         }
         for (doneCount, (queue, part)) in parts.enumerated() {
             do throws(KraftError) {
                 try check(
                     try await settle(
                         part.map(\.settlement), in: queue, isAtomic: true, deadline.timeLeft),
-                    of: queue)
+                    of: part)
             } catch {
                 throw doneCount == 0
                     ? error
@@ -196,7 +199,7 @@ extension KeyspaceQueues: QueueBackend {
     }
 
     func redrive(_ queue: String, _ timeout: Duration) async throws(KraftError) -> Int {
-        let (deadline, status) = (ContinuousClock.now + timeout, try await existing(queue, timeout))
+        let (deadline, status) = (Environment.now + timeout, try await existing(queue, timeout))
         var total = 0
         // Jobs that die again meanwhile must not keep this going.
         while total < status.counts[.dead] {

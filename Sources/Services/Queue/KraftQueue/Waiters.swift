@@ -1,3 +1,4 @@
+import KraftKeyspaces
 import Synchronization
 
 /// Lines up the leases that wait for a queue. Only the first one watches the queue, and it wakes as many as there are jobs.
@@ -17,7 +18,8 @@ final class Waiters: Sendable {
         var turn: Turn?
 
         init(count: Int, end: ContinuousClock.Instant) {
-            (self.count, sleep) = (count, Task { try? await Task.sleep(until: end) })
+            self.count = count
+            sleep = Environment.spawn { try? await Environment.sleep(until: end) }
         }
 
         func wake(_ turn: Turn) {
@@ -81,14 +83,15 @@ final class Waiters: Sendable {
     func setCredit(of queue: String, to count: Int) {
         credits.withLock { credits in
             if credits.count >= Waiters.creditLimit { credits = [:] }
-            credits[queue] = count > 0 ? (count, .now + Waiters.creditTime) : nil
+            credits[queue] = count > 0 ? (count, Environment.now + Waiters.creditTime) : nil
         }
     }
 
     /// Whether a lease will probably find a job, so that it needn't look first.
     func takeCredit(of queue: String, count: Int) -> Bool {
         credits.withLock { credits in
-            guard let credit = credits.removeValue(forKey: queue), credit.end > .now else {
+            guard let credit = credits.removeValue(forKey: queue), credit.end > Environment.now
+            else {
                 return false
             }
             if credit.count > count { credits[queue] = (credit.count - count, credit.end) }
