@@ -147,9 +147,10 @@ let package = Package(
 
         module("Sources/Services/KeyValue/KraftKeyValue", ["KraftMachines"], busy),
         module("Sources/Services/KeyValue/KraftRedis", ["KraftKeyValue"], busy),
+        module("Sources/Services/KeyValue/KraftKeyValueCalls", ["KraftRedis", "KraftCalls"]),
         module(
             "Sources/Services/KeyValue/KraftKeyValueService",
-            ["KraftServer", "KraftRedis", "KraftTLS", "CKraftLua"]),
+            ["KraftServer", "KraftKeyValueCalls", "KraftTLS", "CKraftLua"]),
 
         module("Sources/Services/Queue/KraftQueueMachine", ["KraftMachines"]),
         module("Sources/Services/Queue/KraftQueue", ["KraftQueueMachine", "KraftClient"]),
@@ -193,7 +194,7 @@ let package = Package(
         // Runs of the simulator that need more than the engine. Users' tests don't.
         module(
             "Tests/BugHunting/KraftSwarm",
-            ["KraftTestKit", "KraftDirectory", "KraftKeyValue", "KraftQueueMachine"]),
+            ["KraftTestKit", "KraftKeyValueCalls", "KraftQueue"]),
         program("Tests/BugHunting/kraft-sim", ["KraftSwarm", "KraftHarness"]),
         // All states that a few replicas can reach, with the same core.
         program("Tests/BugHunting/kraft-explore", ["RaftCore", "KraftHarness"]),

@@ -1,3 +1,5 @@
+import KraftDirectory
+
 extension KraftError {
     /// The error for an outcome; nil if the request succeeded.
     ///
@@ -80,5 +82,15 @@ extension KraftError {
 
     package static func noSuchGroup(_ name: GroupName) -> KraftError {
         KraftError(.notFound, "no group \(name) on this node", group: name)
+    }
+}
+
+extension KraftError {
+    package init(_ refusal: Refusal) {
+        switch refusal.code {
+        case .badRequest: self.init(.badRequest, refusal.message)
+        case .notFound: self.init(.notFound, refusal.message)
+        case .conflict: self.init(.conflict, refusal.message)
+        }
     }
 }

@@ -16,7 +16,7 @@ final class ClusterHandler: Sendable {
     private let allows: @Sendable (AccessRequest, ServerRequest) -> Bool
     /// Not the directory's: how often clients ask must not change what placement measures.
     private let rates = Mutex(CommandRates())
-    private let startingLogs = Mutex(StartingLogs())
+    private let readinessState = Mutex(Readiness())
 
     init(_ server: KraftServer, _ services: [any KraftService]) {
         (manager, book, relay) = (server.kraft, server.book, server.relay)
@@ -79,9 +79,8 @@ final class ClusterHandler: Sendable {
 
     /// To be called when the node's groups are open, before anybody asks whether it is ready.
     func begin() async {
-        // Nobody has to wait for the directory.
-        let groups = await manager.status().groups.filter { !$0.name.isInternal }
-        startingLogs.withLock { $0 = StartingLogs(groups) }
+        let groups = await manager.status().groups
+        readinessState.withLock { $0 = Readiness(groups, at: .loopClock) }
         // The first request for rates needs an earlier reading.
         _ = await readRates()
     }
@@ -292,25 +291,20 @@ final class ClusterHandler: Sendable {
     func readiness() async throws(HTTPFault) -> HTTPAnswer {
         guard !isLeaving() else { throw HTTPFault(.unavailable, "the node is shutting down") }
         let status = await manager.status()
-        let health = ClusterHealth(status)
-        guard health.isReady else {
-            let reasons = health.reasons.prefix(1) + status.neededDialFailures.map(\.description)
-            throw HTTPFault(.unavailable, reasons.joined(separator: "; "))
-        }
-        if let obstacle = startingLogs.withLock({ $0.obstacle(status.groups) }) {
-            throw HTTPFault(.unavailable, obstacle)
-        }
         // The first requests find the groups that own their keys now.
         await manager.learnClaims()
+        var node = Readiness.Observation(status)
+        (node.keyOwners, node.canForward) = (manager.keyHolders, PassingOn.canPass(to: status.peers))
+        if let reason = readinessState.withLock({ $0.reason(node, at: .loopClock) }) {
+            guard node.fault != nil else { throw HTTPFault(.unavailable, reason) }
+            // Health names the cause behind a fault.
+            let causes =
+                ClusterHealth(status).reasons.prefix(1) + status.neededDialFailures.map(\.description)
+            throw HTTPFault(.unavailable, causes.joined(separator: "; "))
+        }
         guard !dispatcher.table.isIncomplete else { throw RouteTable.starting }
         for service in services {
             if let obstacle = await service.obstacle() { throw HTTPFault(.unavailable, obstacle) }
-        }
-        let held = Set(status.groups.map(\.name))
-        let isWhole = manager.keyHolders.allSatisfy(held.contains)
-        guard isWhole || PassingOn.canPass(to: status.peers) else {
-            throw HTTPFault(
-                .unavailable, "no other node is reachable that may hold the other groups")
         }
         return .json(["status": "ready"])
     }

@@ -12,7 +12,7 @@ public protocol PostponableStateMachine: SplittableStateMachine {
 
 extension StateMachine {
     /// Calls `postpone(by:)` unless `span` is zero. False if this version of the program doesn't have that.
-    mutating func catchUp(by span: Duration) -> Bool {
+    package mutating func catchUp(by span: Duration) -> Bool {
         guard span > .zero else { return true }
         guard let type = Self.self as? any PostponableStateMachine.Type else { return false }
         withUnsafeMutablePointer(to: &self) { machine in

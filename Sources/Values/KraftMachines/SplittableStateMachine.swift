@@ -101,7 +101,7 @@ extension StateMachine {
     }
 
     /// Calls `absorb`. Traps unless `isSplittable`.
-    private mutating func join(_ part: Self) {
+    package mutating func join(_ part: Self) {
         guard let type = Self.self as? any SplittableStateMachine.Type else {
             preconditionFailure("\(Self.self) isn't a SplittableStateMachine")
         }

@@ -74,7 +74,7 @@ struct BackupKeysTests {
             let bytes = try file(name, epoch: epoch, store, time: times[name] ?? .zero)
             var draft = try folder.begin(BackupManifest.Item.fileName(of: name))
             try draft.append(bytes)
-            try folder.finish(draft)
+            try draft.finish()
             items.append(BackupManifest.Item(try facts(of: bytes)))
         }
         let manifest = BackupManifest(

@@ -170,59 +170,59 @@ struct HealthTests {
     }
 }
 
-@Suite struct StartingLogsTests {
+@Suite struct ReadinessTests {
     @Test func `a node isn't ready before it has applied what was in its log`() {
         let begun = [group("a", commit: 100, applied: 0), group("b", commit: 7, applied: 7)]
-        var logs = StartingLogs(begun)
+        var logs = Readiness(begun)
         // The leader hasn't said yet how much is committed.
         var a = group("a", commit: 0, applied: 0)
         a.lastIndex = LogIndex(100)
         #expect(
-            logs.obstacle([a, begun[1]])
+            logs.unappliedLog([a, begun[1]])
                 == "this node is still applying its log: group a is at entry 0 of 100")
         // What came later doesn't count.
         let later = group("a", commit: 900, applied: 99)
-        #expect(logs.obstacle([later])?.hasSuffix("99 of 100") == true)
-        #expect(logs.obstacle([group("a", commit: 900, applied: 100)]) == nil)
-        #expect(logs.obstacle([group("a", commit: 2_000, applied: 100)]) == nil)
-        #expect(logs == StartingLogs())
+        #expect(logs.unappliedLog([later])?.hasSuffix("99 of 100") == true)
+        #expect(logs.unappliedLog([group("a", commit: 900, applied: 100)]) == nil)
+        #expect(logs.unappliedLog([group("a", commit: 2_000, applied: 100)]) == nil)
+        #expect(logs == Readiness())
     }
 
     @Test func `a group that gets its first state from another is waited for`() {
         var group = group("a", commit: 100, applied: 0)
-        var logs = StartingLogs([group])
+        var logs = Readiness([group])
         group.state = .recovering
-        #expect(logs.obstacle([group]) != nil)
+        #expect(logs.unappliedLog([group]) != nil)
         group.state = .running
-        #expect(logs.obstacle([group]) != nil)
+        #expect(logs.unappliedLog([group]) != nil)
         group.appliedIndex = LogIndex(100)
-        #expect(logs.obstacle([group]) == nil)
+        #expect(logs.unappliedLog([group]) == nil)
     }
 
     @Test func `a group that nobody opens doesn't keep a node from being ready for ever`() {
         var group = group("a", commit: 100, applied: 0)
-        var (unopened, slow) = (StartingLogs([group]), StartingLogs([group]))
-        let later = ContinuousClock.now + StartingLogs.openingTime
-        #expect(slow.obstacle([group], now: later) != nil)
+        var (unopened, slow) = (Readiness([group]), Readiness([group]))
+        let later = Instant.zero + Readiness.openingTime
+        #expect(slow.unappliedLog([group], at: later) != nil)
         group.state = .recovering
-        #expect(unopened.obstacle([group], now: later) == nil)
+        #expect(unopened.unappliedLog([group], at: later) == nil)
     }
 
     @Test func `entries that will never be applied here don't keep a node from being ready`() {
         let begun = group("a", commit: 100, applied: 0)
         // Entries that were never committed were replaced by fewer others.
-        var logs = StartingLogs([begun])
-        #expect(logs.obstacle([group("a", commit: 96, applied: 96)]) == nil)
+        var logs = Readiness([begun])
+        #expect(logs.unappliedLog([group("a", commit: 96, applied: 96)]) == nil)
         for state in [GroupStatus.State.damaged, .halted, .unrestored, .divided, .stopped] {
-            logs = StartingLogs([begun])
+            logs = Readiness([begun])
             var group = begun
             group.state = state
-            #expect(logs.obstacle([group]) == nil, "\(state)")
+            #expect(logs.unappliedLog([group]) == nil, "\(state)")
         }
-        logs = StartingLogs([begun])
-        #expect(logs.obstacle([group("a", role: .witness, commit: 100, applied: 0)]) == nil)
-        logs = StartingLogs([begun])
-        #expect(logs.obstacle([]) == nil, "it was removed")
+        logs = Readiness([begun])
+        #expect(logs.unappliedLog([group("a", role: .witness, commit: 100, applied: 0)]) == nil)
+        logs = Readiness([begun])
+        #expect(logs.unappliedLog([]) == nil, "it was removed")
     }
 }
 

@@ -167,7 +167,7 @@ struct BackupCommand: AsyncParsableCommand {
         manifest.tokensChecksum = try saved?.write(into: folder)
         var draft = try folder.begin(BackupManifest.fileName)
         try draft.append(try manifest.encoded())
-        try folder.finish(draft)
+        try draft.finish()
     }
 
     static let notOneCut =
@@ -223,7 +223,7 @@ struct BackupCommand: AsyncParsableCommand {
             let facts = try await download.run { part throws(KraftError) in
                 try draft.append(part)
             }
-            try folder.finish(draft)
+            try draft.finish()
             return BackupManifest.Item(facts)
         }
         report(item)

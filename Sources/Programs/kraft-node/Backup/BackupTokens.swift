@@ -34,7 +34,7 @@ struct BackupTokens {
         let bytes: [UInt8] = tokens.bytes
         var draft = try folder.begin(BackupTokens.fileName)
         try draft.append(bytes)
-        try folder.finish(draft)
+        try draft.finish()
         return BackupManifest.checksum(of: bytes)
     }
 

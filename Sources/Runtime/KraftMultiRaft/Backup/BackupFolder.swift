@@ -2,7 +2,7 @@ import KraftLoop
 
 /// A folder with a backup. Each file appears under its name whole and durable, or not at all. All
 /// calls block.
-package struct BackupFolder: Sendable {
+package struct BackupFolder: BackupDestination {
     static let unfinishedSuffix = ".part"
     private static let snapshotSuffix = ".snap"
     private static let partSizeBytes = 1 << 20
@@ -29,7 +29,7 @@ package struct BackupFolder: Sendable {
     package static func fileName(of group: String) -> String { group + snapshotSuffix }
 
     /// Removes the files of a backup that has failed.
-    func empty() throws(KraftError) {
+    package func empty() throws(KraftError) {
         do throws(LoopError) {
             for name in try folder.names()
             where name.hasSuffix(BackupFolder.snapshotSuffix)
@@ -69,21 +69,26 @@ package struct BackupFolder: Sendable {
         return contents
     }
 
+    package func beginFile(of group: GroupName) throws(KraftError) -> any BackupDraft {
+        try begin(BackupFolder.fileName(of: group.string))
+    }
+
     /// Begins a new file. It appears under its name only after `finish`.
     package func begin(_ name: String) throws(KraftError) -> Draft {
         do throws(LoopError) {
             return Draft(
                 file: try File(folder.path(of: name + BackupFolder.unfinishedSuffix), .create),
-                name: name)
+                name: name, folder: folder)
         } catch {
             throw KraftError(storage: error)
         }
     }
 
     /// A file that is being written.
-    package struct Draft {
+    package struct Draft: BackupDraft {
         fileprivate let file: File
         fileprivate let name: String
+        fileprivate let folder: Folder
         fileprivate var written = 0
 
         package mutating func append(_ bytes: [UInt8]) throws(KraftError) {
@@ -92,15 +97,15 @@ package struct BackupFolder: Sendable {
             }
             written += bytes.count
         }
-    }
 
-    package func finish(_ draft: Draft) throws(KraftError) {
-        do throws(LoopError) {
-            try draft.file.syncAll()
-            try folder.move(draft.name + BackupFolder.unfinishedSuffix, to: draft.name)
-            try folder.sync()
-        } catch {
-            throw KraftError(storage: error)
+        package func finish() throws(KraftError) {
+            do throws(LoopError) {
+                try file.syncAll()
+                try folder.move(name + BackupFolder.unfinishedSuffix, to: name)
+                try folder.sync()
+            } catch {
+                throw KraftError(storage: error)
+            }
         }
     }
 

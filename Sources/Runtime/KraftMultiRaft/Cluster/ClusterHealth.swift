@@ -6,6 +6,8 @@ public struct ClusterHealth: Hashable, Sendable {
     public enum Verdict: String, Sendable { case healthy, degraded, critical }
 
     public private(set) var verdict = Verdict.healthy
+    /// Whether every group that runs here has a leader, so that requests can be served.
+    public let isReady: Bool
     /// How many groups are on this node, how many of them are healthy, and how many it leads.
     public private(set) var total = 0
     public private(set) var healthy = 0
@@ -38,6 +40,7 @@ public struct ClusterHealth: Hashable, Sendable {
         tlsFault: String? = nil,
         table: DirectoryTable = DirectoryTable()
     ) {
+        isReady = Readiness.Observation(status).fault == nil
         let absent = Set(status.peers.filter { !$0.isAlive && !$0.hasLeft }.map(\.node))
         if status.isFenced { worsen(to: .critical, "this node's disk failed; it is fenced") }
         switch status.disk {
@@ -195,9 +198,6 @@ public struct ClusterHealth: Hashable, Sendable {
         if verdict == .critical || self.verdict == .healthy { self.verdict = verdict }
         reasons.append(reason)
     }
-
-    /// Whether every group that runs here has a leader, so that requests can be served.
-    public var isReady: Bool { leaderless == 0 && verdict != .critical }
 }
 
 extension KraftCluster {
@@ -213,6 +213,15 @@ extension KraftCluster {
             health.worsen(to: .degraded, fault)
         }
         return health
+    }
+}
+
+extension Readiness.Observation {
+    package init(_ status: NodeStatus) {
+        self.init(groups: status.groups, peers: status.peers)
+        isExcluded =
+            status.isFenced || status.hasLeft || status.isShutOut || status.awaitsInitialization
+            || status.isJoining || status.foundingConflict?.isOutvoted == true
     }
 }
 

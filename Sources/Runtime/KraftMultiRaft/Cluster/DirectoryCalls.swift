@@ -345,14 +345,6 @@ extension KraftError {
         KraftError(.unavailable, "the directory doesn't list \(what) yet", group: .directory)
     }
 
-    init(_ refusal: Refusal) {
-        switch refusal.code {
-        case .badRequest: self.init(.badRequest, refusal.message)
-        case .notFound: self.init(.notFound, refusal.message)
-        case .conflict: self.init(.conflict, refusal.message)
-        }
-    }
-
     fileprivate static func unlessRefused(
         _ body: () throws(Refusal) -> Goal
     ) throws(KraftError) -> Goal {

@@ -105,7 +105,7 @@ private struct CacheFiles: Sendable {
         }
         if let failure { throw failure }
         try draft.append(CacheFiles.bytes(of: sum.value))
-        try files.finish(draft)
+        try draft.finish()
     }
 
     func removeAll(but kept: Set<String>) {

@@ -1,3 +1,4 @@
+import KraftKeyValueCalls
 import KraftMultiRaft
 import KraftServer
 import Synchronization
@@ -15,7 +16,7 @@ final class StoreKeyspace: Sendable {
 
     func settle(_ keyspace: LoopKeyspace, evicts: Bool = false) {
         guard self.keyspace.storeIfNil(keyspace) === keyspace, evicts else { return }
-        let evictor = Evictor(keyspace, counts)
+        let evictor = Evictor(keyspace) { [counts] in counts.evictions.add($0, ordering: .relaxed) }
         if evicting.storeIfNil(evictor) === evictor { evictor.start() }
     }
 

@@ -473,7 +473,7 @@ extension DirectoryTable {
     /// the other one may have, so names don't get longer with each generation.
     ///
     /// - `place`: tells apart those that are given at the same time.
-    fileprivate func newName(besides group: GroupName, _ place: Int) -> GroupName? {
+    package func newName(besides group: GroupName, _ place: Int) -> GroupName? {
         var parts = group.string.split(separator: ".", omittingEmptySubsequences: false)
         while parts.count > 1, parts.last.map({ $0.allSatisfy(\.isNumber) }) ?? false {
             parts.removeLast()

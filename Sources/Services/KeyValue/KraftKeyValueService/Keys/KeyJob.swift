@@ -1,5 +1,6 @@
 import KraftHTTP
 import KraftKeyValue
+import KraftKeyValueCalls
 import KraftMultiRaft
 import KraftServer
 

@@ -1,6 +1,7 @@
 import Foundation
 import KraftBodies
 import KraftKeyValue
+import KraftKeyValueCalls
 import KraftMultiRaft
 import KraftServer
 

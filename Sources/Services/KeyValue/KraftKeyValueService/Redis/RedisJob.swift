@@ -1,4 +1,5 @@
 import KraftKeyValue
+import KraftKeyValueCalls
 import KraftMultiRaft
 
 /// One of the calls of a connection's current run. Loop-confined, and used again for later runs.

@@ -8,7 +8,7 @@ package struct ClusterBackup: Sendable {
     private static let groupsAtOnce = 8
 
     /// The groups of one keyspace, and the folder for their files, which exists and is empty.
-    package typealias Part = (nodes: any BackupNodes, folder: BackupFolder)
+    package typealias Part = (nodes: any BackupNodes, folder: any BackupDestination)
 
     private let parts: [Part]
     private let timeout: Duration
@@ -56,11 +56,11 @@ package struct ClusterBackup: Sendable {
     }
 
     private func findCut() async throws(KraftError) -> (UInt64, [[LedGroup]]) {
-        let deadline = ContinuousClock.now + min(timeout, ClusterBackup.searchLimit)
+        let deadline = Environment.now + min(timeout, ClusterBackup.searchLimit)
         var wait = GrowingPause()
         var pause = Duration.seconds(1)
         while true {
-            let began = ContinuousClock.now
+            let began = Environment.now
             do throws(KraftError) {
                 // Writes aren't paused for a cut that can't succeed, nor for nodes that don't answer.
                 let groups = try await each { _, part throws(KraftError) in
@@ -75,9 +75,9 @@ package struct ClusterBackup: Sendable {
             } catch {
                 guard error.isPassing else { throw error }
                 // Writes get at least as much time as they have lost.
-                let lost = min(ContinuousClock.now - began, pause)
+                let lost = min(Environment.now - began, pause)
                 if lost == pause { pause = min(pause * 2, .seconds(4)) }
-                try? await Task.sleep(for: min(lost, deadline.timeLeft))
+                try? await Environment.sleep(for: min(lost, deadline.timeLeft))
                 try await wait.wait(
                     after: KraftError(.unavailable, "no backup could be taken: \(error.message)"),
                     deadline: deadline)
@@ -89,7 +89,7 @@ package struct ClusterBackup: Sendable {
     private func cut(
         on leaders: [[NodeID]], pause: Duration
     ) async throws(KraftError) -> (UInt64, [[LedGroup]]) {
-        let cut = UInt64.random(in: .min ... .max)
+        let cut = Environment.randomNumber()
         do throws(KraftError) {
             let groups = try await each { place, part throws(KraftError) in
                 try await part.nodes.groups(
@@ -125,7 +125,7 @@ package struct ClusterBackup: Sendable {
     private func download(
         _ group: LedGroup, of cut: UInt64, _ part: Part
     ) async throws(KraftError) -> BackupFacts {
-        let file = CheckedFile(BackupFolder.fileName(of: group.mark.name.string), in: part.folder)
+        let file = CheckedFile(of: group.mark.name, in: part.folder)
         var offset = 0
         while true {
             let chunk = try await part.nodes.ask(
@@ -147,28 +147,28 @@ package struct ClusterBackup: Sendable {
 ///
 /// `@unchecked Sendable`: the caller awaits each call, so only one runs at a time.
 private final class CheckedFile: @unchecked Sendable {
-    private let name: String
-    private let folder: BackupFolder
-    private var draft: BackupFolder.Draft?
+    private let group: GroupName
+    private let folder: any BackupDestination
+    private var draft: (any BackupDraft)?
     private var check = BackupCheck()
 
-    init(_ name: String, in folder: BackupFolder) { (self.name, self.folder) = (name, folder) }
+    init(of group: GroupName, in folder: any BackupDestination) { (self.group, self.folder) = (group, folder) }
 
     func append(_ bytes: [UInt8]) throws(KraftError) {
         do { try bytes.withUnsafeBytes { try check.add($0) } } catch { throw damaged(error) }
-        if draft == nil { draft = try folder.begin(name) }
+        if draft == nil { draft = try folder.beginFile(of: group) }
         try draft?.append(bytes)
     }
 
     func finish() throws(KraftError) -> BackupFacts {
         let facts: BackupFacts
         do { facts = try check.finish() } catch { throw damaged(error) }
-        if let draft { try folder.finish(draft) }
+        try draft?.finish()
         return facts
     }
 
     /// The bytes were damaged on their way, so another attempt may succeed.
     private func damaged(_ error: any Error) -> KraftError {
-        KraftError(.unavailable, "\(name): the node's data is \(error)")
+        KraftError(.unavailable, "\(group).snap: the node's data is \(error)")
     }
 }

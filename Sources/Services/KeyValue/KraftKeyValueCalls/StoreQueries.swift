@@ -1,9 +1,9 @@
+import KraftCalls
 import KraftKeyValue
-import KraftMultiRaft
 import KraftRedis
 
 /// The first byte of an encoded query of the store. Nodes of format 3 know the first two by these numbers.
-enum StoreQuery: UInt8 {
+package enum StoreQuery: UInt8 {
     /// The payload of a `RedisRun.Call` follows.
     case reads = 0
     /// A `KeyPageRequest` follows.
@@ -60,7 +60,7 @@ extension KeyValueStore: LockingStateMachine {
 
 extension KeyValueStore.Answer {
     /// Reads the answer to `StoreQuery.get`.
-    init(get reply: UnsafeRawBufferPointer) {
+    package init(get reply: UnsafeRawBufferPointer) {
         var reader = ByteReader(reply)
         self =
             (try? reader.read(UInt64.self)).map {

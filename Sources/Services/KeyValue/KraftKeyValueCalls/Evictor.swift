@@ -1,12 +1,12 @@
+import KraftCalls
 import KraftKeyValue
-import KraftMultiRaft
 import KraftRedis
 
 /// Evicts keys from the groups that this node leads, and tells all leaders which keys its clients have read. Any
 /// replica may have answered those reads, and none of them is in a log.
 ///
 /// `@unchecked Sendable`: loop-confined.
-final class Evictor: @unchecked Sendable {
+package final class Evictor: @unchecked Sendable {
     private static let interval = Duration.milliseconds(10)
     /// After a round, the nodes' levels need this long to show its effect.
     private static let rest = Duration.milliseconds(15)
@@ -14,20 +14,21 @@ final class Evictor: @unchecked Sendable {
     private static let (groupLimitBytes, limitBytes) = (256 << 10, 4 << 20)
 
     private let keyspace: LoopKeyspace
-    private let counts: CacheCounts
+    private let count: (Int) -> Void
     private var reads: [Route: [UInt8]] = [:]
     private var readBytes = 0
     private var evicting: Set<GroupName> = []
 
-    init(_ keyspace: LoopKeyspace, _ counts: CacheCounts) {
-        (self.keyspace, self.counts) = (keyspace, counts)
+    /// - Parameter count: Is told how many keys each round has evicted.
+    package init(_ keyspace: LoopKeyspace, count: @escaping @Sendable (Int) -> Void) {
+        (self.keyspace, self.count) = (keyspace, count)
     }
 
     /// Works until the node ends. For any thread.
-    func start() { keyspace.execute { [self] in tick() } }
+    package func start() { keyspace.execute { [self] in tick() } }
 
     /// - `payload`: of a `RedisRun.Call` that reads.
-    func note(reads payload: [UInt8], in route: Route) {
+    package func note(reads payload: [UInt8], in route: Route) {
         guard readBytes < Evictor.limitBytes,
             (reads[route]?.count ?? 0) + payload.count < Evictor.groupLimitBytes
         else { return }
@@ -35,13 +36,13 @@ final class Evictor: @unchecked Sendable {
         readBytes += payload.count
     }
 
-    func note(readOf key: [UInt8]) {
+    package func note(readOf key: [UInt8]) {
         note(reads: RedisRun.Call.payload(reading: key), in: keyspace.router.route(key))
     }
 
     private func tick() {
         if keyspace.format >= FormatVersion(4) {
-            for (route, query) in reads { ask(query, of: route) { _ in } }
+            for (route, query) in reads.sorted(by: { ($0.key.group, $0.key.epoch) < ($1.key.group, $1.key.epoch) }) { ask(query, of: route) { _ in } }
         }
         (reads, readBytes) = ([:], 0)
         for (route, perMille) in keyspace.evictions where evicting.insert(route.group).inserted {
@@ -56,9 +57,8 @@ final class Evictor: @unchecked Sendable {
         }
         ask([StoreQuery.victims.rawValue, UInt8(clamping: perMille)], of: route) { [self] command in
             guard !command.isEmpty else { return end() }
-            let call = Call([]) { [counts] reply in
-                let count = reply.prefix(4).reversed().reduce(0) { $0 << 8 | Int($1) }
-                counts.evictions.add(count, ordering: .relaxed)
+            let call = Call([]) { [count] reply in
+                count(reply.prefix(4).reversed().reduce(0) { $0 << 8 | Int($1) })
                 end()
             }
             keyspace.propose(command, to: route, in: .none, timeout: .seconds(2), call)

@@ -105,14 +105,14 @@ extension BackupNodes {
 }
 
 extension BinaryCodable {
-    var encoded: [UInt8] {
+    package var encoded: [UInt8] {
         var writer = ByteWriter()
         encode(into: &writer)
         return writer.bytes
     }
 
     /// Throws `badRequest` unless these are exactly the bytes of a value.
-    init(encoded bytes: [UInt8]) throws(KraftError) {
+    package init(encoded bytes: [UInt8]) throws(KraftError) {
         guard let value = ByteReader.value(Self.self, of: bytes, as: .command) else {
             throw KraftError(.badRequest, "body: not a message about a backup")
         }
@@ -122,12 +122,12 @@ extension BinaryCodable {
 
 extension KraftError {
     /// Whether a step of a backup or restore may succeed if it is tried again.
-    var isPassing: Bool {
+    package var isPassing: Bool {
         [.unavailable, .overloaded, .outcomeUnknown, .notFound, .staleRoute].contains(code)
     }
 }
 
-func outcome<Value>(
+package func outcome<Value>(
     of body: () async throws(KraftError) -> Value
 ) async -> Result<Value, KraftError> {
     do throws(KraftError) { return .success(try await body()) } catch { return .failure(error) }

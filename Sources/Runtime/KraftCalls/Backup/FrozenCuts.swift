@@ -10,7 +10,7 @@ final class FrozenCuts: Sendable {
     private struct Kept {
         /// A group is taken out while it is being read.
         var groups: [GroupName: (group: FrozenGroup, offset: Int)] = [:]
-        var lastUse = ContinuousClock.now
+        var lastUse = Environment.now
         var expiry: Task<Void, Never>?
     }
 
@@ -21,9 +21,9 @@ final class FrozenCuts: Sendable {
             guard cuts.count < FrozenCuts.countLimit, cuts[cut] == nil else { return false }
             var kept = Kept()
             for (name, group) in groups { kept.groups[name] = (group, 0) }
-            kept.expiry = Task { [weak self] in
+            kept.expiry = Environment.spawn { [weak self] in
                 while let end = self?.expire(cut) {
-                    guard (try? await Task.sleep(until: end)) != nil else { return }
+                    guard (try? await Environment.sleep(until: end)) != nil else { return }
                 }
             }
             cuts[cut] = kept
@@ -37,7 +37,7 @@ final class FrozenCuts: Sendable {
     /// Frees a cut that is idle. Otherwise returns when it may be.
     private func expire(_ cut: UInt64) -> ContinuousClock.Instant? {
         guard let lastUse = cuts.withLock({ $0[cut]?.lastUse }) else { return nil }
-        if lastUse + FrozenCuts.idleLimit > .now { return lastUse + FrozenCuts.idleLimit }
+        if lastUse + FrozenCuts.idleLimit > Environment.now { return lastUse + FrozenCuts.idleLimit }
         remove(cut)
         return nil
     }
@@ -62,7 +62,7 @@ final class FrozenCuts: Sendable {
             }
         }.get()
         cuts.withLock { cuts in
-            cuts[cut]?.lastUse = .now
+            cuts[cut]?.lastUse = Environment.now
             guard chunk.count == FrozenGroup.chunkSizeBytes else { return }
             cuts[cut]?.groups[name] = (rest, offset + chunk.count)
         }

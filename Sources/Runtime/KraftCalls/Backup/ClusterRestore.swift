@@ -24,7 +24,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     ) {
         (self.contents, self.nodes) = (contents, nodes)
         (self.only, self.timeout) = (only, min(timeout, ClusterRestore.failureLimit))
-        plan = RestorePlan(backup: contents.id, attempt: .random(in: .min ... .max))
+        plan = RestorePlan(backup: contents.id, attempt: Environment.randomNumber())
     }
 
     /// The groups that get keys. Changes nothing, unless an interrupted restore has closed groups in
@@ -96,7 +96,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
                 guard error.isPassing else { throw error }
                 // A piece may still be on its way. It must not count for the next load.
                 plan = RestorePlan(backup: plan.backup, attempt: plan.attempt &+ 1)
-                let end = deadline ?? ContinuousClock.now + timeout
+                let end = deadline ?? Environment.now + timeout
                 deadline = end
                 let failure = "the restore isn't complete, run it again: \(error.message)"
                 try await wait.wait(after: KraftError(.unavailable, failure), deadline: end)
@@ -105,7 +105,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     }
 
     private func look() async throws(KraftError) -> [LedGroup] {
-        let deadline = ContinuousClock.now + timeout
+        let deadline = Environment.now + timeout
         var wait = GrowingPause()
         while true {
             do throws(KraftError) {

@@ -1,0 +1,48 @@
+/// What a `BackupService` needs of its node. Each call concerns the node's replicas of the service's
+/// groups. A host carries things out and decides nothing.
+package protocol BackupHost: Sendable {
+    func groupNames() async throws(KraftError) -> [GroupName]
+    /// Of the groups that the node leads.
+    func marks(withDigests: Bool) async throws(KraftError) -> [BackupMark]
+
+    // MARK: Backups
+
+    /// The transactions that hold locks here and are decided in another keyspace.
+    func spanningTransactions(
+        deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> Set<TransactionID>
+    /// Makes proposals wait for so long, or until `endPause`.
+    func pause(for length: Duration) async
+    /// Whether the groups that the node leads have applied all that they have accepted.
+    func isAtRest() async -> Bool
+    func endPause() async
+    /// Returns when a linearizable read of the group could be answered here.
+    func barrier(_ group: GroupName, deadline: ContinuousClock.Instant) async throws(KraftError)
+    /// Throws `unavailable` if the group has changed since its mark.
+    func freeze(_ mark: BackupMark, cut: UInt64) async throws(KraftError) -> FrozenGroup
+
+    // MARK: Restores
+
+    /// Proposes the order that follows from the group's mark, in the same turn.
+    func order(
+        _ name: GroupName, deadline: ContinuousClock.Instant, withDigest: Bool,
+        _ make: @escaping @Sendable (BackupMark) -> RestoreOrder?
+    ) async throws(KraftError)
+    /// Throws unless the group waits for this piece, and its state machine can read the slice that the
+    /// piece completes.
+    func check(_ piece: RestorePiece, for name: GroupName) async throws(KraftError)
+    func reassign(
+        _ change: Reassignment.Change, deadline: ContinuousClock.Instant
+    ) async throws(KraftError)
+}
+
+extension HostedKeyspace {
+    /// See `BackupHost.spanningTransactions`.
+    package func spanningTransactions(in box: MachineBox) -> [TransactionID] {
+        var ids: [TransactionID] = []
+        withTransactions(in: box) { state in
+            ids = state.transactions.locks.filter(\.head.home.isQualified).map(\.head.id)
+        }
+        return ids
+    }
+}

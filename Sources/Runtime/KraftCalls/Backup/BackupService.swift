@@ -1,0 +1,127 @@
+/// A node's share in backups and restores of a set of groups that own keys together.
+package final class BackupService: Sendable {
+    /// The longest that anybody can make writes wait.
+    private static let pauseLimit = Duration.seconds(4)
+
+    package let contains: @Sendable (GroupName) -> Bool
+    package let firstPart: @Sendable (GroupName) -> KeyPart?
+    private let frozen = FrozenCuts()
+
+    /// - `contains`: whether a group is one of the set.
+    /// - `firstPart`: what a group owns that doesn't keep track of its keys.
+    package init(
+        contains: @escaping @Sendable (GroupName) -> Bool,
+        firstPart: @escaping @Sendable (GroupName) -> KeyPart?
+    ) {
+        (self.contains, self.firstPart) = (contains, firstPart)
+    }
+
+    /// Carries out an encoded `BackupRequest`.
+    package func answer(
+        _ request: [UInt8], on host: some BackupHost, timeout: Duration
+    ) async -> KeyspaceAnswer {
+        do throws(KraftError) {
+            let deadline = Environment.now + timeout
+            return .done(try await answer(try BackupRequest(encoded: request), host, deadline))
+        } catch {
+            return KeyspaceAnswer(error)
+        }
+    }
+
+    private func answer(
+        _ request: BackupRequest, _ host: some BackupHost, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> [UInt8] {
+        switch request {
+        case .look(let withDigests):
+            try await awaitSpanningTransactions(host, deadline)
+            return try await host.marks(withDigests: withDigests).encoded
+        case .pause(let milliseconds):
+            let length = min(.milliseconds(Int64(clamping: milliseconds)), BackupService.pauseLimit)
+            return try await pause(host, for: length).encoded
+        case .freeze(let cut, let marks):
+            let result = await outcome { () async throws(KraftError) in
+                try await freeze(try [BackupMark](encoded: marks), cut, host, deadline)
+            }
+            await host.endPause()
+            try frozen.add(try result.get(), as: cut)
+        case .read(let cut, let group, let offset):
+            return try await frozen.read(try member(group), of: cut, at: offset)
+        case .end(let cut):
+            frozen.remove(cut)
+            await host.endPause()
+        case .close(let group, let backup, let attempt):
+            let plan = RestorePlan(backup: backup, attempt: attempt)
+            try await host.order(try member(group), deadline: deadline, withDigest: true) {
+                plan.closing($0)
+            }
+        case .load(let group, let bytes):
+            let (piece, name) = (try RestorePiece(encoded: bytes), try member(group))
+            try await host.check(piece, for: name)
+            try await host.order(name, deadline: deadline, withDigest: false) { _ in .load(piece) }
+        case .open(let group, let backup):
+            try await host.order(try member(group), deadline: deadline, withDigest: true) {
+                .open(backup: backup, digest: $0.digest)
+            }
+        case .cancel(let group):
+            try await host.order(try member(group), deadline: deadline, withDigest: false) { _ in
+                .cancel
+            }
+        case .list: return try await host.groupNames().map(\.string).encoded
+        case .reassign(let bytes):
+            let change = try Reassignment.Change(encoded: bytes)
+            _ = try member(change.group.string)
+            try await host.reassign(change, deadline: deadline)
+        }
+        return []
+    }
+
+    private func member(_ group: String) throws(KraftError) -> GroupName {
+        let name = try GroupName(checking: group)
+        guard contains(name) else {
+            throw KraftError(.badRequest, "\(name) isn't part of such a backup", group: name)
+        }
+        return name
+    }
+
+    /// A restore undoes transactions whose decision is in another keyspace. So those that may have been acknowledged by
+    /// now must have reached these groups before the cut.
+    private func awaitSpanningTransactions(
+        _ host: some BackupHost, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) {
+        var wait = GrowingPause()
+        var open = try await host.spanningTransactions(deadline: deadline)
+        while !open.isEmpty {
+            let failure = KraftError(.unavailable, "a transaction waits for another keyspace")
+            try await wait.wait(after: failure, deadline: deadline)
+            open.formIntersection(try await host.spanningTransactions(deadline: deadline))
+        }
+    }
+
+    private func pause(
+        _ host: some BackupHost, for length: Duration
+    ) async throws(KraftError) -> [BackupMark] {
+        let deadline = Environment.now + length
+        await host.pause(for: length)
+        var wait = GrowingPause()
+        while await !host.isAtRest() {
+            let failure = KraftError(.unavailable, "a group takes long to apply its writes")
+            try await wait.wait(after: failure, deadline: deadline)
+        }
+        return try await host.marks(withDigests: false)
+    }
+
+    private func freeze(
+        _ marks: [BackupMark], _ cut: UInt64, _ host: some BackupHost,
+        _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> [(GroupName, FrozenGroup)] {
+        guard Set(marks.map(\.name)).count == marks.count else {
+            throw KraftError(.badRequest, "marks: a group stands twice")
+        }
+        return try await marks.map(atOnce: 1_024) { [self] mark throws(KraftError) in
+            let name = try member(mark.name.string)
+            // Another leader may have gone on without this one's knowledge.
+            try await host.barrier(name, deadline: deadline)
+            return (name, try await host.freeze(mark, cut: cut))
+        }
+    }
+}

@@ -1,0 +1,72 @@
+/// Decides whether a node is ready to serve.
+///
+/// It remembers what was in the logs of the node's groups at the start. Until the node has applied all
+/// of that, it knows neither its newest data nor which keys its groups own.
+package struct Readiness: Equatable, Sendable {
+    /// What a node knows about itself at one moment.
+    package struct Observation {
+        /// Whether the node is fenced, or isn't an accepted member of a cluster.
+        package var isExcluded = false
+        package var groups: [GroupStatus]
+        package var peers: [PeerStatus]
+        /// The groups that own keys, in all keyspaces.
+        package var keyOwners: [GroupName] = []
+        /// Whether a living peer takes requests for groups that aren't here.
+        package var canForward = false
+
+        package init(groups: [GroupStatus], peers: [PeerStatus]) {
+            (self.groups, self.peers) = (groups, peers)
+        }
+
+        /// Why the node or one of its groups can't work; nil if all can. Kraft's own groups don't count.
+        package var fault: String? {
+            guard !isExcluded else { return "this node takes no part in its cluster" }
+            let absent = Set(peers.filter { !$0.isAlive && !$0.hasLeft }.map(\.node))
+            for group in groups where !group.name.isInternal {
+                if group.state == .divided { return "group \(group.name) has a conflict" }
+                guard [.running, .unrestored, .halted].contains(group.state) else { continue }
+                if group.leader.isNone || absent.contains(group.leader) {
+                    return "group \(group.name) has no leader"
+                }
+            }
+            return nil
+        }
+    }
+
+    /// How long the program may take to open a group. It may never do so.
+    package static let openingTime = Nanoseconds.seconds(15)
+
+    /// The last index of each group that isn't known to be applied yet.
+    private var ends: [GroupName: LogIndex] = [:]
+    private let openingEnd: Instant
+
+    /// - Parameter groups: As they are when the node has started.
+    package init(_ groups: [GroupStatus] = [], at now: Instant = .zero) {
+        openingEnd = now + Readiness.openingTime
+        for group in groups where !group.name.isInternal { ends[group.name] = group.lastIndex }
+    }
+
+    /// Why the node isn't ready; nil if it is.
+    package mutating func reason(_ node: Observation, at now: Instant) -> String? {
+        if let reason = node.fault ?? unappliedLog(node.groups, at: now) { return reason }
+        let held = Set(node.groups.map(\.name))
+        return node.canForward || node.keyOwners.allSatisfy(held.contains)
+            ? nil : "no other node is reachable that may hold the other groups"
+    }
+
+    /// Groups that apply nothing here, such as damaged ones, aren't waited for: other nodes serve them.
+    package mutating func unappliedLog(_ groups: [GroupStatus], at now: Instant = .zero) -> String? {
+        guard !ends.isEmpty else { return nil }
+        let here = Dictionary(groups.map { ($0.name, $0) }) { first, _ in first }
+        ends = ends.filter { name, end in
+            guard let group = here[name], group.role != .witness,
+                group.state == .running || group.state == .recovering && now < openingEnd
+            else { return false }
+            // Entries that were never committed may have been replaced by fewer others.
+            return group.appliedIndex < min(end, group.lastIndex)
+        }
+        guard let (name, end) = ends.min(by: { $0.key < $1.key }) else { return nil }
+        return "this node is still applying its log: group \(name) is at entry "
+            + "\(here[name]?.appliedIndex ?? .zero) of \(end)"
+    }
+}

@@ -1,0 +1,161 @@
+import KraftLoop
+
+extension BackupService {
+    /// Carries out an encoded `BackupRequest` on this node.
+    package func answer(
+        _ request: [UInt8], on kraft: KraftMultiRaft, timeout: Duration
+    ) async -> KeyspaceAnswer {
+        guard let node = kraft.running else { return KeyspaceAnswer(.notRunning()) }
+        let host = NodeBackupHost(node: node, keyspaces: kraft.keyspaces, service: self)
+        return await answer(request, on: host, timeout: timeout)
+    }
+}
+
+/// Carries out the steps of a `BackupService` on all adapters of a node.
+private struct NodeBackupHost: BackupHost {
+    let node: RunningNode
+    let keyspaces: Keyspaces
+    let service: BackupService
+
+    /// The groups of the set on one adapter.
+    private func slots(_ driver: NodeDriver) -> [GroupSlot] {
+        guard driver.isServing else { return [] }
+        return driver.engine.slots.filter { service.contains(driver.engine.name(of: $0)) }
+    }
+
+    private func mark(_ slot: GroupSlot, _ driver: NodeDriver, withDigest: Bool) -> BackupMark? {
+        let name = driver.engine.name(of: slot)
+        let first = driver.engine.owned(slot) == nil ? service.firstPart(name) : nil
+        guard var mark = driver.engine.backupMark(of: slot, firstPart: first),
+            let box = driver.readyBox(of: slot)
+        else { return nil }
+        if withDigest {
+            guard let digest = box.knownDigest else { return nil }
+            mark.digest = digest
+            mark.isEmpty = mark.digest == driver.machines?.make(name)?.digest()
+        }
+        return mark
+    }
+
+    func groupNames() async throws(KraftError) -> [GroupName] {
+        let names = await node.all { driver in
+            driver.engine.slots.map { driver.engine.name(of: $0) }.filter(service.contains)
+        }
+        guard let names else { throw .notRunning() }
+        return Array(names.joined())
+    }
+
+    func marks(withDigests: Bool) async throws(KraftError) -> [BackupMark] {
+        if withDigests {
+            for runtime in node.runtimes { await runtime.learnDigests(of: service.contains) }
+        }
+        let marks = await node.all { driver in
+            slots(driver).compactMap { mark($0, driver, withDigest: withDigests) }
+        }
+        guard let marks else { throw .notRunning() }
+        return Array(marks.joined())
+    }
+
+    // MARK: Backups
+
+    func spanningTransactions(
+        deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> Set<TransactionID> {
+        let found = await node.all { driver in
+            slots(driver).compactMap { slot -> Later<[TransactionID]>? in
+                guard let box = driver.readyBox(of: slot),
+                    let host = keyspaces.host(forGroup: driver.name(of: slot).string),
+                    host.holds(box)
+                else { return nil }
+                return box.later(isBounded: false) { host.spanningTransactions(in: $0) }
+            }
+        }
+        var all: Set<TransactionID> = []
+        for ids in (found ?? []).joined() {
+            all.formUnion(try await ids.value(within: deadline.timeLeft))
+        }
+        return all
+    }
+
+    func pause(for length: Duration) async {
+        _ = await node.all { driver in
+            driver.noteNews()
+            let end = driver.now + Nanoseconds(length)
+            for slot in slots(driver) { driver.engine.pause(slot, until: end) }
+        }
+    }
+
+    func isAtRest() async -> Bool {
+        let answers = await node.all { driver in
+            slots(driver).allSatisfy {
+                !driver.engine.isLeadingAtWork($0)
+                    && (driver.engine.isAtRest($0) || mark($0, driver, withDigest: false) == nil)
+            }
+        }
+        return answers?.contains(false) != true
+    }
+
+    func endPause() async {
+        _ = await node.all { driver in
+            driver.noteNews()
+            for slot in slots(driver) { driver.engine.endPause(slot, now: driver.now) }
+        }
+    }
+
+    func barrier(_ group: GroupName, deadline: ContinuousClock.Instant) async throws(KraftError) {
+        _ = try await node.runtime(of: group).barrier(group, timeout: deadline.timeLeft)
+    }
+
+    func freeze(_ mark: BackupMark, cut: UInt64) async throws(KraftError) -> FrozenGroup {
+        try await node.runtime(of: mark.name).onDriver(mark.name) { driver throws(KraftError) in
+            try driver.freeze(mark, cut: cut)
+        }
+    }
+
+    // MARK: Restores
+
+    func order(
+        _ name: GroupName, deadline: ContinuousClock.Instant, withDigest: Bool,
+        _ make: @escaping @Sendable (BackupMark) -> RestoreOrder?
+    ) async throws(KraftError) {
+        if withDigest { try await node.runtime(of: name).learnDigests { $0 == name } }
+        let end = Instant.after(deadline.timeLeft)
+        try await node.runtime(of: name).result(of: RestoreCall(group: name)) {
+            driver, call in
+            guard driver.isServing, let slot = driver.engine.slot(of: name),
+                let mark = mark(slot, driver, withDigest: withDigest)
+            else { return call.fail(KraftError(.unavailable, "it doesn't lead \(name)")) }
+            guard let order = make(mark) else {
+                return call.fail(KraftError(.staleRoute, "\(name) has changed meanwhile"))
+            }
+            driver.order(order, slot, deadline: end, call: call)
+        }
+    }
+
+    func reassign(
+        _ change: Reassignment.Change, deadline: ContinuousClock.Instant
+    ) async throws(KraftError) {
+        let (name, end) = (change.group, Instant.after(deadline.timeLeft))
+        try await node.runtime(of: name).result(of: SplitCall(group: name)) { driver, call in
+            driver.order(name, call) { slot, token in
+                let time = GroupTime(milliseconds: EventLoop.wallClockMilliseconds)
+                driver.engine.order(change, slot, token: token, deadline: end, time: time)
+            }
+        }
+    }
+
+    func check(_ piece: RestorePiece, for name: GroupName) async throws(KraftError) {
+        let trial = try await node.runtime(of: name).onDriver(name) { driver throws(KraftError) in
+            try driver.trial(of: piece, name)
+        }
+        guard let (machine, content) = trial else { return }
+        let isSound = await BackupQueue.run {
+            var replies = ReplyBuffer()
+            return machine.exchange(.unpack(content), &replies) == nil && !replies.isStopped
+        }
+        guard isSound else {
+            throw KraftError(
+                .badRequest, "the state machine of \(name) can't read the backup", group: name)
+        }
+    }
+}
