@@ -104,7 +104,7 @@ extension CallHost {
         return inspect { $0.time(of: slot, now: now) }
     }
 
-    var peers: [PeerStatus] {
+    package var peers: [PeerStatus] {
         let now = now
         return inspect { $0.peerStatus(now: now) }
     }

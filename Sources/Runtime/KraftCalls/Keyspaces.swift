@@ -1,3 +1,4 @@
+import KraftDirectory
 import Synchronization
 
 /// The keyspaces that were opened on a node, and who answers requests about them.
@@ -75,12 +76,18 @@ package final class Keyspaces: Sendable {
     /// The node that probably leads a group. Nothing depends on it but how soon a request gets there.
     package func leader(of group: GroupName) -> NodeID? { state.withLock { $0.leaders[group] } }
 
-    package func learn(leaders: some Sequence<(group: GroupName, leader: NodeID)>) {
-        state.withLock { state in for hint in leaders { state.leaders[hint.group] = hint.leader } }
+    package func learn(_ leaders: LeaderHints) {
+        state.withLock { state in
+            for hint in leaders.hints { state.leaders[hint.group] = hint.leader }
+        }
     }
 
-    package func forgetLeaders(where isGone: (GroupName) -> Bool) {
-        state.withLock { $0.leaders = $0.leaders.filter { !isGone($0.key) } }
+    /// Takes over what the directory lists, and forgets the leaders of groups that are gone.
+    package func learn(_ table: DirectoryTable) {
+        for keyspace in table.keyspaces {
+            _ = try? self.table(named: keyspace.name.string)?.learn(table.claims(of: keyspace.name))
+        }
+        state.withLock { $0.leaders = $0.leaders.filter { table.group($0.key) != nil } }
     }
 
     // MARK: Adapters

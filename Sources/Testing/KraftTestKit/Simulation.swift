@@ -39,6 +39,8 @@ public final class Simulation<Machine: StateMachine> {
     /// Commands that only the current version of the program knows. By default there are none.
     public var isNewCommand: (Machine.Command) -> Bool = { _ in false }
 
+    /// Called when a node has restarted and opened its groups.
+    var didBoot: ((NodeID) -> Void)?
     let makeMachine: (GroupName) -> Machine
     // These are accessed at every event, and checking them for exclusive access took a quarter of
     // all time.
@@ -181,6 +183,7 @@ public final class Simulation<Machine: StateMachine> {
         queue = EventQueue()
         requests.removeAll()
         log = nil
+        didBoot = nil
     }
 
     func schedule(_ event: Scheduled, after delay: UInt64) { queue.add(event, at: time + delay) }

@@ -101,9 +101,7 @@ struct Bank {
                 let bytes = withUnsafeBytes(of: booking.littleEndian) { Array($0) }
                 transaction.add(.append(account, value: bytes))
             } else {
-                var edits = EditWriter()
-                account.bytes.withUnsafeBytes { edits.add(.read, key: $0) }
-                transaction.add(edits, on: account)
+                transaction.read(account)
             }
         }
         return transaction
@@ -120,7 +118,7 @@ struct Bank {
             let deal = entries[number].deal
             guard deal.changesNothing else {
                 let counts = zip(deal.steps, replies).map { note($1, on: $0.account) }
-                entries[number].end = .booked(counts, at: time.rawValue)
+                booked(number, counts, at: time)
                 return nil
             }
             let values = replies.map { Bank.bookings(inReply: $0) }
@@ -133,6 +131,11 @@ struct Bank {
         case .failed: entries[number].end = .noEffect
         }
         return nil
+    }
+
+    /// Records that a deal has taken effect, and how many bookings its accounts had then.
+    mutating func booked(_ number: Int, _ counts: [Int], at time: Nanoseconds) {
+        entries[number].end = .booked(counts, at: time.rawValue)
     }
 
     /// Records what a client has read from the accounts of a deal. Returns what is wrong with it.
@@ -157,7 +160,7 @@ struct Bank {
         return Int(length) / 8
     }
 
-    private static func bookings(inReply reply: [UInt8]) -> [UInt64] {
+    static func bookings(inReply reply: [UInt8]) -> [UInt64] {
         reply.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
             guard case .value(let value)? = try? EditReply(from: &reader) else { return [] }

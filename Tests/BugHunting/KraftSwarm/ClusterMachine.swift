@@ -118,3 +118,38 @@ extension ClusterMachine.Reply: BinaryCodable {
         self = isArranged ? .arranged(try DirectoryReply(from: &reader)) : .written
     }
 }
+
+extension ClusterMachine: ConductedMachine {
+    /// A command of the log stands for so much data.
+    private static let commandSize = StateSize(keyCount: 500, byteCount: 128)
+
+    static var directoryQuery: Query { .directory }
+
+    static func command(_ command: DirectoryCommand, number: UInt64) -> Command {
+        .arrange(command, number: number)
+    }
+
+    static func directoryReply(_ reply: Reply) -> DirectoryReply? {
+        if case .arranged(let reply) = reply { reply } else { nil }
+    }
+
+    var stateSize: StateSize? {
+        let (count, each) = (log.ids.count, ClusterMachine.commandSize)
+        return StateSize(keyCount: count * each.keyCount, byteCount: count * each.byteCount)
+    }
+
+    func middle(of part: KeyPart) -> [UInt8]? {
+        let keys = keys(in: part)
+        return keys.count > 1 ? keys[keys.count / 2] : nil
+    }
+
+    func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
+        let step = max(1, byteCount / ClusterMachine.commandSize.byteCount)
+        return keys(in: part).enumerated().filter { ($0.offset + 1) % step == 0 }.map(\.element)
+    }
+
+    /// Ascending.
+    private func keys(in part: KeyPart) -> [[UInt8]] {
+        log.ids.sorted().map(AuditLog.key(of:)).filter { part.contains($0) }
+    }
+}

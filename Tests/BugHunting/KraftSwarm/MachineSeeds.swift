@@ -6,17 +6,20 @@ extension SeedReport {
     package static func ofMachines(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
         guard seed % 3 == 2 else {
             let report = SwarmRun(.drawnWithWorkers(from: seed), log: log).run()
-            return SeedReport(report.violations, report.traceHash, report.coverage, report.workers)
+            return SeedReport(
+                report.violations, report.traceHash, report.coverage, report.workers,
+                report.simulated)
         }
         let report = KeyspaceRun(seed: seed, hasWorkers: true, log: log).run()
         var result = SeedReport(
-            report.violations, report.traceHash, report.coverage, report.workers)
+            report.violations, report.traceHash, report.coverage, report.workers, report.simulated)
         result.counts.count("nodes that stayed dead", report.deadNodeCount)
         return result
     }
 
     private init(
-        _ violations: [Violation], _ hash: UInt64, _ coverage: Coverage, _ workers: WorkerCounts
+        _ violations: [Violation], _ hash: UInt64, _ coverage: Coverage, _ workers: WorkerCounts,
+        _ simulated: Nanoseconds
     ) {
         var counts = Counts()
         counts.count("runs of commands", workers.runs)
@@ -29,6 +32,6 @@ extension SeedReport {
             .partsTaken,
         ]
         for counter in others { counts.count("\(counter)", Int(coverage[counter])) }
-        self.init(violations: violations, traceHash: hash, counts: counts)
+        self.init(violations: violations, traceHash: hash, counts: counts, simulated: simulated)
     }
 }

@@ -62,6 +62,10 @@ struct ModelledShard: KeyedStateMachine, Sendable {
 
     var nextDeadline: GroupTime? { shard.nextDeadline }
     func answer(_ query: QueueQuery) -> QueueAnswer { shard.answer(query) }
+    func answer(_ query: QueueQuery, at now: GroupTime) -> QueueAnswer {
+        shard.answer(query, at: now)
+    }
+    func patience(for query: QueueQuery) -> Duration? { shard.patience(for: query) }
     func digest() -> UInt64 { shard.digest() }
     func snapshot() -> QueueSnapshot { shard.snapshot() }
     mutating func restore(from pieces: inout SnapshotPieces) throws {
@@ -81,18 +85,4 @@ struct ModelledShard: KeyedStateMachine, Sendable {
     }
 
     mutating func absorb(_ part: ModelledShard) { shard.absorb(part.shard) }
-}
-
-extension TransactionalMachine: StagedMachine where Machine: Sendable {
-    static func command(_ command: TransactionCommand) -> Command { .transaction(command) }
-
-    static func reply(_ reply: Reply) -> TransactionReply? {
-        if case .transaction(let reply) = reply { reply } else { nil }
-    }
-
-    var latestTime: GroupTime { time }
-
-    func leftovers(limit: Int) -> [TransactionLeftover] {
-        leftovers(at: .never, olderThan: .zero, limit: limit)
-    }
 }

@@ -1,7 +1,7 @@
-import KraftEngine
+import KraftCalls
+import KraftQueue
 import KraftQueueMachine
 import KraftTestKit
-import RaftCore
 
 extension SeedReport {
     package static func ofQueues(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
@@ -11,7 +11,7 @@ extension SeedReport {
 
 /// Runs one seed of producers and workers. `ModelledShard` checks each step on each replica; this checks that in the end
 /// each job is in exactly one place, whatever has happened to nodes, groups and transactions.
-final class QueueRun: TransactionStage<TransactionalMachine<ModelledShard>> {
+final class QueueRun: TransactionStage, @unchecked Sendable {
     /// What clients know of a job. Its content is its number.
     private struct Record {
         /// Nil if that isn't known.
@@ -31,73 +31,67 @@ final class QueueRun: TransactionStage<TransactionalMachine<ModelledShard>> {
     private var records: [Record] = []
     private var lastArrival: UInt64 = 0
 
+    /// Those of each node's present process.
+    private var services: [NodeID: KeyspaceQueues] = [:]
+
     init(seed: UInt64, log: ((String) -> Void)?) {
         super.init(
-            seed: seed, log: log, borders: QueueRun.queues.map { Array($0.utf8) },
+            .drawn(from: seed), log: log, borders: QueueRun.queues.map { Array($0.utf8) },
             counting: [
                 "enqueued", "enqueued in transactions", "leased", "settled", "refused to workers",
                 "dead letters", "redriven",
             ]
-        ) { [findings] in TransactionalMachine(ModelledShard(findings: findings)) }
+        ) { [findings] in try KeyspaceDefinition($0, $1) { ModelledShard(findings: findings) } }
     }
 
     func run() -> SeedReport {
-        keepAlive()
-        found()
-        for queue in QueueRun.queues { create(queue) }
-        simulation.run(for: .milliseconds(500))
-        injector.start()
-        for _ in 0..<2 { produce() }
-        for _ in 0..<6 { work() }
-        changeGroups()
-        sweep()
-        simulation.run(for: plan.duration)
-        calmDown()
-        judge()
-        defer { simulation.close() }
-        return SeedReport(simulation, counts)
-    }
-
-    private enum Outcome {
-        case done(QueueReply)
-        case refused, unknown
-    }
-
-    private func propose(
-        _ action: QueueCommand.Action, to queue: String, then: @escaping (Outcome) -> Void
-    ) {
-        let command = QueueCommand(queue, action)
-        let route = router.route(QueueShard.key(of: command))
-        let node = random.pick(nodes)
-        simulation.propose(
-            on: node, group: route.group.string, .own(command), timeout: .seconds(1),
-            route: route.epoch
-        ) {
-            [self] outcome in
-            switch outcome {
-            case .done(_, .own(.refused)): then(.refused)
-            case .done(_, .own(let reply)): then(.done(reply))
-            case .unknown, .pending: then(.unknown)
-            case .done, .refused:
-                learn(from: node)
-                then(.refused)
+        run { [self] in
+            cluster.withEachProcess { [self] process in
+                let keyspace = process.keyspace(QueueRun.keyspace)
+                services[process.id] = KeyspaceQueues(Keyspace(keyspace.table, keyspace.caller))
             }
+            for queue in QueueRun.queues { try await create(queue) }
+            for _ in 0..<2 { repeatedly(every: 5...80) { [self] in await produce() } }
+            for _ in 0..<6 { repeatedly(every: 2...40) { [self] in await work() } }
+        } judge: { [self] in
+            judge(
+                $0.compactMap {
+                    $0.value(as: TransactionalMachine<ModelledShard>.self)?.machine.shard
+                })
         }
     }
 
-    private func create(_ queue: String) {
+    private static let timeout = Duration.seconds(2)
+
+    /// The queues on some running node.
+    private var service: KeyspaceQueues {
+        guard let service = services[cluster.anyNode] else {
+            preconditionFailure("each node has one")
+        }
+        return service
+    }
+
+    private func create(_ queue: String) async throws {
         var settings = QueueSettings()
         // Wall clocks jump.
         settings.keyMilliseconds = NewJob.timeLimitMilliseconds
         (settings.followsSQS, settings.isFIFO) = (queue >= "c", queue == "d")
         if ["c", "d"].contains(queue) { settings.redrive = .init(queue: "e", deliveryLimit: 2) }
-        propose(.configure(settings, version: 0), to: queue) { _ in }
+        try await service.configure(queue, .seconds(60)) { _ in settings }
+    }
+
+    /// Whether a call has taken effect; nil if that isn't known.
+    private func effect(of call: () async throws -> Void) async -> Bool? {
+        do { try await call() } catch {
+            return (error as? KraftError)?.code == .outcomeUnknown ? nil : false
+        }
+        return true
     }
 
     // MARK: Producers
 
     private func newJob(for queue: String) -> NewJob {
-        var job = NewJob(content: Array("\(records.count)".utf8))
+        var job = NewJob(content: JobContent(text: "\(records.count)", notes: []).bytes)
         if queue == "d" || random.chance(500) { job.key = JobKey("\(records.count)") }
         (job.group, job.deliveryLimit) = (
             random.number(in: 1...3), UInt16(random.number(in: 1...3))
@@ -109,153 +103,104 @@ final class QueueRun: TransactionStage<TransactionalMachine<ModelledShard>> {
     }
 
     private func number(of content: [UInt8]) -> Int {
-        Int(String(decoding: content, as: UTF8.self)) ?? 0
+        Int(JobContent(content).payload) ?? 0
     }
 
-    private func produceSoon() { after(5...80) { [self] in produce() } }
-
-    private func produce() {
-        guard !isStopped else { return }
+    private func produce() async {
         let queue = random.pick(QueueRun.queues.dropLast())
         guard random.chance(250) else {
-            return enqueue(
-                (0...random.below(3)).map { _ in newJob(for: queue) }, to: queue, isRepeated: false)
+            return await enqueue((0...random.below(3)).map { _ in newJob(for: queue) }, to: queue)
         }
         let first = records.count
-        let arrivals = [queue, random.pick("a", "b")].map { arrival([newJob(for: $0)], in: $0) }
+        let arrivals = [queue, random.pick("a", "b")].map { queue -> QueueCommand in
+            lastArrival += 1
+            return QueueCommand(queue, .arrive(lastArrival, [newJob(for: queue)]))
+        }
         (records[first].partner, records[first + 1].partner) = (first + 1, first)
-        transact(arrivals) { [self] isCommitted in
-            (records[first].isEnqueued, records[first + 1].isEnqueued) = (isCommitted, isCommitted)
-            if isCommitted == true { counts.count("enqueued in transactions", 2) }
-            produceSoon()
+        let isCommitted = await effect {
+            try await service.keyspace.transaction(arrivals, timeout: QueueRun.timeout)
         }
+        (records[first].isEnqueued, records[first + 1].isEnqueued) = (isCommitted, isCommitted)
+        if isCommitted == true { counts.count("enqueued in transactions", 2) }
     }
 
-    private func enqueue(_ jobs: [NewJob], to queue: String, isRepeated: Bool) {
-        propose(.enqueue(jobs, creates: false), to: queue) { [self] outcome in
-            switch outcome {
-            case .done: counts.count("enqueued", isRepeated ? 0 : jobs.count)
-            case .refused where !isRepeated:
-                for job in jobs { records[number(of: job.content)].isEnqueued = false }
-            case .refused, .unknown: break
-            }
-            if case .done = outcome {
-                for job in jobs { records[number(of: job.content)].isEnqueued = true }
-            }
-            let keyed = jobs.filter {
-                $0.key != nil && records[number(of: $0.content)].isEnqueued != false
-            }
-            guard !isStopped, !keyed.isEmpty, random.chance(400) else { return produceSoon() }
-            enqueue(keyed, to: queue, isRepeated: true)
+    /// Jobs with keys may be sent again, and must still be there once.
+    private func enqueue(_ jobs: [NewJob], to queue: String, isRepeated: Bool = false) async {
+        let isDone = await effect {
+            try await service.propose(.enqueue(jobs, creates: false), to: queue, QueueRun.timeout)
         }
-    }
-
-    private func arrival(_ jobs: [NewJob], in queue: String) -> QueueCommand {
-        lastArrival += 1
-        return QueueCommand(queue, .arrive(lastArrival, jobs))
-    }
-
-    /// - `then`: gets whether it has committed, if that is known.
-    private func transact(_ commands: [QueueCommand], then: @escaping (Bool?) -> Void) {
-        var transaction = Transaction()
-        for command in commands {
-            guard let key = KeyBytes(QueueShard.key(of: command)) else {
-                preconditionFailure("the key is short")
-            }
-            var writer = ByteWriter()
-            command.encode(into: &writer)
-            transaction.add(writer.bytes, on: key)
+        if isDone == true, !isRepeated { counts.count("enqueued", jobs.count) }
+        if isDone == true || !isRepeated {
+            for job in jobs { records[number(of: job.content)].isEnqueued = isDone }
         }
-        send(transaction) { outcome in
-            switch outcome {
-            case .committed: then(true)
-            case .failed(let error) where error.code == .outcomeUnknown: then(nil)
-            case .failed, .refused: then(false)
-            }
+        let keyed = jobs.filter {
+            $0.key != nil && records[number(of: $0.content)].isEnqueued != false
         }
+        guard !isStopped, !keyed.isEmpty, random.chance(400) else { return }
+        await enqueue(keyed, to: queue, isRepeated: true)
     }
 
     // MARK: Workers
 
-    private func workSoon() { after(2...40) { [self] in work() } }
-
-    private func work() {
-        guard !isStopped else { return }
+    /// The node moves dead letters when a lease has found some.
+    private func work() async {
         let (queue, began) = (random.pick(QueueRun.queues), simulation.now)
         guard !random.chance(30) else {
-            return propose(.redrive(upTo: .max), to: queue) { [self] outcome in
-                if case .done(.moved(let count)) = outcome { counts.count("redriven", count) }
-                workSoon()
-            }
+            let reply = try? await service.propose(
+                .redrive(upTo: .max), to: queue, QueueRun.timeout)
+            if case .moved(let count)? = reply { counts.count("redriven", count) }
+            return
         }
         let request = LeaseRequest(
             count: random.number(in: 1...3), visibilityMilliseconds: random.number(in: 20...300),
-            nonce: random.next())
-        propose(.lease(request), to: queue) { [self] outcome in
-            defer { workSoon() }
-            guard case .done(.leased(let deliveries, let rest)) = outcome else { return }
-            if rest.leavingCount > 0 { moveDeadLetters(of: queue) }
-            for delivery in deliveries {
-                let number = number(of: delivery.job.content)
-                counts.count("leased")
-                records[number].wasSeen = true
-                if let acked = records[number].ackedAt[queue], acked < began {
-                    simulation.report(
-                        (.acknowledgement, "job \(number) has come back after its ack"))
-                }
-                for _ in 0..<random.below(3) {
-                    after(0...400) { [self] in settle(delivery, in: queue) }
-                }
+            nonce: 0)
+        let deliveries = try? await service.lease(
+            request, from: queue, wait: .milliseconds(random.pick(0, 0, 100)), mustExist: true,
+            QueueRun.timeout)
+        for delivery in deliveries ?? [] {
+            let number = number(of: delivery.job.content)
+            counts.count("leased")
+            records[number].wasSeen = true
+            if let acked = records[number].ackedAt[queue], acked < began {
+                simulation.report((.acknowledgement, "job \(number) has come back after its ack"))
             }
+            for _ in 0..<random.below(3) { spawn { [self] in await settle(delivery, in: queue) } }
         }
     }
 
-    private func settle(_ delivery: Delivery, in queue: String) {
+    private func settle(_ delivery: Delivery, in queue: String) async {
+        await sleep(0...400)
         guard !isStopped else { return }
         let verdict: Settlement.Verdict = random.pick(
             .ack, .ack, .nack(reason: [1]), .extend(milliseconds: 200), .release)
         let number = number(of: delivery.job.content)
         if verdict == .ack { records[number].mayBeAcked = true }
-        let word = Settlement(job: delivery.id, lease: delivery.job.lease, verdict)
-        propose(.settle([word], isAtomic: true), to: queue) { [self] outcome in
-            guard case .done(.settled(let outcomes)) = outcome else { return }
-            counts.count(outcomes == [.done] ? "settled" : "refused to workers")
-            guard verdict == .ack, outcomes == [.done], records[number].ackedAt[queue] == nil else {
-                return
-            }
-            records[number].ackedAt[queue] = simulation.now
-        }
-    }
-
-    /// From what any replica shows, however old that is.
-    private func moveDeadLetters(of queue: String) {
-        let machine = simulation.machine(
-            of: router.route(Array(queue.utf8)).group.string, on: random.pick(nodes))
-        guard !isStopped,
-            case .jobs(let leaving)? = machine?.machine.answer(
-                .failed(queue, isLeaving: true, from: 0, limit: 3)),
-            !leaving.isEmpty
+        let settlement = Settlement(job: delivery.id, lease: delivery.job.lease, verdict)
+        guard
+            let outcomes = try? await service.settle(
+                [settlement], in: queue, isAtomic: true, QueueRun.timeout)
         else { return }
-        let departures = leaving.map { QueueCommand(queue, .depart(job: $0.id)) }
-        transact(departures + [arrival(leaving.map { NewJob(content: $0.job.content) }, in: "e")]) {
-            [self] in
-            if $0 == true { counts.count("dead letters", leaving.count) }
+        counts.count(outcomes == [.done] ? "settled" : "refused to workers")
+        guard verdict == .ack, outcomes == [.done], records[number].ackedAt[queue] == nil else {
+            return
         }
+        records[number].ackedAt[queue] = simulation.now
     }
 
     // MARK: The end
 
-    private func judge() {
+    private func judge(_ shards: [QueueShard]) {
         simulation.report(
             findings.first.map { (.stateMachineSafety, "the queue differs from its model: \($0)") })
-        guard simulation.violations.isEmpty, let machines else { return }
+        guard simulation.violations.isEmpty else { return }
         var places = records.map { _ in [String]() }
         var unexplained = 0
-        for machine in machines {
+        for shard in shards {
             for queue in QueueRun.queues {
-                guard let (status, jobs, _) = machine.machine.shard.contents(of: queue, at: 0)
+                guard let (status, jobs, _) = shard.contents(of: queue, at: 0)
                 else { continue }
                 for delivery in jobs { places[number(of: delivery.job.content)].append(queue) }
+                if queue == "e" { counts.count("dead letters", Int(status.enqueuedCount)) }
                 // What comes into the dead-letter queue has left another one.
                 unexplained +=
                     (queue == "e" ? 0 : Int(status.enqueuedCount)) - Int(status.ackedCount)
@@ -286,6 +231,5 @@ final class QueueRun: TransactionStage<TransactionalMachine<ModelledShard>> {
                 simulation.report((.acknowledgement, "job \(number) \(words)"))
             }
         }
-        simulation.inspectDisks()
     }
 }

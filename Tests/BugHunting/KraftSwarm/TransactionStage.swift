@@ -1,252 +1,116 @@
-import KraftEngine
-import KraftRouting
+import KraftCalls
 import KraftTestKit
-import RaftCore
 
-/// A state machine that takes the commands of transactions.
-protocol StagedMachine: SplittableStateMachine, Sendable {
-    static func command(_ command: TransactionCommand) -> Command
-    static func reply(_ reply: Reply) -> TransactionReply?
-    var latestTime: GroupTime { get }
-    /// Some of what transactions have left, however young it is.
-    func leftovers(limit: Int) -> [TransactionLeftover]
-}
-
-/// Groups that are split and merged, and give keys to one another, while a swarm's faults happen. A subclass has the
-/// clients.
+/// A keyspace whose groups are split and merged, and give keys to one another, while a swarm's faults happen. A subclass
+/// has the clients, which use the nodes' own calls.
 ///
-/// Coordinators are lost at each step of their transactions, and so are the leaders of the groups that take part.
-class TransactionStage<Machine: StagedMachine> {
-    /// A transaction that a node carries out.
-    private struct Call {
-        var session: SessionTag?
-        var coordinator: TransactionCoordinator
-        var node: NodeID
-        var tries = 0
-        /// Nil if the client waits no longer.
-        var then: ((Transaction.Outcome) -> Void)?
-    }
+/// The nodes that drive transactions are killed at each step, and so are the leaders of the groups that take part.
+///
+/// `@unchecked Sendable`: a simulation and its tasks have one thread.
+class TransactionStage: @unchecked Sendable {
+    static let keyspace = "parts"
+    private static let groupLimit = 16
 
-    let plan: Plan
-    let simulation: Simulation<Machine>
-    let injector: FaultInjector<Machine>
+    let cluster: SimulatedCluster
     var random: SeededRandom
     var counts: Counts
-    private(set) var router: Router
     private(set) var isStopped = false
     /// Where groups may be divided.
     private let borders: [[UInt8]]
-    private var usedNames = 1
-    private var calls: [Int: Call] = [:]
-    private var lastCall = 0
-    private var cleaners: [Int: TransactionCleaner] = [:]
-    private var lastAttempt = 0
-    /// Of 1,000 moments, at how many somebody dies.
+    private var busyClients = 0
+    /// Of 1,000 moments, at how many a node dies.
     private let deathPermille: Int
     private var deathsLeft = 12
 
-    static var names: [GroupName] { (0..<16).compactMap { GroupName("part-\($0)") } }
-    /// After so many attempts, a client doesn't want to wait any longer.
-    private static var tryLimit: Int { 20 }
-    static var noAnswer: Transaction.Outcome {
-        .failed(KraftError(.outcomeUnknown, "the connection to the node is lost"))
-    }
-
+    /// - Parameter define: Defines the keyspace with this name and division.
     init(
-        seed: UInt64, log: ((String) -> Void)?, borders: [[UInt8]], counting: [String],
-        make: @escaping () -> Machine
+        _ plan: KraftTestKit.Plan, log: ((String) -> Void)?, borders: [[UInt8]], counting: [String],
+        evicts: Bool = false, define: (String, KeyDivision) throws -> KeyspaceDefinition
     ) {
-        var plan = Plan.drawn(from: seed)
-        plan.nodes = seed % 4 == 0 ? 5 : 3
-        // Faults in a group concern the first one, which always exists.
-        plan.groups = 1
+        var plan = plan
+        plan.nodes = plan.seed % 4 == 0 ? 5 : 3
         plan.duration = min(plan.duration, .seconds(5))
-        plan.faults.removeAll { !$0.fault.isOfKeyspaces }
-        // Several cleaners may finish the same transaction.
-        plan.options.checks.commandsAreUnique = false
-        let first = Self.names[0]
-        guard let router = try? Router.range([KeyRange("", to: nil, group: first)]) else {
-            preconditionFailure("all keys have an owner")
+        guard let keyspace = try? define(TransactionStage.keyspace, .range(borders: [])) else {
+            preconditionFailure("the name is legal")
         }
-        let nodes = (1...plan.nodes).map { NodeID(UInt32($0)) }
-        simulation = Simulation(
-            seed: seed, nodes: plan.nodes, groups: Self.names.map(\.string),
-            options: plan.options, voters: { $0 == first ? nodes : [] },
-            makeMachine: { _ in make() })
-        simulation.log = log
-        simulation.bootCrashPermille = plan.bootCrashPermille
-        injector = FaultInjector(simulation, plan)
-        var random = SeededRandom(seed: seed, stream: 5_000)
+        cluster = SimulatedCluster(plan, keyspaces: [keyspace], evicts: evicts, log: log)
+        random = SeededRandom(seed: plan.seed, stream: 5_000)
         deathPermille = random.pick(0, 5, 10, 30)
-        (self.plan, self.router, self.random) = (plan, router, random)
         self.borders = borders
-        counts = Counts(counting + ["splits", "moves"] + Self.deaths)
+        counts = Counts(counting + ["splits", "moves"] + TransactionStage.deaths)
     }
 
-    var nodes: [NodeID] { simulation.nodeIDs }
+    var simulation: Simulation<AnyMachine> { cluster.simulation }
+    var firstGroup: GroupName { simulation.groupNames[0] }
 
-    /// The first group owns all keys in the beginning.
-    func found() {
-        let first = Self.names[0].string
-        for _ in 0..<60 where simulation.violations.isEmpty && simulation.claims(on: 1).isEmpty {
-            if let leader = simulation.leader(of: first) {
-                simulation.own(KeyPart(allOf: .key), by: first, on: leader)
+    /// The keyspace on some running node.
+    var keyspace: LoopKeyspace {
+        cluster.process(of: cluster.anyNode).keyspace(TransactionStage.keyspace)
+    }
+
+    func sleep(_ milliseconds: ClosedRange<UInt64>) async {
+        await cluster.sleep(for: .milliseconds(random.number(in: milliseconds)))
+    }
+
+    /// - Parameter start: Prepares the keyspace and starts the clients. The faults begin when it returns.
+    /// - Parameter judge: Gets the machines of the groups that own keys, when nothing is under way any more.
+    func run(
+        start: @escaping @Sendable () async throws -> Void,
+        judge: @escaping @Sendable ([AnyMachine]) async -> Void
+    ) -> SeedReport {
+        cluster.run(counting: { counts }) { [self] in
+            await found()
+            try await start()
+            cluster.observer = { [self] in observe($2, in: $1, on: $0) }
+            cluster.startFaults()
+            repeatedly(every: 100...800) { [self] in changeGroups() }
+            if random.chance(500) { repeatedly(every: 100...400) { [self] in cleanUpEarly() } }
+            await cluster.sleep(for: Duration(cluster.plan.duration))
+            isStopped = true
+            await cluster.endFaults()
+            await cluster.wait(atMost: .seconds(60)) {
+                busyClients > 0 ? "\(busyClients) calls don't end" : nil
             }
-            simulation.run(for: .milliseconds(500))
+            await cluster.waitForSweepers { machines }
+            await judge(machines ?? [])
         }
     }
 
-    /// Restarts nodes that were killed, or fenced themselves because their disks failed.
-    func keepAlive() {
-        simulation.after(.milliseconds(700)) { [self] in
-            for node in nodes { simulation.restart(node) }
-            keepAlive()
+    /// Starts a task that must end soon after the faults.
+    func spawn(_ body: @escaping @Sendable () async -> Void) {
+        busyClients += 1
+        Environment.spawn { [self] in
+            await body()
+            busyClients -= 1
         }
     }
 
-    func after(_ milliseconds: ClosedRange<UInt64>, _ body: @escaping () -> Void) {
-        simulation.after(.milliseconds(random.number(in: milliseconds)), body)
-    }
-
-    /// What a node knows about the groups.
-    func learn(from node: NodeID) {
-        if let newer = try? router.learning(simulation.claims(on: node)) { router = newer }
+    /// Starts a client, which pauses before each step and stops when the faults end.
+    func repeatedly(every pause: ClosedRange<UInt64>, _ step: @escaping @Sendable () async -> Void)
+    {
+        spawn { [self] in
+            await sleep(pause)
+            while !isStopped {
+                await step()
+                await sleep(pause)
+            }
+        }
     }
 
     // MARK: Transactions
 
-    /// Sends a transaction to some node. Returns the number of the call.
-    @discardableResult
-    func send(
-        _ transaction: Transaction, in session: SessionTag? = nil, isRepeated: Bool = false,
-        then: @escaping (Transaction.Outcome) -> Void
-    ) -> Int {
-        lastCall += 1
-        let number = lastCall
-        calls[number] = Call(
-            session: session,
-            coordinator: TransactionCoordinator(
-                transaction, isInSession: session != nil, isRepeated: isRepeated),
-            node: random.pick(nodes), then: then)
-        after(0...20) { [self] in attempt(number) }
-        return number
-    }
-
-    /// The client loses its connection. The node goes on.
-    func hangUp(_ number: Int) { answer(Self.noAnswer, to: number) }
-
-    private func answer(_ outcome: Transaction.Outcome, to number: Int) {
-        let then = calls[number]?.then.take()
-        then?(outcome)
-    }
-
-    private func attempt(_ number: Int) {
-        guard var call = calls[number] else { return }
-        call.tries += 1
-        let orders: [TransactionCoordinator.Order]
-        if call.tries > Self.tryLimit {
-            orders = call.coordinator.giveUp()
-        } else {
-            lastAttempt += 1
-            let id = TransactionID(process: 1, number: UInt64(lastAttempt))
-            let home = call.coordinator.home.map { router.route($0.bytes).group.string }
-            let machine = home.flatMap { simulation.machine(of: $0, on: call.node) }
-            orders = call.coordinator.begin(
-                call.tries > 1 ? id.inLine(since: GroupTime(milliseconds: id.number)) : id,
-                at: machine?.latestTime ?? .zero, router)
-        }
-        calls[number] = call
-        carry(out: orders, number)
-    }
-
-    private func carry(out orders: [TransactionCoordinator.Order], _ number: Int) {
-        for order in orders {
-            // The coordinator may be lost after any of them.
-            guard let node = calls[number]?.node else { return }
-            switch order {
-            case .send(let place, let route, let command):
-                send(command, to: route, on: node, by: number) { [self] answer in
-                    let orders = calls[number]?.coordinator.take(
-                        answer, for: place, router, hasTime: random.chance(900))
-                    carry(out: orders ?? [], number)
-                }
-            case .withdraw(let route, let command): send(command, to: route, on: node) { _ in }
-            case .answer(let outcome): answer(outcome, to: number)
-            case .pause: after(1...60) { [self] in attempt(number) }
-            case .settle(let head):
-                let route = router.route(head.home.bytes)
-                send(.settle([head.id], isOver: true), to: route, on: node) { _ in }
+    /// Does the sweeper's work on young transactions, so that it competes with the nodes that drive them.
+    private func cleanUpEarly() {
+        for name in simulation.groupNames {
+            guard let leader = simulation.leader(of: name.string), !simulation.isPaused(leader),
+                let machine = simulation.machine(of: name.string, on: leader)
+            else { continue }
+            let keyspace = cluster.process(of: leader).keyspace(TransactionStage.keyspace)
+            for leftover in machine.leftovers(limit: 8) where random.chance(300) {
+                keyspace.caller.clean(leftover, in: [keyspace.table]) {}
             }
         }
-        if calls[number]?.coordinator.isOver == true { calls[number] = nil }
     }
-
-    // MARK: Commands
-
-    /// - `number`: of the call whose coordinator sends this; nil for others.
-    private func send(
-        _ command: TransactionCommand, to route: Route, on node: NodeID, by number: Int? = nil,
-        then: @escaping (TransactionCoordinator.Answer) -> Void
-    ) {
-        let call = number.flatMap { calls[$0] }
-        let session = command.endsTransaction ? call?.session : nil
-        simulation.propose(
-            on: node, group: route.group.string, Machine.command(command), session: session,
-            timeout: .seconds(1),
-            route: route.epoch, mayMove: session != nil
-        ) { [self] outcome in
-            strike(.after, command, route.group, by: number)
-            let answer: TransactionCoordinator.Answer
-            switch outcome {
-            case .done(_, let own):
-                guard let reply = Machine.reply(own) else {
-                    preconditionFailure("a reply of another kind")
-                }
-                return then(.reply(reply))
-            case .refused(.staleRoute):
-                learn(from: node)
-                answer = .stale
-            case .refused(.overloaded): answer = .failed(KraftError(.overloaded, "overloaded"))
-            case .refused(.sessionExpired):
-                answer = .failed(KraftError(.sessionExpired, "the session has ended"))
-            case .refused: answer = .failed(KraftError(.unavailable, "refused"))
-            case .unknown, .pending: answer = .unknown(KraftError(.outcomeUnknown, "unknown"))
-            }
-            after(5...20) { then(answer) }
-        }
-        strike(.during, command, route.group, by: number)
-    }
-
-    /// Leaders clean up, whether the coordinators are lost or not.
-    func sweep() {
-        after(100...400) { [self] in
-            for name in Self.names {
-                guard let leader = simulation.leader(of: name.string),
-                    let machine = simulation.machine(of: name.string, on: leader)
-                else { continue }
-                for leftover in machine.leftovers(limit: 8)
-                where isStopped || random.chance(300) {
-                    lastAttempt += 1
-                    var cleaner = TransactionCleaner(leftover)
-                    let orders = cleaner.begin(router)
-                    cleaners[lastAttempt] = cleaner
-                    clean(orders, lastAttempt, leader)
-                }
-            }
-            sweep()
-        }
-    }
-
-    private func clean(_ orders: [TransactionCleaner.Order], _ number: Int, _ node: NodeID) {
-        for order in orders {
-            send(order.command, to: order.route, on: node) { [self] answer in
-                clean(cleaners[number]?.take(answer, router) ?? [], number, node)
-            }
-        }
-        if cleaners[number]?.isOver == true { cleaners[number] = nil }
-    }
-
-    // MARK: Deaths
 
     private enum Moment: CaseIterable { case during, after }
 
@@ -258,49 +122,63 @@ class TransactionStage<Machine: StagedMachine> {
         }
     }
 
-    /// Perhaps the coordinator is lost at this moment, or the leader of the group that got the command.
-    private func strike(
-        _ moment: Moment, _ command: TransactionCommand, _ group: GroupName, by number: Int?
-    ) {
-        guard !isStopped, deathsLeft > 0, random.chance(deathPermille) else { return }
-        if let number, calls[number] != nil, random.chance(500) {
-            counts.count("coordinator lost \(moment) \(command.step)")
-            hangUp(number)
-            calls[number] = nil
-        } else if let leader = simulation.leader(of: group.string) {
-            counts.count("leader killed \(moment) \(command.step)")
-            let losesPower = random.chance(500)
-            // The node's turn must end first.
-            simulation.after(.zero) { [self] in
-                if losesPower { simulation.crash(leader) } else { simulation.kill(leader) }
-            }
+    private func observe(
+        _ bytes: UnsafeRawBufferPointer, in group: GroupName, on node: NodeID
+    ) -> (() -> Void)? {
+        var reader = ByteReader(bytes)
+        _ = reader.skipTransactionMark()
+        guard deathPermille > 0, let step = (try? TransactionCommand(from: &reader))?.step else {
+            return nil
         }
+        strike(.during, step, group, node)
+        return { [self] in strike(.after, step, group, node) }
+    }
+
+    /// Perhaps the node that proposes a command dies at this moment, or the leader of the group.
+    private func strike(_ moment: Moment, _ step: String, _ group: GroupName, _ node: NodeID) {
+        guard !isStopped, deathsLeft > 0, random.chance(deathPermille) else { return }
         deathsLeft -= 1
+        let leader = random.chance(500) ? simulation.leader(of: group.string) : nil
+        counts.count("\(leader == nil ? "coordinator lost" : "leader killed") \(moment) \(step)")
+        let (victim, losesPower) = (leader ?? node, random.chance(500))
+        // The node's turn must end first. Later, the command may already have left it.
+        simulation.after(.microseconds(random.pick(0, 300))) { [self] in
+            if losesPower { simulation.crash(victim) } else { simulation.kill(victim) }
+        }
+        simulation.after(.milliseconds(random.number(in: 1...300))) { [self] in
+            simulation.restart(victim)
+        }
     }
 
     // MARK: Groups
 
-    func changeGroups() {
-        after(100...800) { [self] in
-            guard !isStopped else { return }
-            let node = random.pick(nodes)
-            if random.chance(500) { split(on: node) } else { move(on: node) }
-            changeGroups()
+    /// The first group owns all keys in the beginning.
+    private func found() async {
+        await cluster.wait(atMost: .seconds(60)) {
+            guard simulation.claims(on: 1).isEmpty else { return nil }
+            simulation.own(KeyPart(allOf: .key), by: firstGroup.string, on: cluster.anyNode)
+            return "the first group doesn't begin"
         }
     }
 
+    private func changeGroups() {
+        if random.chance(500) { split(on: cluster.anyNode) } else { move(on: cluster.anyNode) }
+    }
+
     private func split(on node: NodeID) {
-        let border = random.pick(borders)
-        let claims = simulation.claims(on: node)
-        guard usedNames < Self.names.count, let rest = KeyPart(.key, from: border),
-            let claim = claims.first(where: { $0.part.contains(position: border) }),
+        let (border, count) = (random.pick(borders), simulation.groupNames.count)
+        guard count < TransactionStage.groupLimit, let rest = KeyPart(.key, from: border),
+            let child = GroupName("\(TransactionStage.keyspace).\(count + 1)"),
+            let claim = simulation.claims(on: node).first(where: {
+                $0.part.contains(position: border)
+            }),
             case let part = claim.part.intersection(rest), part != claim.part
         else { return }
         counts.count("splits")
+        simulation.allow(child)
         simulation.split(
-            claim.group.string, off: part, into: Self.names[usedNames].string,
-            at: claim.epoch, on: node, timeout: .seconds(2))
-        usedNames += 1
+            claim.group.string, off: part, into: child.string, at: claim.epoch, on: node,
+            timeout: .seconds(2))
     }
 
     func willMoveKeys() {}
@@ -321,44 +199,11 @@ class TransactionStage<Machine: StagedMachine> {
             at: receiver.epoch, on: node, timeout: .seconds(2))
     }
 
-    // MARK: The end
-
-    func calmDown() {
-        guard simulation.violations.isEmpty else { return }
-        simulation.note("the calm begins")
-        isStopped = true
-        injector.endFaults()
-        simulation.run(for: .seconds(1))
-        injector.startGroups()
-        found()
-        let isClean = simulation.run(atMost: .seconds(120), lookingEvery: .milliseconds(50)) {
-            self.unrest == nil
-        }
-        guard !isClean, simulation.violations.isEmpty, let problem = unrest else { return }
-        simulation.report((.liveness, problem))
-    }
-
-    /// What is still under way; nil in the end.
-    private var unrest: String? {
-        guard calls.isEmpty else { return "\(calls.count) transactions don't end" }
-        guard let machines else { return "the groups don't come to rest" }
-        let leftovers = machines.flatMap { $0.leftovers(limit: 1) }
-        return leftovers.first.map { "this stays behind: \($0)" }
-    }
-
     /// The owners' machines. Nil while keys are on their way, or replicas differ.
-    var machines: [Machine]? {
-        var machines: [Machine] = []
-        var owned = KeyPart(noneOf: .key)
-        for claim in simulation.claims(on: nodes[0]) {
-            let name = claim.group.string
-            guard simulation.leader(of: name) != nil, simulation.isInStep(name),
-                let machine = simulation.machine(of: name, on: nodes[0])
-            else { return nil }
-            owned = owned.union(claim.part)
-            machines.append(machine)
-        }
-        return owned == KeyPart(allOf: .key) ? machines : nil
+    private var machines: [AnyMachine]? {
+        let claims = simulation.claims(on: 1)
+        let owned = claims.reduce(KeyPart(noneOf: .key)) { $0.union($1.part) }
+        return owned == KeyPart(allOf: .key) ? cluster.machines(of: claims.map(\.group)) : nil
     }
 }
 

@@ -1,14 +1,18 @@
+import Foundation
 import KraftHarness
 import KraftSwarm
 import KraftTestKit
 
 /// Runs of one kind, for which a seed is all that there is to say. The raw value selects it on the command line.
-enum SeedKind: String {
+enum SeedKind: String, CaseIterable {
+    case swarm = "--swarm"
     case keyspaces = "--keyspace"
     case plans = "--plans"
     case transactions = "--transactions"
     case queues = "--queues"
     case machines = "--machines"
+    case programs = "--programs"
+    case store = "--store"
 
     /// After so many failures it stops.
     private static let failureLimit = 5
@@ -18,12 +22,50 @@ enum SeedKind: String {
     private func run(_ seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
         TrapReporter.begin("kraft-sim \(rawValue) ", seed)
         return switch self {
+        case .swarm: SeedReport(SwarmRun(.drawn(from: seed), log: log).run())
         case .keyspaces: SeedReport(KeyspaceRun(seed: seed, log: log).run())
         case .plans: PlanRun(seed: seed, log: log).run()
         case .transactions: .ofTransactions(seed: seed, log: log)
         case .queues: .ofQueues(seed: seed, log: log)
         case .machines: .ofMachines(seed: seed, log: log)
+        case .programs: .ofPrograms(seed: seed, log: log)
+        case .store: .ofStore(seed: seed, log: log)
         }
+    }
+
+    /// Runs seeds of all kinds from `first` on, and gives each kind the same share of the time. Returns the exit code.
+    static func runAll(from first: UInt64, minutes: UInt64) -> Int32 {
+        var totals = allCases.map {
+            (kind: $0, seeds: UInt64(0), took: Duration.zero, simulated: Duration.zero)
+        }
+        let end = ContinuousClock.now + .seconds(60 * minutes)
+        var failureCount = 0
+        while .now < end, failureCount < failureLimit,
+            let next = totals.indices.min(by: { totals[$0].took < totals[$1].took })
+        {
+            let (kind, seed, start) = (
+                totals[next].kind, first + totals[next].seeds, ContinuousClock.now
+            )
+            let report = kind.run(seed)
+            if !kind.tell(seed, report) { failureCount += 1 }
+            totals[next].seeds += 1
+            totals[next].took += .now - start
+            totals[next].simulated += .nanoseconds(report.simulated.rawValue)
+        }
+        for total in totals {
+            say(
+                "  \(total.kind.rawValue) \(first) \(total.seeds): \(hours(total.simulated)) simulated hours"
+            )
+        }
+        let simulated = hours(totals.reduce(.zero) { $0 + $1.simulated })
+        say(
+            "\(totals.reduce(0) { $0 + $1.seeds }) seeds, \(simulated) simulated hours, \(failureCount) failed"
+        )
+        return failureCount == 0 ? 0 : 1
+    }
+
+    private static func hours(_ span: Duration) -> String {
+        String(format: "%.2f", span / .seconds(3_600))
     }
 
     /// Runs one seed and prints what happens. Returns the exit code.
@@ -70,6 +112,14 @@ extension SeedReport {
             counts.count("\(counter)", Int(report.coverage[counter]))
         }
         counts.count("writes", report.acknowledgedCount)
-        self.init(violations: report.violations, traceHash: report.traceHash, counts: counts)
+        self.init(
+            violations: report.violations, traceHash: report.traceHash, counts: counts,
+            simulated: report.simulated)
+    }
+
+    fileprivate init(_ report: SwarmReport) {
+        self.init(
+            violations: report.violations, traceHash: report.traceHash, counts: Counts(),
+            simulated: report.simulated)
     }
 }

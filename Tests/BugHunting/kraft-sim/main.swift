@@ -24,6 +24,13 @@ let usage = """
                                    the same for task queues, beside a naive model
       kraft-sim --machines FROM [COUNT]
                                    the same for state machines on disk and off the loop
+      kraft-sim --programs FROM [COUNT]
+                                   the same for a user's program, with automatic placement
+      kraft-sim --store FROM [COUNT]
+                                   the same for the store's bulk calls and eviction
+      kraft-sim --swarm FROM [COUNT]
+                                   the same for the seeds of the first line
+      kraft-sim --all M [FROM]     new seeds of all kinds for M minutes, and their simulated time
       kraft-sim --hash SEED        only the hash of all that happens
       kraft-sim check FILE.jsonl   is this history of clients linearizable?
       kraft-sim --keys-move check FILE.jsonl
@@ -46,14 +53,15 @@ if arguments.first == "check", arguments.count == 2, [nil, "--keys-move"].contai
     exit(HistoryCheck.run(file: arguments[1], keysMove: command != nil))
 }
 
+let newSeed = UInt64(Date().timeIntervalSince1970) * 1_000
+
 TrapReporter.install()
 switch command {
 case nil where numbers.count == 2 && arguments.count == 2:
     exit(Fleet(from: numbers[0], count: numbers[1]).run())
 case "--minutes":
     guard let minutes = numbers.first else { fail() }
-    let first = numbers.dropFirst().first ?? UInt64(Date().timeIntervalSince1970) * 1_000
-    exit(Fleet(from: first, minutes: minutes).run())
+    exit(Fleet(from: numbers.dropFirst().first ?? newSeed, minutes: minutes).run())
 case "--quick":
     guard numbers.count == 2 else { fail() }
     exit(Worker.runQuickly(from: numbers[0], end: numbers[0] + numbers[1]))
@@ -63,7 +71,11 @@ case "--worker":
 case "--judge":
     guard let plan = Plan(text: text) else { fail() }
     Worker.judge(plan)
-case "--keyspace", "--plans", "--transactions", "--queues", "--machines":
+case "--all":
+    guard let minutes = numbers.first else { fail() }
+    exit(SeedKind.runAll(from: numbers.dropFirst().first ?? newSeed, minutes: minutes))
+case "--swarm", "--keyspace", "--plans", "--transactions", "--queues", "--machines", "--programs",
+    "--store":
     guard let first = numbers.first, let kind = SeedKind(rawValue: command ?? "") else { fail() }
     exit(numbers.count == 1 ? kind.show(first) : kind.run(from: first, count: numbers[1]))
 case "--hash":

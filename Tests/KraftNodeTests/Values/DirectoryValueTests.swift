@@ -170,9 +170,9 @@ struct DepartureTests {
             (names + [merged]).map { GroupReport(group($0)) }, at: .zero)
         _ = steward.next(directory, at: .zero)
         let routing = Keyspaces()
-        routing.learn(leaders: steward.leaders.hints.map { ($0.group, $0.leader) })
+        routing.learn(steward.leaders)
         #expect(routing.leader(of: merged) == 1)
-        routing.forgetLeaders { directory.table.group($0) == nil }
+        routing.learn(directory.table)
         #expect(routing.leader(of: merged) == nil)
         #expect(routing.leader(of: names[0]) == 1)
     }

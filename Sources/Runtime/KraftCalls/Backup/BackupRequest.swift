@@ -1,7 +1,7 @@
 import Synchronization
 
 /// What a node is asked by whoever takes or restores a backup of many groups.
-enum BackupRequest: Codable, BinaryCodable, Sendable {
+package enum BackupRequest: Codable, BinaryCodable, Sendable {
     /// The marks of the groups that the node leads.
     case look(withDigests: Bool)
     /// Pauses these groups for so long. Returns their marks when they are at rest.

@@ -104,14 +104,11 @@ struct DirectoryRound {
         case .limitMigrations(let rate):
             try await kraft.limitMigrations(bytesPerSecond: Int(clamping: rate))
         case .learn(let table):
-            for keyspace in table.keyspaces {
-                let host = kraft.keyspaces.host(named: keyspace.name.string)
-                _ = try? host?.table.learn(table.claims(of: keyspace.name))
-                if table.isReady(keyspace: keyspace.name) { host?.dormancy?.end() }
+            kraft.keyspaces.learn(table)
+            for keyspace in table.keyspaces where table.isReady(keyspace: keyspace.name) {
+                kraft.keyspaces.host(named: keyspace.name.string)?.dormancy?.end()
             }
-            kraft.keyspaces.forgetLeaders { table.group($0) == nil }
-        case .leaders(let leaders):
-            kraft.keyspaces.learn(leaders: leaders.hints.map { ($0.group, $0.leader) })
+        case .leaders(let leaders): kraft.keyspaces.learn(leaders)
         case .log(let reason):
             kraft.configuration.logger.info(
                 "the cluster is rearranged", metadata: ["action": "\(reason)"])

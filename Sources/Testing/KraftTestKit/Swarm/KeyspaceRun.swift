@@ -20,6 +20,7 @@ package final class KeyspaceRun {
         package var workers: WorkerCounts
         /// How many nodes stayed dead.
         package var deadNodeCount: Int
+        package var simulated: Nanoseconds
     }
 
     private let plan: Plan
@@ -89,7 +90,7 @@ package final class KeyspaceRun {
             violations: simulation.violations, coverage: simulation.coverage,
             traceHash: simulation.traceHash, groupCount: groups(on: present[0]).count,
             acknowledgedCount: acknowledged.count, workers: simulation.workerCounts,
-            deadNodeCount: absent.count)
+            deadNodeCount: absent.count, simulated: simulation.now)
         simulation.close()
         return report
     }

@@ -82,6 +82,8 @@ final class SimulatedNode<Machine: StateMachine> {
     var hasPower = false
     /// Nil while no process is running.
     @exclusivity(unchecked) var box: EngineBox?
+    /// Serves the calls of keyspaces while the process runs. Only in a `SimulatedCluster`.
+    @exclusivity(unchecked) var host: SimulatedHost?
     @exclusivity(unchecked) var clock = SimulatedClock(offset: 0, skewPercent: 0)
     /// By how much its wall clock is ahead.
     var wallClockError = Duration.zero
@@ -206,6 +208,7 @@ final class SimulatedNode<Machine: StateMachine> {
 
     /// The process has ended. The computer and its disk stay.
     func dropProcess() {
+        host.take()?.processEnded()
         box = nil
         replicas.removeAll()
         replicaBySlot.removeAll()

@@ -17,6 +17,7 @@ extension Simulation {
         if replica.isStopped || replica.isRemoved {
             report((.interface, "node \(node.id) applies to a group that is stopped"))
         }
+        node.host?.markUnswept(work.slot)
         if let division = work.division {
             return divide(replica, division, at: work.lastIndex, node, &replies)
         }

@@ -45,6 +45,7 @@ extension Simulation {
         note("node \(node.id) starts, life \(node.life)")
         for group in groupNames.indices { reconcile(group, on: node) }
         touch(node)
+        if node.isUp { didBoot?(node.id) }
     }
 
     var clusterID: String { "simulation" }
@@ -112,7 +113,8 @@ extension Simulation {
             node.add(
                 Replica(
                     group: group, track: track, slot: slot, machine: machine))
-            box.engine.checkCommands(of: slot, by: commandCheck(on: node))
+            box.engine.checkCommands(
+                of: slot, by: (machine as? AnyMachine)?.box.commandCheck ?? commandCheck(on: node))
             if let trap = node.traps.first(where: { $0.track == track }) {
                 box.engine.haltTrapped(slot, at: trap.index, now: instant(node))
             }
@@ -320,10 +322,13 @@ extension Simulation {
         performSnapshots(effects, of: node)
         for job in effects.machineJobs where node.trap == nil { perform(job, of: node) }
         guard node.trap == nil else { return }
-        for ready in effects.readsReady { answer(node, token: ready.token, slot: ready.slot) }
-        for completion in effects.completions {
+        for ready in effects.readsReady where !SimulatedHost.owns(ready.token) {
+            answer(node, token: ready.token, slot: ready.slot)
+        }
+        for completion in effects.completions where !SimulatedHost.owns(completion.token) {
             complete(node, completion, replies: effects.replyBytes.bytes)
         }
+        node.host?.perform(effects)
         for notice in effects.notices { hear(notice, from: node) }
     }
 

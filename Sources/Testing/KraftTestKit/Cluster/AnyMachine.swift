@@ -1,0 +1,138 @@
+import KraftCalls
+import KraftDirectory
+
+/// A state machine of any type, in the box that a real node keeps it in. A `Simulation` has one type for
+/// all groups, and a program has several.
+///
+/// Copies share the machine.
+package struct AnyMachine: Sendable {
+    /// A command or a reply, as the machine encodes it.
+    package struct Encoded: BinaryCodable {
+        var bytes: [UInt8]
+
+        init(_ value: some BinaryCodable) { bytes = value.encoded }
+
+        package func encode(into writer: inout ByteWriter) { writer.write(raw: bytes) }
+
+        package init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
+            bytes = Array(try reader.read(count: reader.remaining))
+        }
+    }
+
+    package struct Snapshot: StateSnapshot {
+        fileprivate var base: any StateSnapshot
+
+        package mutating func writePiece(into writer: inout ByteWriter) -> Bool {
+            base.writePiece(into: &writer)
+        }
+    }
+
+    let box: any ErasedBox
+
+    init(_ box: MachineBox) {
+        guard let box = box as? any ErasedBox else { preconditionFailure("all boxes are typed") }
+        self.box = box
+    }
+
+    /// A copy of the machine; nil if it has another type.
+    package func value<Machine: StateMachine & Sendable>(as type: Machine.Type) -> Machine? {
+        (box as? TypedMachineBox<Machine>)?.frozen
+    }
+
+    /// Some of what transactions have left in the machine, however young it is.
+    package func leftovers(limit: Int) -> [TransactionLeftover] {
+        box.transactionalState?.leftovers(at: .never, olderThan: .zero, limit: limit) ?? []
+    }
+}
+
+extension AnyMachine: PostponableStateMachine, NumberingStateMachine {
+    package mutating func apply(_ command: Encoded, at context: ApplyContext) -> Encoded {
+        box.apply(command, at: context)
+    }
+
+    package mutating func apply(_ batch: KraftMachines.CommittedBatch, replies: inout ReplyBuffer) {
+        box.apply(batch: batch, &replies)
+    }
+
+    package var nextDeadline: GroupTime? { box.nextDeadline }
+    package mutating func advance(at context: ApplyContext) { box.advance(at: context) }
+
+    /// Queries reach the machine through its keyspace. This one only makes a read barrier.
+    package func answer(_ query: Void) {}
+
+    package func digest() -> UInt64 { box.digest() }
+    package func snapshot() -> Snapshot { Snapshot(base: box.snapshot()) }
+    package mutating func restore(from pieces: inout SnapshotPieces) throws {
+        try box.restore(from: &pieces)
+    }
+
+    package mutating func split(off part: KeyPart) -> AnyMachine {
+        AnyMachine(box.split(off: part))
+    }
+    package mutating func absorb(_ part: AnyMachine) { box.absorb(part.box) }
+    package var stateSize: StateSize? { box.measure() }
+    package func middle(of part: KeyPart) -> [UInt8]? { box.middle(of: part) }
+    package func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] {
+        box.borders(in: part, every: byteCount)
+    }
+
+    package mutating func postpone(by span: Duration) { box.postpone(by: span) }
+    package mutating func skipIdentifiers(upTo time: GroupTime) { box.skipIdentifiers(upTo: time) }
+}
+
+extension AnyMachine: ConductedMachine {
+    package var directory: Directory? { value(as: Directory.self) }
+    package static var directoryQuery: Void { () }
+
+    package static func command(_ command: DirectoryCommand, number: UInt64) -> Encoded {
+        Encoded(command)
+    }
+
+    package static func directoryReply(_ reply: Encoded) -> DirectoryReply? {
+        ByteReader.value(DirectoryReply.self, of: reply.bytes, as: .reply)
+    }
+}
+
+/// The single steps that a real node leaves to its box, and that the simulator takes by itself.
+protocol ErasedBox: MachineBox {
+    var transactionalState: (any TransactionalState)? { get }
+    func apply(_ command: AnyMachine.Encoded, at context: ApplyContext) -> AnyMachine.Encoded
+    func apply(batch: KraftMachines.CommittedBatch, _ replies: inout ReplyBuffer)
+    func advance(at context: ApplyContext)
+    func absorb(_ part: MachineBox)
+    func postpone(by span: Duration)
+    func skipIdentifiers(upTo time: GroupTime)
+}
+
+extension TypedMachineBox: ErasedBox {
+    var transactionalState: (any TransactionalState)? { frozen as? any TransactionalState }
+
+    func apply(_ command: AnyMachine.Encoded, at context: ApplyContext) -> AnyMachine.Encoded {
+        guard let command = ByteReader.value(S.Command.self, of: command.bytes, as: .command) else {
+            preconditionFailure("a leader checks each command")
+        }
+        return withArrangeable { .init($0.apply(command, at: S.applyArgument(for: context))) }
+    }
+
+    func apply(batch: KraftMachines.CommittedBatch, _ replies: inout ReplyBuffer) {
+        withArrangeable { $0.apply(batch, replies: &replies) }
+    }
+
+    func advance(at context: ApplyContext) { withArrangeable { $0.advance(at: context) } }
+
+    func absorb(_ part: MachineBox) {
+        guard let part = part as? TypedMachineBox<S> else {
+            preconditionFailure("keys move only within a keyspace")
+        }
+        withArrangeable { $0.join(part.frozen) }
+    }
+
+    func postpone(by span: Duration) {
+        let isPostponed = withArrangeable { $0.catchUp(by: span) }
+        precondition(isPostponed, "the engine postpones only machines that can be postponed")
+    }
+
+    func skipIdentifiers(upTo time: GroupTime) {
+        withArrangeable { $0.skipAnyIdentifiers(upTo: time) }
+    }
+}

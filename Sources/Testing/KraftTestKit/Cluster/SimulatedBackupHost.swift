@@ -1,0 +1,108 @@
+import KraftCalls
+
+/// Carries out the steps of a `BackupService` on a simulated node.
+struct SimulatedBackupHost: BackupHost {
+    let host: SimulatedHost
+    let keyspace: HostedKeyspace
+    let service: BackupService
+
+    private var simulation: Simulation<AnyMachine> { host.simulation }
+    private var node: NodeID { host.node.id }
+
+    /// Waits for the node's loop, which may be paused. Throws if its process has ended.
+    func groupNames() async throws(KraftError) -> [GroupName] {
+        await withUnsafeContinuation { continuation in
+            host.run(after: Nanoseconds(host.randomNumber() % 2_000_000), continuation.resume)
+        }
+        guard host.acceptsRequests else { throw .notRunning() }
+        return host.inspect { engine in engine.slots.map { engine.name(of: $0) } }
+            .filter(service.contains)
+    }
+
+    private func mark(of group: GroupName) -> BackupMark? {
+        let isTracking = simulation.owned(by: group.string, on: node) != nil
+        return simulation.backupMark(
+            of: group.string, on: node, firstPart: isTracking ? nil : service.firstPart(group))
+    }
+
+    func marks(withDigests: Bool) async throws(KraftError) -> [BackupMark] {
+        try await groupNames().compactMap(mark)
+    }
+
+    // MARK: Backups
+
+    func spanningTransactions(
+        deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> Set<TransactionID> {
+        let machines = try await groupNames().compactMap {
+            simulation.machine(of: $0.string, on: node)
+        }
+        return Set(machines.flatMap { keyspace.spanningTransactions(in: $0.box) })
+    }
+
+    func pause(for length: Duration) async {
+        // A cut must also be right if a pause ends too early.
+        let lengths = [Duration.milliseconds(1), .milliseconds(15), length, length, length]
+        let span = Nanoseconds(lengths[Int(host.randomNumber() % 5)])
+        for group in (try? await groupNames()) ?? [] {
+            simulation.pauseProposals(of: group.string, on: node, for: span)
+        }
+    }
+
+    func isAtRest() async -> Bool {
+        ((try? await groupNames()) ?? []).allSatisfy {
+            simulation.isAtRest($0.string, on: node) || mark(of: $0) == nil
+        }
+    }
+
+    func endPause() async {
+        for group in (try? await groupNames()) ?? [] {
+            simulation.pauseProposals(of: group.string, on: node, for: nil)
+        }
+    }
+
+    func barrier(_ group: GroupName, deadline: ContinuousClock.Instant) async throws(KraftError) {
+        _ = try await groupNames()
+        let timeout = Nanoseconds(deadline.timeLeft)
+        let isDone = await withUnsafeContinuation { continuation in
+            simulation.read(on: node, group: group.string, (), timeout: timeout) {
+                continuation.resume(returning: $0.isDone)
+            }
+        }
+        guard isDone else { throw KraftError(.unavailable, "\(group) can't be read here") }
+    }
+
+    func freeze(_ mark: BackupMark, cut: UInt64) async throws(KraftError) -> FrozenGroup {
+        _ = try await groupNames()
+        guard let frozen = simulation.freeze(mark, on: node, cut: cut) else {
+            throw KraftError(.unavailable, "\(mark.name) went on before all groups had paused")
+        }
+        return frozen
+    }
+
+    // MARK: Restores
+
+    func order(
+        _ name: GroupName, deadline: ContinuousClock.Instant, withDigest: Bool,
+        _ make: @escaping @Sendable (BackupMark) -> RestoreOrder?
+    ) async throws(KraftError) {
+        _ = try await groupNames()
+        guard let order = mark(of: name).flatMap(make) else {
+            throw KraftError(.unavailable, "\(name) has another leader, or has changed")
+        }
+        let request = simulation.restore(order, into: name.string, on: node)
+        while !simulation.isEnded(request) { try? await Environment.sleep(for: .milliseconds(2)) }
+        guard simulation.isDone(request) else {
+            throw KraftError(.outcomeUnknown, "\(name) hasn't confirmed the order")
+        }
+    }
+
+    /// Lets every piece pass, so that the groups themselves must refuse those that come twice or late.
+    func check(_ piece: RestorePiece, for name: GroupName) async throws(KraftError) {}
+
+    func reassign(
+        _ change: Reassignment.Change, deadline: ContinuousClock.Instant
+    ) async throws(KraftError) {
+        throw KraftError(.notImplemented, "simulated nodes don't reassign keys")
+    }
+}

@@ -1,0 +1,127 @@
+import KraftCalls
+import KraftDirectory
+
+/// A keyspace of a `SimulatedCluster`.
+public struct SimulatedKeyspace<Machine: KeyedStateMachine>: Sendable {
+    fileprivate let name: String
+    fileprivate let cluster: SimulatedCluster
+
+    /// The keyspace as the node's present process has it. Its calls fail once that process has ended.
+    public func on(_ node: NodeID) -> Keyspace<Machine> {
+        typed(cluster.process(of: node).keyspace(name))
+    }
+
+    /// The keyspace on `SimulatedCluster.anyNode`.
+    public var onAnyNode: Keyspace<Machine> { on(cluster.anyNode) }
+
+    /// The keyspace as a program outside the cluster has it.
+    public var onClient: Keyspace<Machine> { typed(cluster.clientKeyspace(name)) }
+
+    private func typed(_ keyspace: LoopKeyspace) -> Keyspace<Machine> {
+        Keyspace(keyspace.table, keyspace.caller)
+    }
+}
+
+extension SimulatedCluster {
+    /// How long the directory may take to accept a command, and a plan to end.
+    private static let planTimeout = Duration.seconds(120)
+
+    /// Opens a keyspace on all nodes, now and after each restart, and waits until placement has created its groups.
+    /// They are called `accounts.1`, `accounts.2` and so on for a keyspace `accounts`.
+    ///
+    /// - Throws: `badRequest` for an illegal name or impossible borders, `conflict` if the keyspace is open already.
+    public func keyspace<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
+    ) async throws(KraftError) -> SimulatedKeyspace<Machine> {
+        let definition = try KeyspaceDefinition(name, division, make)
+        let wanted = NewKeyspace(
+            try GroupName(checking: name), first: definition.first, settings: KeyspaceSettings())
+        try open(definition)
+        try await execute { _ throws(KraftError) in .createKeyspace(wanted) }
+        return SimulatedKeyspace(name: name, cluster: self)
+    }
+
+    /// Changes how placement balances, splits and merges groups by itself.
+    public func setPolicy(_ policy: PlacementPolicy) async throws(KraftError) {
+        try await propose(.setPolicy(policy), until: now + SimulatedCluster.planTimeout)
+    }
+
+    /// Splits a group at a key, or in the middle of its data, and waits until that is done.
+    ///
+    /// - Returns: The name of the group that has got the keys from there on.
+    /// - Throws: What a real cluster throws, or `conflict` if the plan has failed.
+    @discardableResult
+    public func split(_ group: String, at key: String? = nil) async throws(KraftError) -> String {
+        let name = try GroupName(checking: group)
+        var child = name
+        try await execute { table throws(KraftError) in
+            child = table.newName(besides: name, 0) ?? name
+            let placement = table.group(name)?.part?.placement ?? .key
+            return .split(
+                name, at: key.map { Array($0.utf8).withUnsafeBytes(placement.position) },
+                into: child)
+        }
+        return child.string
+    }
+
+    /// Gives all keys of a group to another one of its keyspace, and waits until that is done.
+    ///
+    /// - Throws: What a real cluster throws, or `conflict` if the plan has failed.
+    public func merge(_ group: String, into other: String) async throws(KraftError) {
+        let goal = Goal.merge(try GroupName(checking: group), into: try GroupName(checking: other))
+        try await execute { _ throws(KraftError) in goal }
+    }
+
+    /// Begins a plan, and waits until it has ended.
+    private func execute(
+        _ makeGoal: (DirectoryTable) throws(KraftError) -> Goal
+    ) async throws(KraftError) {
+        let deadline = now + SimulatedCluster.planTimeout
+        let first = try await directory(until: deadline) { $0.table.group(.directory) != nil }
+        let goal = try makeGoal(first.table)
+        func plan(in directory: Directory) -> KraftDirectory.Plan? {
+            directory.plans.first {
+                $0.goal == goal && $0.id.rawValue > first.table.version.rawValue
+            }
+        }
+        do throws(KraftError) { try await propose(.begin(goal), until: deadline) } catch {
+            // An attempt whose answer was lost may have begun it.
+            guard plan(in: try await directory(until: deadline) { _ in true }) != nil else {
+                throw error
+            }
+        }
+        let last = try await directory(until: deadline) { plan(in: $0)?.isRunning == false }
+        if case .failed(let reason)? = plan(in: last)?.outcome {
+            throw KraftError(.conflict, "the plan to \(goal) has failed: \(reason)")
+        }
+    }
+
+    /// The directory as its leader has it, as soon as it meets a condition.
+    private func directory(
+        until deadline: Duration, where holds: (Directory) -> Bool
+    ) async throws(KraftError) -> Directory {
+        while now < deadline, !Task.isCancelled {
+            if let directory = conductors?.table, holds(directory) { return directory }
+            await sleep(for: .milliseconds(20))
+        }
+        throw KraftError(
+            .outcomeUnknown, "the directory hasn't done that in time", group: .directory)
+    }
+
+    private func propose(_ command: DirectoryCommand, until deadline: Duration)
+        async throws(KraftError)
+    {
+        while true {
+            _ = try await directory(until: deadline) { _ in true }
+            let leader = simulation.leader(of: GroupName.directory.string) ?? anyNode
+            if let conductors, simulation.format(on: leader) ?? .oldest >= command.format {
+                let reply = await withUnsafeContinuation { continuation in
+                    conductors.propose(command, on: leader, then: continuation.resume)
+                }
+                if case .refused(let refusal)? = reply { throw KraftError(refusal) }
+                if reply != nil { return }
+            }
+            await sleep(for: .milliseconds(20))
+        }
+    }
+}

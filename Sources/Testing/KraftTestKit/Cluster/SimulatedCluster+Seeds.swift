@@ -1,0 +1,113 @@
+import KraftCalls
+
+/// A seed under which a program has failed, or has broken an invariant of Kraft.
+public struct SimulationFailure: Error, CustomStringConvertible {
+    public let seed: UInt64
+    /// What went wrong in the smallest run that was found.
+    public let reason: String
+    /// The seed and what was cut from its faults and settings. `SimulatedCluster.run(plan:)` replays it.
+    public let plan: String
+
+    /// For the program's own checks. The run fills in the seed.
+    public init(_ reason: String) { self.init(reason, seed: 0, plan: "") }
+
+    fileprivate init(_ reason: String, seed: UInt64, plan: String) {
+        (self.reason, self.seed, self.plan) = (reason, seed, plan)
+    }
+
+    public var description: String {
+        plan.isEmpty
+            ? reason
+            : "seed \(seed): \(reason). Replay it with SimulatedCluster.run(plan: \"\(plan)\")"
+    }
+}
+
+extension SimulatedCluster {
+    public typealias Test = @Sendable (SimulatedCluster) async throws -> Void
+
+    /// How many smaller plans are tried for a seed that has failed.
+    private static let minimizationLimit = 100
+
+    /// Runs a test on a cluster with automatic placement. The seed decides the settings, delays, faults and the order
+    /// of tasks, so the same seed gives the same run.
+    ///
+    /// The test may await calls, child tasks and `sleep(for:)`, but nothing real, such as `Task.sleep` or a thread. It
+    /// fails by throwing. It is then run again with fewer faults, so it must begin from nothing each time.
+    ///
+    /// - Parameter nodes: How many; 1 to 9.
+    /// - Parameter timeLimit: In simulated time.
+    /// - Parameter configure: Changes the settings that the seed has drawn.
+    /// - Throws: A `SimulationFailure` with the smallest plan that fails in the same way.
+    public static func run(
+        seed: UInt64, nodes: Int = 3, timeLimit: Duration = .seconds(600),
+        configure: (inout SimulationOptions) -> Void = { _ in }, _ test: @escaping Test
+    ) throws(SimulationFailure) {
+        precondition((1...9).contains(nodes), "1 to 9 nodes")
+        guard let whole = Plan(text: "\(seed) nodes=\(nodes)"),
+            let first = violation(of: test, whole, timeLimit, configure, log: nil)
+        else { return }
+        var least = (plan: whole, violation: first)
+        // Each further run would take until the limit as well.
+        if !first.message.hasPrefix(unfinished) {
+            withoutActuallyEscaping(configure) { configure in
+                var minimizer = Minimizer(runLimit: minimizationLimit) {
+                    violation(of: test, $0, timeLimit, configure, log: nil)
+                }
+                least = minimizer.minimize(whole) ?? least
+            }
+        }
+        throw failure(least.violation, least.plan)
+    }
+
+    /// Replays the plan of a `SimulationFailure` once.
+    ///
+    /// - Parameter log: Gets a line for each fault, election and step of placement.
+    public static func run(
+        plan text: String, timeLimit: Duration = .seconds(600),
+        configure: (inout SimulationOptions) -> Void = { _ in }, log: ((String) -> Void)? = nil,
+        _ test: @escaping Test
+    ) throws(SimulationFailure) {
+        guard let plan = Plan(text: text) else {
+            throw SimulationFailure(
+                "\"\(text)\" isn't a seed with cuts, such as \"7 nodes=3 faults=2,5\"")
+        }
+        if let violation = violation(of: test, plan, timeLimit, configure, log: log) {
+            throw failure(violation, plan)
+        }
+    }
+
+    // The minimizer tells violations of liveness apart by how their messages begin.
+    private static let thrown = "the test has thrown: "
+    private static let unfinished = "the run hasn't ended "
+
+    private static func violation(
+        of test: @escaping Test, _ plan: Plan, _ timeLimit: Duration,
+        _ configure: (inout SimulationOptions) -> Void, log: ((String) -> Void)?
+    ) -> Violation? {
+        var plan = plan
+        // Keyspaces are placed from format 4 on.
+        plan.options.beginsWithOldestFormat = false
+        configure(&plan.options)
+        let cluster = SimulatedCluster(plan, log: log)
+        let message: String
+        switch cluster.run(timeLimit: timeLimit, { try await test(cluster) }) {
+        case .success?: return nil
+        case .failure(let error)?: message = thrown + "\(error)"
+        case nil:
+            if let violation = cluster.simulation.violations.first { return violation }
+            message =
+                unfinished + "after \(timeLimit) of simulated time. "
+                + "A test must not wait for anything real, such as Task.sleep or an unstructured task"
+        }
+        return Violation(invariant: .liveness, message: message, time: cluster.simulation.time)
+    }
+
+    private static func failure(_ violation: Violation, _ plan: Plan) -> SimulationFailure {
+        let isOwn = [thrown, unfinished].contains { violation.message.hasPrefix($0) }
+        // These cuts concern the clients and groups of a swarm.
+        let cuts = plan.cuts.filter { ![.clients, .sessions, .groups, .load].contains($0.key) }
+        return SimulationFailure(
+            isOwn ? violation.message : violation.description, seed: plan.seed,
+            plan: ([String(plan.seed)] + cuts.map(\.description)).joined(separator: " "))
+    }
+}

@@ -1,0 +1,247 @@
+import KraftCalls
+
+/// Hosts the calls of one process of a simulated node, as `NodeDriver` does in a real one.
+///
+/// When the process ends, its calls end as they do in a node that shuts down, because the tasks that
+/// wait for them live on.
+///
+/// `@unchecked Sendable`: a simulation has one thread.
+final class SimulatedHost: CallHost, @unchecked Sendable {
+    /// Sees a command that is proposed. What it returns is called when the proposal has ended.
+    typealias Observer = (NodeID, GroupName, UnsafeRawBufferPointer) -> (() -> Void)?
+
+    /// A token has this bit, then the number of its server, then 56 bits that the server chooses.
+    private static let ownBit: RequestToken = 1 << 63
+    private static let serverShift: UInt64 = 56
+
+    let simulation: Simulation<AnyMachine>
+    let node: SimulatedNode<AnyMachine>
+    var observer: Observer?
+    var isUnswept: [Bool] = []
+    private let box: EngineBox
+    private let tasks: SimulatedTasks
+    private var servers: [any LoopServer] = []
+    private var delays: [Delay] = []
+    private var observed: [RequestToken: () -> Void] = [:]
+    /// Set when the process has ended. The node's next process has another clock.
+    private var lastClock: SimulatedClock?
+
+    /// Nil if the node isn't running.
+    init?(_ node: NodeID, in simulation: Simulation<AnyMachine>, _ tasks: SimulatedTasks) {
+        self.node = simulation.nodes[simulation.position(of: node)]
+        guard let box = self.node.box else { return nil }
+        (self.simulation, self.box, self.tasks) = (simulation, box, tasks)
+        self.node.host = self
+        for slot in box.engine.slots { markUnswept(slot) }
+        // Nodes of format 3 are asked about the store only when they have named an HTTP port.
+        try? box.engine.setInfo("http=simulated")
+    }
+
+    // MARK: For the simulation
+
+    static func owns(_ token: RequestToken) -> Bool { token & ownBit != 0 }
+
+    func markUnswept(_ slot: GroupSlot) {
+        while isUnswept.count <= slot.rawValue { isUnswept.append(true) }
+        isUnswept[slot.rawValue] = true
+    }
+
+    /// Passes the effects of a turn to the servers.
+    func perform(_ effects: borrowing Effects) {
+        effects.replyBytes.bytes.withUnsafeBytes { bytes in
+            for completion in effects.completions where SimulatedHost.owns(completion.token) {
+                var reply = UnsafeRawBufferPointer(start: nil, count: 0)
+                if case .done(_, let start, let count) = completion.outcome {
+                    reply = UnsafeRawBufferPointer(rebasing: bytes[start..<start + count])
+                }
+                observed.removeValue(forKey: completion.token)?()
+                let (server, token) = server(of: completion.token)
+                server.completed(token, completion.outcome, reply: reply)
+            }
+        }
+        for ready in effects.readsReady where SimulatedHost.owns(ready.token) {
+            let (server, token) = server(of: ready.token)
+            server.readReady(token, ready.slot)
+        }
+        for (sender, message) in effects.serverMessages {
+            for server in servers { server.received(message, from: sender) }
+        }
+        for notice in effects.notices {
+            switch notice {
+            case .leaderChanged(let slot, _, _): markUnswept(slot)
+            case .peerDisconnected(let peer):
+                for server in servers { server.disconnected(from: peer) }
+            default: break
+            }
+        }
+        for server in servers { server.turnEnds() }
+    }
+
+    func processEnded() {
+        lastClock = node.clock
+        // One of the servers may be the caller.
+        simulation.after(.zero, endServers)
+    }
+
+    func endServers() {
+        for server in servers { server.end {} }
+        (servers, delays, observed) = ([], [], [:])
+    }
+
+    /// Changes the engine between two turns. Nil if the process has ended.
+    @discardableResult
+    func change<Value>(_ body: (inout Engine, Instant) -> Value) -> Value? {
+        guard lastClock == nil else { return nil }
+        defer { simulation.touch(node) }
+        return body(&box.engine, now)
+    }
+
+    private func server(of token: RequestToken) -> (any LoopServer, RequestToken) {
+        let number = Int((token & ~SimulatedHost.ownBit) >> SimulatedHost.serverShift)
+        return (servers[number], token & (1 << SimulatedHost.serverShift - 1))
+    }
+
+    // MARK: The loop
+
+    var adapterIndex: Int { 0 }
+    var hasAdapters: Bool { false }
+    var acceptsRequests: Bool { lastClock == nil }
+    var isFenced: Bool { false }
+    var now: Instant { (lastClock ?? node.clock).instant(at: simulation.time) }
+
+    /// The simulated clock is never behind.
+    func refreshClock() {}
+    func randomNumber() -> UInt64 { tasks.randomNumber() }
+
+    func add(_ server: any LoopServer) -> RequestToken {
+        servers.append(server)
+        return SimulatedHost.ownBit | UInt64(servers.count - 1) << SimulatedHost.serverShift
+    }
+
+    /// A paused process runs its jobs when it resumes.
+    func run(after span: Nanoseconds, _ job: @escaping () -> Void) {
+        simulation.after(span) { [self] in
+            guard lastClock == nil, let end = node.pausedUntil else { return job() }
+            run(after: Nanoseconds(end - min(end, simulation.time)), job)
+        }
+    }
+
+    func execute(_ job: @escaping @Sendable () -> Void) -> Bool {
+        run(after: .zero, job)
+        return true
+    }
+
+    func after(milliseconds: UInt64, _ then: @escaping () -> Void) {
+        let delay = Delay(then)
+        if delays.count.isMultiple(of: 64) { delays.removeAll { $0.body == nil } }
+        delays.append(delay)
+        // Like a real loop, it is up to two milliseconds late.
+        run(after: Nanoseconds(milliseconds * 1_000_000 + randomNumber() % 2_000_000)) {
+            delay.body.take()?()
+        }
+    }
+
+    func endDelays() {
+        while !delays.isEmpty { delays.removeFirst().body.take()?() }
+    }
+
+    func every(milliseconds: UInt64, _ body: @escaping () -> Void) -> any RepeatingTimer {
+        let timer = Delay(body)
+        repeatedly(timer, every: .milliseconds(milliseconds))
+        return timer
+    }
+
+    private func repeatedly(_ timer: Delay, every span: Nanoseconds) {
+        run(after: span) { [self] in
+            guard lastClock == nil, let body = timer.body else { return timer.stop() }
+            body()
+            repeatedly(timer, every: span)
+        }
+    }
+
+    func offload<Value: Sendable>(
+        for box: MachineBox, deadline: Instant, _ work: @escaping @Sendable () -> Value,
+        then: @escaping (Result<Value, KraftError>) -> Void
+    ) {
+        run(after: Nanoseconds(randomNumber() % 5_000_000)) { [self] in
+            let late = KraftError(.unavailable, "the query has waited too long for a worker")
+            then(now < deadline ? .success(work()) : .failure(late))
+        }
+    }
+
+    // MARK: Replicas
+
+    func inspect<Value>(_ body: (borrowing Engine) -> Value) -> Value { body(box.engine) }
+    var format: FormatVersion { box.engine.format }
+
+    func openReplica(at slot: GroupSlot) -> OpenReplica? {
+        guard lastClock == nil, let replica = node.replica(at: slot), replica.isOpen,
+            box.engine.slot(of: simulation.groupNames[replica.group]) == slot
+        else { return nil }
+        replica.machine.box.readiness =
+            switch box.engine.glance(at: slot).state {
+            case .recovering: .restoring
+            case .unrestored: .broken
+            default: .ready
+            }
+        return OpenReplica(
+            name: box.engine.name(of: slot), box: replica.machine.box,
+            leader: box.engine.leader(of: slot))
+    }
+
+    func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
+        box.engine.slot(of: group).flatMap { box.engine.hindrance(of: $0) }
+    }
+
+    func propose(
+        _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, session: SessionTag?, route: Epoch,
+        token: RequestToken, deadline: Instant
+    ) {
+        simulation.trace(node, 50, TraceHash.of(command))
+        observed[token] = observer?(node.id, box.engine.name(of: slot), command)
+        change { engine, now in
+            guard let session else {
+                return engine.propose(
+                    slot, command, route: route, token: token, deadline: deadline, now: now)
+            }
+            engine.propose(
+                slot, command, session: session, route: route, token: token, deadline: deadline,
+                now: now)
+        }
+    }
+
+    func read(
+        _ slot: GroupSlot, _ freshness: ReadFreshness, route: Epoch?, token: RequestToken,
+        deadline: Instant
+    ) {
+        change { $0.read(slot, freshness, route: route, token: token, deadline: deadline, now: $1) }
+    }
+
+    func changeSessions(
+        _ slot: GroupSlot, _ change: SessionChange, token: RequestToken, deadline: Instant
+    ) {
+        self.change { $0.changeSessions(slot, change, token: token, deadline: deadline, now: $1) }
+    }
+
+    // MARK: Other nodes
+
+    func isAlive(_ node: NodeID) -> Bool {
+        box.engine.peerStatus(now: now).contains { $0.node == node && $0.isAlive }
+    }
+
+    func sendToServer(of node: NodeID, _ message: [UInt8]) -> Bool {
+        change { engine, _ in message.withUnsafeBytes { engine.sendToServer(of: node, $0) } }
+            == true
+    }
+
+    func countForward(_ answer: KeyspaceAnswer) {}
+}
+
+/// What a timer is to do; nil once it has fired for the last time.
+private final class Delay: RepeatingTimer {
+    var body: (() -> Void)?
+
+    init(_ body: @escaping () -> Void) { self.body = body }
+
+    func stop() { body = nil }
+}

@@ -1,0 +1,152 @@
+import KraftCalls
+import KraftDirectory
+
+/// A keyspace as each node's program opens it.
+package struct KeyspaceDefinition: Sendable {
+    let name: String
+    /// Makes the table with which a process or a client begins.
+    let makeTable: @Sendable (_ owner: any AnyObject & Sendable) -> KeyspaceTable
+    let makeHost: @Sendable (KeyspaceTable) -> HostedKeyspace
+    let makeBox: @Sendable () -> MachineBox
+
+    /// Throws `badRequest` for an illegal name or impossible borders.
+    package init<Machine: KeyedStateMachine & Sendable>(
+        _ name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
+    ) throws(KraftError) {
+        let table = try KeyspaceTable(name, division)
+        self.name = name
+        makeTable = {
+            KeyspaceTable(
+                name, first: table.first, division: division, lockedReply: table.lockedReply,
+                owner: $0)
+        }
+        makeHost = { KeyedKeyspace<Machine>($0) }
+        makeBox = { TypedMachineBox(TransactionalMachine(make())) }
+    }
+
+    /// For a machine that keeps its own locks, like the store.
+    package init<Machine: LockingStateMachine>(
+        adopting name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
+    ) throws(KraftError) {
+        let first = try division.router(of: name)
+        self.name = name
+        makeTable = {
+            KeyspaceTable(name, first: first, lockedReply: Machine.lockedReply, owner: $0)
+        }
+        makeHost = { AdoptedKeyspace<Machine>($0) }
+        makeBox = { TypedMachineBox(make()) }
+    }
+
+    /// The routing with which it begins.
+    var first: Router { makeTable(TableOwner()).first }
+
+    func contains(_ group: GroupName) -> Bool { group.string.hasPrefix("\(name).") }
+}
+
+/// Stands for a process or a client in its tables.
+final class TableOwner: Sendable {}
+
+/// One process of a simulated node, from its start to its end, with the keyspaces that it has opened.
+///
+/// `@unchecked Sendable`: a simulation has one thread.
+package final class SimulatedProcess: @unchecked Sendable {
+    private static let requestTimeout = Duration.seconds(5)
+
+    let host: SimulatedHost
+    private(set) lazy var keyspaces = Keyspaces { [weak self] request in
+        await self?.serve(request) ?? KeyspaceAnswer(.cannotServe)
+    }
+    private lazy var calls = AdapterCalls(
+        host, node: id, keyspaces, requestTimeout: SimulatedProcess.requestTimeout, evicts: evicts)
+    private let evicts: Bool
+    private let owner = TableOwner()
+    private var backups: [String: BackupService] = [:]
+    private var readiness = Readiness()
+
+    init(_ host: SimulatedHost, evicts: Bool) {
+        (self.host, self.evicts) = (host, evicts)
+        readiness = Readiness(groups, at: host.now)
+        calls.startSweeping()
+    }
+
+    package var id: NodeID { host.node.id }
+    package var isRunning: Bool { host.acceptsRequests }
+
+    func open(_ definition: KeyspaceDefinition) {
+        let table = definition.makeTable(owner)
+        _ = try? keyspaces.enter(definition.makeHost(table))
+        backups[definition.name] = BackupService(
+            contains: { definition.contains($0) }, firstPart: { table.firstPart(of: $0) })
+        keyspace(definition.name).learn()
+    }
+
+    package func keyspace(_ name: String) -> LoopKeyspace {
+        guard let table = keyspaces.table(named: name) else {
+            preconditionFailure("there is no keyspace \(name)")
+        }
+        return LoopKeyspace(table, calls.caller)
+    }
+
+    package func setMemory(_ level: MemoryLevel) { host.change { $0.setMemory(level, now: $1) } }
+
+    /// Takes over what the directory has told this node.
+    func learn(_ effect: Conductor.Effect) {
+        switch effect {
+        case .learn(let table): keyspaces.learn(table)
+        case .leaders(let leaders): keyspaces.learn(leaders)
+        default: break
+        }
+    }
+
+    // MARK: Readiness
+
+    private var groups: [GroupStatus] {
+        host.inspect { engine in engine.slots.map { engine.status(of: $0) } }
+    }
+
+    /// Why the node isn't ready; nil if it is.
+    package func reasonNotReady() -> String? {
+        var node = Readiness.Observation(groups: groups, peers: host.peers)
+        node.isExcluded = !isRunning
+        node.keyOwners = keyspaces.hosts.flatMap(\.table.claims).map(\.group)
+        node.canForward = node.peers.contains(where: \.isAlive)
+        return readiness.reason(node, at: host.now)
+    }
+
+    // MARK: Requests that are no commands or queries
+
+    private func serve(_ request: KeyspaceRequest) async -> KeyspaceAnswer {
+        guard let group = GroupName(request.group),
+            let hosted = keyspaces.host(forGroup: request.group)
+        else { return KeyspaceAnswer(Keyspaces.notOpen) }
+        let timeout = Duration.milliseconds(request.timeoutMilliseconds)
+        switch request.work {
+        case .track: return await track(group, hosted.table, deadline: Environment.now + timeout)
+        case .backup(let step):
+            guard let service = backups[hosted.table.name] else { break }
+            let host = SimulatedBackupHost(host: host, keyspace: hosted, service: service)
+            return await service.answer(step, on: host, timeout: timeout)
+        default: break
+        }
+        return KeyspaceAnswer(.cannotServe)
+    }
+
+    /// Makes a group keep track of its keys, and returns what the groups here say about theirs.
+    private func track(
+        _ group: GroupName, _ table: KeyspaceTable, deadline: ContinuousClock.Instant
+    ) async -> KeyspaceAnswer {
+        while isRunning, let slot = host.inspect({ $0.slot(of: group) }) {
+            guard host.inspect({ $0.owned(slot) }) == nil else {
+                return .done(host.claims.filter { table.contains($0.group) }.bytes)
+            }
+            guard Environment.now < deadline else {
+                return KeyspaceAnswer(KraftError(.unavailable, "the group's keys aren't known yet"))
+            }
+            if let part = table.firstPart(of: group) {
+                host.simulation.own(part, by: group.string, on: id, timeout: .seconds(1))
+            }
+            try? await Environment.sleep(for: .milliseconds(20))
+        }
+        return KeyspaceAnswer(.noSuchGroup(group))
+    }
+}

@@ -1,0 +1,250 @@
+import KraftCalls
+import KraftTestKit
+
+extension SeedReport {
+    package static func ofPrograms(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
+        ProgramRun(seed: seed, log: log).run()
+    }
+}
+
+/// Accounts that are lists of bookings: see `Bank`.
+private struct Books: RecordStateMachine {
+    struct Entry: Codable, BinaryCodable {
+        var account: String
+        /// Nil only reads the account.
+        var booking: UInt64?
+    }
+
+    struct Query: Codable, BinaryCodable {
+        var account: String
+        /// It waits this long for the account to have more than `count` bookings.
+        var waitMilliseconds = 0
+        var count = 0
+    }
+
+    var records = Records<[UInt64]>()
+
+    static func key(of entry: Entry) -> String { entry.account }
+    static func key(of query: Query) -> String? { query.account }
+
+    /// Replies with the number of bookings after a booking, and otherwise with all of them.
+    mutating func apply(_ entry: Entry, at context: ApplyContext) -> [UInt64] {
+        guard let booking = entry.booking else { return records[entry.account] ?? [] }
+        records[entry.account, default: []].append(booking)
+        return [UInt64(records[entry.account]?.count ?? 0)]
+    }
+
+    func answer(_ query: Query) -> [UInt64] { records[query.account] ?? [] }
+
+    func patience(for query: Query) -> Duration? {
+        query.waitMilliseconds > 0 && answer(query).count <= query.count
+            ? .milliseconds(query.waitMilliseconds) : nil
+    }
+}
+
+/// Runs one seed of a user's program: a `Bank` in two keyspaces, with automatic placement.
+///
+/// Its tasks call on nodes and from outside the cluster: commands, queries that wait, transactions across keyspaces and in
+/// sessions. An operator splits and merges groups, and in half of the seeds placement does so too. Each call must end, and
+/// one order of all must explain every answer. Afterwards every node must serve.
+///
+/// `@unchecked Sendable`: a simulation and its tasks have one thread.
+private final class ProgramRun: @unchecked Sendable {
+    private static let accounts = Bank.accounts.map { String(decoding: $0.bytes, as: UTF8.self) }
+    private static let timeout = Duration.seconds(2)
+
+    private let cluster: SimulatedCluster
+    private var keyspaces: [SimulatedKeyspace<Books>] = []
+    private var random: SeededRandom
+    private var bank = Bank()
+    private var isStopped = false
+    private var busyClients = 0
+    private var counts = Counts([
+        "commands", "reads", "transactions", "transactions across keyspaces",
+        "transactions in sessions",
+        "without effect", "unknown", "splits", "merges",
+    ])
+
+    init(seed: UInt64, log: ((String) -> Void)?) {
+        random = SeededRandom(seed: seed, stream: 5_300)
+        var plan = KraftTestKit.Plan.drawn(from: seed)
+        (plan.nodes, plan.duration) = (random.pick(3, 3, 4, 5), min(plan.duration, .seconds(5)))
+        plan.options.beginsWithOldestFormat = false
+        // A group of three loses its clock if two of its nodes don't know the time.
+        if plan.nodes > 4 { plan.faults.removeAll { $0.fault == .wallClockJump } }
+        cluster = SimulatedCluster(plan, log: log)
+    }
+
+    private var simulation: Simulation<AnyMachine> { cluster.simulation }
+
+    func run() -> SeedReport {
+        cluster.run(counting: { counts }) { [self] in
+            keyspaces = [
+                try await cluster.keyspace("left", .range(borders: ["c"])) { Books() },
+                try await cluster.keyspace("right", .hash(groups: 2)) { Books() },
+            ]
+            var policy = PlacementPolicy()
+            (policy.isDividing, policy.splitSizeBytes) = (random.chance(500), 1 << 10)
+            try await cluster.setPolicy(policy)
+            await cluster.withFaults {
+                for _ in 0..<5 { repeatedly(every: 2...40) { [self] in await act() } }
+                repeatedly(every: 100...1_000) { [self] in await changeGroups() }
+                await cluster.sleep(for: Duration(cluster.plan.duration))
+                isStopped = true
+            }
+            await cluster.wait(atMost: .seconds(150)) {
+                busyClients > 0 ? "\(busyClients) calls don't end" : nil
+            }
+            await cluster.waitForSweepers {
+                guard let directory = cluster.conductors?.table,
+                    !directory.plans.contains(where: \.isRunning)
+                else { return nil }
+                return cluster.machines(of: directory.table.groups.map(\.name))
+            }
+            try await judge()
+        }
+    }
+
+    private func repeatedly(
+        every pause: ClosedRange<UInt64>, _ step: @escaping @Sendable () async -> Void
+    ) {
+        busyClients += 1
+        Environment.spawn { [self] in
+            while !isStopped {
+                await step()
+                await cluster.sleep(for: .milliseconds(random.number(in: pause)))
+            }
+            busyClients -= 1
+        }
+    }
+
+    // MARK: Clients
+
+    /// The keyspace of an account on a node; from outside the cluster if that is nil.
+    private func keyspace(of account: Int, on node: NodeID?) -> Keyspace<Books> {
+        let keyspace = keyspaces[account * 2 / Bank.accounts.count]
+        return node.map(keyspace.on) ?? keyspace.onClient
+    }
+
+    private func act() async {
+        let (number, node) = (bank.nextNumber, random.chance(300) ? nil : cluster.anyNode)
+        var accounts = Array(Bank.accounts.indices)
+        random.shuffle(&accounts)
+        let deal =
+            switch random.below(10) {
+            case 0: Bank.audit
+            case 1, 2: Bank.Deal(steps: [.init(account: accounts[0])])
+            default:
+                Bank.transfer(
+                    number, between: Array(accounts.prefix(random.pick(1, 1, 2, 2, 3))), &random)
+            }
+        bank.begin(deal, at: simulation.now)
+        do throws(KraftError) {
+            let replies = try await call(deal, on: node)
+            guard deal.changesNothing else {
+                return bank.booked(number, replies.map { Int($0.first ?? 0) }, at: simulation.now)
+            }
+            simulation.report(bank.read(number, replies, at: simulation.now))
+        } catch {
+            counts.count(error.code == .outcomeUnknown ? "unknown" : "without effect")
+            simulation.report(bank.end(number, .failed(error), at: simulation.now))
+        }
+    }
+
+    private func call(_ deal: Bank.Deal, on node: NodeID?) async throws(KraftError) -> [[UInt64]] {
+        let entries = deal.steps.map {
+            Books.Entry(account: ProgramRun.accounts[$0.account], booking: $0.booking)
+        }
+        let owners = deal.steps.map { keyspace(of: $0.account, on: node) }
+        let (kind, replies): (String, [[UInt64]])
+        if entries.count == 1, deal.changesNothing {
+            let query = Books.Query(
+                account: entries[0].account, waitMilliseconds: random.pick(0, 0, 50), count: .max)
+            let consistency: ReadConsistency = random.pick(.linearizable, .lease)
+            (kind, replies) = (
+                "reads", [try await owners[0].read(query, consistency, timeout: ProgramRun.timeout)]
+            )
+        } else if entries.count == 1 {
+            (kind, replies) = (
+                "commands", [try await owners[0].propose(entries[0], timeout: ProgramRun.timeout)]
+            )
+        } else if owners.contains(where: { $0.name != owners[0].name }) {
+            var transaction = SpanningTransaction()
+            let steps = zip(entries, owners).map { transaction.add($0, to: $1) }
+            let all = try await transaction.commit(timeout: ProgramRun.timeout)
+            (kind, replies) = ("transactions across keyspaces", try steps.map(all.reply))
+        } else if random.chance(500) {
+            (kind, replies) = ("transactions in sessions", try await inSession(entries, owners[0]))
+        } else {
+            (kind, replies) = (
+                "transactions",
+                try await owners[0].transaction(entries, timeout: ProgramRun.timeout)
+            )
+        }
+        counts.count(kind)
+        return replies
+    }
+
+    /// Makes the transaction again while its outcome is unknown. Its first attempt has little time.
+    private func inSession(_ entries: [Books.Entry], _ keyspace: Keyspace<Books>)
+        async throws(KraftError) -> [[UInt64]]
+    {
+        let session = try await keyspace.openSession(timeout: ProgramRun.timeout)
+        do throws(KraftError) {
+            return try await session.transaction(
+                entries, number: 1, timeout: .milliseconds(random.number(in: 1...100)))
+        } catch {
+            guard error.code == .outcomeUnknown else { throw error }
+            guard
+                let replies = try? await session.transaction(
+                    entries, number: 1, timeout: ProgramRun.timeout)
+            else { throw error }
+            return replies
+        }
+    }
+
+    // MARK: The operator
+
+    private func changeGroups() async {
+        let owners =
+            cluster.conductors?.table?.table.groups.filter { $0.part?.isEmpty == false } ?? []
+        guard let group = random.element(owners) else { return }
+        let others = owners.filter { $0.keyspace == group.keyspace && $0.name != group.name }
+        if random.chance(400), let other = random.element(others) {
+            if (try? await cluster.merge(group.name.string, into: other.name.string)) != nil {
+                counts.count("merges")
+            }
+        } else if (try? await cluster.split(group.name.string)) != nil {
+            counts.count("splits")
+        }
+    }
+
+    // MARK: The end
+
+    private func judge() async throws {
+        // Each node serves a write, and wakes the query that waits for it.
+        for node in cluster.nodes {
+            let (number, account) = (bank.nextNumber, random.below(Bank.accounts.count))
+            let (name, keyspace) = (ProgramRun.accounts[account], keyspace(of: account, on: node))
+            let count = try await keyspace.read(.init(account: name), timeout: .seconds(20)).count
+            let query = Books.Query(account: name, waitMilliseconds: 30_000, count: count)
+            async let woken = keyspace.read(query, timeout: .seconds(60))
+            await cluster.sleep(for: .milliseconds(100))
+            let deal = Bank.transfer(number, between: [account], &random)
+            bank.begin(deal, at: simulation.now)
+            _ = try await keyspace.propose(
+                .init(account: name, booking: deal.steps[0].booking), timeout: .seconds(20))
+            let written = cluster.now
+            if try await woken.count <= count || cluster.now - written > .seconds(10) {
+                simulation.report((.liveness, "a write doesn't wake a query on node \(node)"))
+            }
+        }
+        var accounts: [[UInt64]] = []
+        for (account, name) in ProgramRun.accounts.enumerated() {
+            accounts.append(
+                try await keyspace(of: account, on: nil).read(
+                    .init(account: name), timeout: .seconds(20)))
+        }
+        for finding in bank.findings(accounts) { simulation.report(finding) }
+    }
+}

@@ -1,0 +1,45 @@
+import KraftCalls
+import KraftTestKit
+
+extension SimulatedCluster {
+    /// Runs a swarm's program. It is a violation if that throws or doesn't end.
+    func run(
+        counting counts: () -> Counts, _ program: @escaping @Sendable () async throws -> Void
+    ) -> SeedReport {
+        let result = run(program)
+        if simulation.violations.isEmpty {
+            switch result {
+            case .success?: break
+            case .failure(let error)?:
+                simulation.report((.liveness, "the run has failed: \(error)"))
+            case nil: simulation.report((.liveness, "the run doesn't end"))
+            }
+        }
+        return SeedReport(simulation, counts())
+    }
+
+    /// The machines of these groups. Nil unless each has a leader, and all its replicas are the same.
+    func machines(of groups: [GroupName]) -> [AnyMachine]? {
+        let machines = groups.map(\.string).compactMap { name in
+            simulation.leader(of: name).flatMap {
+                simulation.isInStep(name) ? simulation.machine(of: name, on: $0) : nil
+            }
+        }
+        return machines.count == groups.count ? machines : nil
+    }
+
+    /// Waits until the groups are at rest and no transaction has left anything in them.
+    ///
+    /// The limit for leftovers is shorter than the sweeper's period for looking at all groups, which would hide a
+    /// group that it has overlooked.
+    func waitForSweepers(_ machines: () -> [AnyMachine]?) async {
+        let unrest = "the groups don't come to rest"
+        await wait(atMost: .seconds(120)) { machines() == nil ? unrest : nil }
+        await wait(atMost: .seconds(30)) {
+            guard let machines = machines() else { return unrest }
+            return machines.flatMap { $0.leftovers(limit: 1) }.first.map {
+                "this stays behind: \($0)"
+            }
+        }
+    }
+}
