@@ -154,7 +154,7 @@ private final class World: CallNetwork, @unchecked Sendable {
 @Suite("Calls to groups on a simulated network")
 struct CallerSearchTests {
     @Test func `a write that waits for a lock doesn't fill the log`() {
-        var (pause, rest, tries) = (GrowingPause(), Duration.seconds(5), 0)
+        var (pause, rest, tries) = (Backoff(), Duration.seconds(5), 0)
         while let next = pause.next(within: rest) { (rest, tries) = (rest - next, tries + 1) }
         #expect(tries < 60 && rest <= .milliseconds(100))
     }

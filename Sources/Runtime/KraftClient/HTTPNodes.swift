@@ -70,18 +70,18 @@ package final class HTTPNodes: Sendable {
     package func ask(
         _ request: NodeRequest, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> HTTPClientAnswer {
-        var pause = GrowingPause()
         // Whether some attempt may have taken effect.
         var isUnknown = false
-        while true {
+        return try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<HTTPClientAnswer> in
             let place = self.place.withLock { $0 }
             let rest = deadline.timeLeft
             // A node that has lost the others keeps requests until their time is up.
             let time = request.isRepeatable ? min(rest, max(.seconds(1), rest / 4)) : rest
             var failure: KraftError
             do throws(KraftError) {
-                return try await ask(
-                    addresses[place % addresses.count], request, timeout: time)
+                return .done(
+                    try await ask(addresses[place % addresses.count], request, timeout: time))
             } catch {
                 failure = error
             }
@@ -93,7 +93,7 @@ package final class HTTPNodes: Sendable {
             let isFinal = [.conflict, .locked].contains(failure.code)
             if isUnknown, !isFinal { failure = KraftError(.outcomeUnknown, failure.message) }
             guard isOfNode, request.isRepeatable || !isUnknown else { throw failure }
-            try await pause.wait(after: failure, deadline: deadline)
+            return .retry(after: failure)
         }
     }
 

@@ -73,8 +73,8 @@ public final class KraftClient: Sendable {
     ) async throws(KraftError) -> Keyspace<Schema> {
         let group = try GroupName(checking: "\(name).1")
         let deadline = ContinuousClock.now + (timeout ?? nodes.requestTimeout)
-        var pause = GrowingPause()
-        while true {
+        return try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<Keyspace<Schema>> in
             let ended = KraftError(.unavailable, "the client is closed")
             let (known, obstacle) = await caller.onLoop(or: ([NodeID](), ended)) { [nodes] in
                 $0((nodes.nodes, nodes.obstacleToCalls ?? nodes.lastFailure))
@@ -90,13 +90,13 @@ public final class KraftClient: Sendable {
                     guard let division else {
                         throw KraftError(.unavailable, "node \(node) has a newer version")
                     }
-                    return Keyspace(try table(name, division), caller)
+                    return .done(Keyspace(try table(name, division), caller))
                 } catch {
                     failure = error.knownToHaveNoEffect
                 }
             }
             if [.unauthenticated, .forbidden].contains(failure.code) { throw failure }
-            try await pause.wait(after: failure, deadline: deadline)
+            return .retry(after: failure)
         }
     }
 

@@ -28,8 +28,8 @@ final class SessionWrites: Sendable {
     func carryOut<Answer: JSONBody>(
         _ request: NodeRequest, as type: Answer.Type, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Answer {
-        var pause = GrowingPause()
-        while true {
+        try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<Answer> in
             let (ticket, token) = try await ticket(deadline: deadline)
             var failure: KraftError
             do throws(KraftError) {
@@ -37,7 +37,7 @@ final class SessionWrites: Sendable {
                 request.tag = (session: token, sequence: ticket.tag.sequence)
                 let answer = try await nodes.ask(request, as: type, deadline: deadline)
                 state.withLock { $0.sessions.giveBack(ticket, nil, at: now) }
-                return answer
+                return .done(answer)
             } catch {
                 state.withLock { $0.sessions.giveBack(ticket, error.code, at: now) }
                 failure = error
@@ -48,7 +48,7 @@ final class SessionWrites: Sendable {
             case .overloaded: break
             default: throw failure
             }
-            try await pause.wait(after: failure, deadline: deadline)
+            return .retry(after: failure)
         }
     }
 
@@ -58,8 +58,8 @@ final class SessionWrites: Sendable {
     private func ticket(
         deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> (SessionPool.Ticket, String) {
-        var pause = GrowingPause()
-        while true {
+        try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<(SessionPool.Ticket, String)> in
             var (cause, mustOpen) = (KraftError?.none, false)
             let taken = state.withLock { state -> (SessionPool.Ticket, String)? in
                 if let ticket = state.sessions.take(at: now) {
@@ -69,13 +69,13 @@ final class SessionWrites: Sendable {
                 if mustOpen { state.isOpening = true }
                 return nil
             }
-            if let taken { return taken }
+            if let taken { return .done(taken) }
             // A task of its own: others wait for the session, too, even if this write is cancelled.
             if mustOpen { Task { await open() } }
             let failure = KraftError(
                 .unavailable,
                 "no session was opened in time" + (cause.map { ": \($0.message)" } ?? ""))
-            try await pause.wait(after: failure, deadline: deadline)
+            return .retry(after: failure)
         }
     }
 

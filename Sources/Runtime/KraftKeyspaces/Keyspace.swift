@@ -93,10 +93,10 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         in part: KeyPart? = nil, timeout: Duration? = nil
     ) async throws(KraftError) -> [Schema.Answer] {
         let deadline = self.deadline(timeout)
-        var pause = GrowingPause()
         // An answer counts as long as its group has the same epoch, and so the same keys.
         var answers: [Router.Owner: Schema.Answer] = [:]
-        while true {
+        return try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<[Schema.Answer]> in
             let version = table.version
             let (owners, obstacle) = try table.owners(of: part)
             var failure = obstacle
@@ -110,8 +110,8 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
                 case .failure(let error): failure = error
                 }
             }
-            guard let failure else { return owners.compactMap { answers[$0] } }
-            try await recover(from: failure, version, &pause, deadline)
+            guard let failure else { return .done(owners.compactMap { answers[$0] }) }
+            return try await recover(from: failure, version, deadline)
         }
     }
 
@@ -181,30 +181,21 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         Environment.now + (timeout ?? onLoop.caller.network.requestTimeout)
     }
 
-    /// Waits until it makes sense to ask all groups again. Throws if it doesn't.
+    /// Decides when to ask all groups again. Throws if that would be useless.
     ///
     /// - `version`: of the table that the failed round has used.
-    func recover(
-        from error: KraftError, _ version: Epoch, _ pause: inout GrowingPause,
-        _ deadline: ContinuousClock.Instant
-    ) async throws(KraftError) {
+    func recover<Value>(
+        from error: KraftError, _ version: Epoch, _ deadline: ContinuousClock.Instant
+    ) async throws(KraftError) -> Backoff.Outcome<Value> {
         guard [.unavailable, .overloaded, .staleRoute].contains(error.code) else { throw error }
         let obstacle: KraftError? = await onLoop.caller.onLoop(or: .loopHasEnded) { [onLoop] in
             $0(onLoop.caller.network.obstacleToCalls)
         }
         if let obstacle { throw obstacle }
-        if table.version == version, error.code == .staleRoute { await refresh() }
-        if table.version > version, deadline.timeLeft > .zero { return }
+        if table.version == version, error.code == .staleRoute { await onLoop.refresh() }
+        if table.version > version, deadline.timeLeft > .zero { return .proceed }
         let code = error.code == .staleRoute ? .unavailable : error.code
-        try await pause.wait(
-            after: KraftError(code, error.message, group: error.group, leader: error.leader),
-            deadline: deadline)
-    }
-
-    /// Updates the table with what the groups say about their keys now.
-    func refresh() async {
-        await onLoop.caller.onLoop(or: ()) { [onLoop] then in
-            onLoop.caller.refresh(onLoop.caller.lane(of: onLoop.table)) { then(()) }
-        }
+        return .retry(
+            after: KraftError(code, error.message, group: error.group, leader: error.leader))
     }
 }

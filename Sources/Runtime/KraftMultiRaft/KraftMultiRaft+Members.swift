@@ -36,13 +36,13 @@ extension KraftMultiRaft {
         // A new leader goes on with the change if it hasn't heard that it was given up.
         let doubt = KraftError(
             .outcomeUnknown, "the change may go on with another leader", group: change.group)
-        var pause = GrowingPause()
-        while true {
+        try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<Void> in
             let state: ChangeState
             do throws(KraftError) { state = try await self.state(of: change) } catch { throw doubt }
             switch state {
-            case .running: try await pause.wait(after: doubt, deadline: deadline)
-            case .abandoned: return
+            case .running: return .retry(after: doubt)
+            case .abandoned: return .done(())
             case .done, .lost, .forgotten:
                 throw KraftError(
                     .conflict, "the change has gone on with another leader", group: change.group)

@@ -122,10 +122,9 @@ public final class KraftServer: Service, Sendable {
         isLeaving.store(true, ordering: .relaxed)
         try? await Task.sleep(for: KraftServer.noticeTime)
         let end = ContinuousClock.now + KraftServer.lastRequestsTime
-        while let port = relay.port, end > .now, !Task.isCancelled,
-            await kraft.onDriver({ _ in port.windDown() }) == true
-        {
-            try? await Task.sleep(for: .milliseconds(10))
+        await Backoff(every: .milliseconds(10)).poll(until: end) {
+            guard let port = relay.port else { return true }
+            return await kraft.onDriver { _ in port.windDown() } != true
         }
     }
 

@@ -96,13 +96,12 @@ extension AccessTokens {
     func keyspace(
         until deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Keyspace<TokenList> {
-        var pause = GrowingPause()
         let failure = KraftError(
             .unavailable,
             "the tokens' group hasn't begun: enough nodes must run with an admin token")
-        while true {
-            if let keyspace = state.withLock({ $0.keyspace }) { return keyspace }
-            try await pause.wait(after: failure, deadline: deadline)
+        return try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<Keyspace<TokenList>> in
+            state.withLock { $0.keyspace }.map { .done($0) } ?? .retry(after: failure)
         }
     }
 }

@@ -187,6 +187,6 @@ public final class AccessTokens: Sendable {
 
     private func settle(until deadline: ContinuousClock.Instant, _ isDone: () -> Bool) async {
         let end = min(deadline, .now + .seconds(1))
-        while !isDone(), end > .now, (try? await Task.sleep(for: .milliseconds(10))) != nil {}
+        await Backoff(every: .milliseconds(10)).poll(until: end) { isDone() }
     }
 }

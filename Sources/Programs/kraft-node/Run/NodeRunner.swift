@@ -285,18 +285,20 @@ struct NodeRunner {
 
     /// Learns the cluster's routing from the first node that reports it.
     private func learnRouting(_ manager: KraftMultiRaft) async -> Event? {
-        while !Task.isCancelled {
+        var event: Event?
+        await Backoff(every: .milliseconds(50)).poll {
             for peer in await manager.peers() where !peer.hasLeft {
                 let told = NodeInfo(peer.info)
                 if let routing = told.routing.flatMap({
                     BootstrapRouting(kind: $0.router, groupCount: $0.groupCount)
                 }) {
-                    return .learned(routing, isManualByDefault: told.isManualByDefault)
+                    event = .learned(routing, isManualByDefault: told.isManualByDefault)
+                    return true
                 }
             }
-            try? await Task.sleep(for: .milliseconds(50))
+            return false
         }
-        return nil
+        return event
     }
 
     /// Prints the contract's line on standard output.

@@ -3,7 +3,7 @@ extension Caller {
     func take(_ reply: UnsafeRawBufferPointer, at index: LogIndex, for call: GroupCall) {
         call.progress.isInFlight = false
         // The group has said what became of all attempts.
-        call.progress.setbacks?.doubt = nil
+        call.progress.retryState?.doubt = nil
         leaveSession(call, nil)
         if let lane = call.progress.lane, reply.count == lane.table.lockedReply.count,
             reply.elementsEqual(lane.table.lockedReply)
@@ -13,7 +13,7 @@ extension Caller {
             if call.attempt.hasEffect {
                 call.attempt.contact?.noteLock(at: network.now)
             } else {
-                call.progress.setbacks?.pause = GrowingPause()
+                call.progress.retryState?.backoff = Backoff()
             }
             if call.waitsForLocks, call.attempt.tag == nil {
                 return pause(call, or: .lockedForTooLong(call.group))
@@ -43,15 +43,15 @@ extension Caller {
         guard call.attempt.tag != nil, let group = call.group,
             error.code == .outcomeUnknown || call.progress.isInDoubt
         else { return recover(call, from: error) }
-        let setbacks = setbacks(of: call)
-        var doubt = setbacks.doubt ?? SessionRetries(group: group)
+        let retryState = retryState(of: call)
+        var doubt = retryState.doubt ?? SessionRetries(group: group)
         do throws(KraftError) {
             let isOver = error.isForgotten || obstacle(to: call) != nil
             let pause = try doubt.pause(after: error, rest: isOver ? .zero : rest(of: call))
-            setbacks.doubt = doubt
+            retryState.doubt = doubt
             network.after(pause) { [self] in attempt(call) }
         } catch {
-            setbacks.doubt = nil
+            retryState.doubt = nil
             recover(call, from: error)
         }
     }
@@ -83,14 +83,14 @@ extension Caller {
     func pause(_ call: GroupCall, or failure: KraftError) {
         if let obstacle = obstacle(to: call) { return giveUp(call, obstacle) }
         // An attempt with hardly any time would leave the outcome unknown.
-        guard let pause = setbacks(of: call).pause.next(within: rest(of: call) / 2) else {
+        guard let pause = retryState(of: call).backoff.next(within: rest(of: call) / 2) else {
             return giveUp(call, failure)
         }
         network.after(pause) { [self] in attempt(call) }
     }
 
     func giveUp(_ call: GroupCall, _ error: KraftError) {
-        var error = call.progress.setbacks?.doubt?.unknown(error) ?? error
+        var error = call.progress.retryState?.doubt?.unknown(error) ?? error
         if error.group == nil { error.group = call.group }
         leaveSession(call, error.code)
         end(call)

@@ -113,13 +113,13 @@ package final class Caller: @unchecked Sendable {
         }
         guard let contact = call.attempt.contact else { preconditionFailure("a call has a group") }
         if let obstacle = obstacle(to: call) { return giveUp(call, obstacle) }
-        call.progress.setbacks?.others = nil
+        call.progress.retryState?.others = nil
         if case .other = call.attempt.work { return ask(.none, call) }
         guard call.attempt.epoch > Epoch(0) else {
             return recover(call, from: KeyspaceTable.onTheirWay(contact.name))
         }
         // A group that was merged away can't refuse the route any more.
-        if call.progress.setbacks != nil, !call.attempt.hasEffect,
+        if call.progress.retryState != nil, !call.attempt.hasEffect,
             call.progress.lane?.router.epoch(of: contact.name) ?? .first > call.attempt.epoch
         {
             return recover(call, from: KeyspaceTable.onTheirWay(contact.name))
@@ -190,14 +190,14 @@ package final class Caller: @unchecked Sendable {
         }
         let isFirst = refusal == nil || call.attempt.node.isNone
         if isFirst, let hint { return ask(hint, call) }
-        let setbacks = setbacks(of: call)
-        if setbacks.others == nil {
+        let retryState = retryState(of: call)
+        if retryState.others == nil {
             let nodes = network.nodes
             let start = failing.flatMap { nodes.firstIndex(of: $0) }.map { $0 + 1 } ?? 0
             let asked = isFirst ? NodeID.none : call.attempt.node
-            setbacks.others = (nodes[start...] + nodes[..<start]).filter { $0 != asked }[...]
+            retryState.others = (nodes[start...] + nodes[..<start]).filter { $0 != asked }[...]
         }
-        if let next = setbacks.others?.popFirst() { return ask(next, call) }
+        if let next = retryState.others?.popFirst() { return ask(next, call) }
         if contact.table == nil, let refusal { return giveUp(call, refusal) }
         // A group that was merged away can't say so.
         if let table = contact.table { refresh(lane(of: table)) }
@@ -242,11 +242,11 @@ package final class Caller: @unchecked Sendable {
         }
     }
 
-    func setbacks(of call: GroupCall) -> Setbacks {
-        if let known = call.progress.setbacks { return known }
-        let setbacks = Setbacks()
-        call.progress.setbacks = setbacks
-        return setbacks
+    func retryState(of call: GroupCall) -> RetryState {
+        if let known = call.progress.retryState { return known }
+        let retryState = RetryState()
+        call.progress.retryState = retryState
+        return retryState
     }
 }
 

@@ -112,13 +112,14 @@ struct CallProgress {
     /// Whether the group's leader should see the command before it is in the log: see `LockLine`.
     var waitsInLine = false
     /// Nil until an attempt has failed.
-    var setbacks: Setbacks?
+    var retryState: RetryState?
 
-    var isInDoubt: Bool { setbacks?.doubt != nil }
+    var isInDoubt: Bool { retryState?.doubt != nil }
 }
 
-final class Setbacks {
-    var pause = GrowingPause()
+/// What a call remembers of its failed attempts.
+final class RetryState {
+    var backoff: Backoff = Backoff()
     /// Set while the outcome of some attempt is unknown.
     var doubt: SessionRetries?
     /// The nodes to ask if the present one doesn't have the group. Nil until they are needed.

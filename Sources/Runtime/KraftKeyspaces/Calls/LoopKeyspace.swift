@@ -33,6 +33,13 @@ public final class LoopKeyspace: Sendable {
     @discardableResult
     public func learn() -> Bool { caller.learnHere(table) }
 
+    /// Updates `router` with what the groups say about their keys, on any node. For a task.
+    func refresh() async {
+        await caller.onLoop(or: ()) { [self] then in
+            caller.refresh(caller.lane(of: table)) { then(()) }
+        }
+    }
+
     /// Whether this node has the data of a group.
     public func holds(_ group: GroupName) -> Bool {
         let replica = caller.network.replica(of: caller.lane(of: table).contact(group))

@@ -103,8 +103,8 @@ extension Keyspace {
     fileprivate func openSession(
         _ id: SessionID, mayBeBrief: Bool, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> GroupTime? {
-        var pause = GrowingPause()
-        while true {
+        try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<GroupTime?> in
             let version = table.version
             let (owners, obstacle) = try table.owners(of: nil)
             let errors = await owners.mapAtOnce { owner -> KraftError? in
@@ -119,15 +119,14 @@ extension Keyspace {
             if mayBeBrief, failures.contains(where: { $0.code == .overloaded }),
                 let birth = await onLoop.sessionBirth(deadline: deadline)
             {
-                return birth
+                return .done(birth)
             }
             if let failure = failures.first ?? obstacle {
-                try await recover(from: failure, version, &pause, deadline)
-                continue
+                return try await recover(from: failure, version, deadline)
             }
             // A group that was split before the session came to it has not passed it on.
-            await refresh()
-            if table.version == version { return nil }
+            await onLoop.refresh()
+            return table.version == version ? .done(nil) : .proceed
         }
     }
 }

@@ -4,8 +4,7 @@ package struct SessionRetries {
     /// Whether the outcome of some attempt is unknown. Then the error of a later attempt doesn't
     /// tell what happened to the command.
     package private(set) var isUnknown = false
-    private var nextPause: Duration = .milliseconds(10)
-    private static let pauseLimit: Duration = .milliseconds(500)
+    private var backoff: Backoff = Backoff(from: .milliseconds(10), upTo: .milliseconds(500))
 
     package init(group: GroupName) { self.group = group }
 
@@ -26,9 +25,8 @@ package struct SessionRetries {
         case .outcomeUnknown, .unavailable, .overloaded, .full: break
         default: throw unknown(error)
         }
-        guard rest > nextPause else { throw unknown(error) }
-        defer { nextPause = min(nextPause * 2, SessionRetries.pauseLimit) }
-        return nextPause
+        guard let pause = backoff.next(within: rest) else { throw unknown(error) }
+        return pause
     }
 
     /// The error for a caller whose last attempt has failed like this.

@@ -182,16 +182,15 @@ public struct SpanningTransaction: Sendable {
         guard keyspaces.allSatisfy({ $0.table.owner === first.table.owner }) else {
             throw KraftError(.badRequest, "the keyspaces must be from the same node or client")
         }
-        var pause = GrowingPause()
-        while !first.table.maySpan {
-            if await first.sessionBirth(deadline: deadline) != nil {
-                return first.table.allowSpanning()
+        if first.table.maySpan { return }
+        try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<Void> in
+            if !first.table.maySpan, await first.sessionBirth(deadline: deadline) == nil {
+                let reason: String =
+                    "a transaction over several keyspaces needs a reachable cluster in format 4"
+                return .retry(after: KraftError(.unavailable, reason))
             }
-            try await pause.wait(
-                after: KraftError(
-                    .unavailable,
-                    "a transaction over several keyspaces needs a reachable cluster in format 4"),
-                deadline: deadline)
+            return .done(first.table.allowSpanning())
         }
     }
 }

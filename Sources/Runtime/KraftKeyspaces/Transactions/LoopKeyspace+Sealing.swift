@@ -2,22 +2,23 @@ extension LoopKeyspace {
     /// Ends all writes to the keyspace, for good. Returns when no transaction that was committed in
     /// its groups is unfinished in another keyspace. Then the groups can be deleted.
     package func seal(deadline: ContinuousClock.Instant) async throws(KraftError) {
-        var pause = GrowingPause()
-        while true {
+        var isRetry: Bool = false
+        try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<Void> in
+            if isRetry { await refresh() }
+            isRetry = true
             // Decisions move with their keys. So all groups must agree in one round, at these epochs.
             let (owners, obstacle) = try table.owners(of: nil)
             let failures = await owners.mapAtOnce { owner in
                 await self.seal(Route(group: owner.group, epoch: owner.epoch), deadline)
             }
-            guard let failure = obstacle ?? failures.lazy.compactMap({ $0 }).first else { return }
+            guard let failure = obstacle ?? failures.lazy.compactMap({ $0 }).first else {
+                return .done(())
+            }
             let reason =
                 "\(table.name) isn't deleted, and may refuse writes: \(failure.message). "
                 + "Try again, or force it"
-            try await pause.wait(
-                after: KraftError(.unavailable, reason, group: failure.group), deadline: deadline)
-            await caller.onLoop(or: ()) { [self] then in
-                caller.refresh(caller.lane(of: table)) { then(()) }
-            }
+            return .retry(after: KraftError(.unavailable, reason, group: failure.group))
         }
     }
 

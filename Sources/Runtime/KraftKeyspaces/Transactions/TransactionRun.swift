@@ -3,7 +3,6 @@
 final class TransactionRun {
     /// A vote or decision that takes longer is of no use: others undo the attempt.
     private static let voteTimeout = Nanoseconds.seconds(1)
-    private static let pauseLimitMilliseconds: UInt64 = 64
 
     private let caller: Caller
     private let span: KeyspaceSpan
@@ -13,7 +12,7 @@ final class TransactionRun {
     private var deadline = Instant.zero
     private var isPatient = false
     /// Doubles with each attempt that others were in the way of.
-    private var pauseMilliseconds: UInt64 = 2
+    private var backoff: Backoff = Backoff(upTo: .milliseconds(64))
     /// Most transactions meet no lock, and waiting in line costs two more entries. So the first attempt usually doesn't.
     private var waitsInLine = false
     private var firstHome: GroupContact?
@@ -99,8 +98,7 @@ final class TransactionRun {
 
     private func pause() {
         // Random, or two transactions could be in each other's way again and again.
-        let pause = 1 + caller.network.randomNumber() % pauseMilliseconds
-        pauseMilliseconds = min(2 * pauseMilliseconds, TransactionRun.pauseLimitMilliseconds)
+        let pause = 1 + caller.network.randomNumber() % backoff.next().wholeMilliseconds
         caller.network.after(.milliseconds(pause)) { [self] in
             if hasTime { begin() } else { carryOut(coordinator.giveUp()) }
         }

@@ -108,6 +108,7 @@ extension KraftError.Code {
 extension KraftCluster {
     /// The time between two attempts.
     static let pause = Duration.milliseconds(100)
+    static let backoff: Backoff = Backoff(every: pause)
 
     /// Makes a call, here or on another node. As requests about keys wait for a leader, calls wait
     /// until the directory can answer them.
@@ -134,20 +135,17 @@ extension KraftCluster {
     private func encodedAnswerWithRetries(
         to call: ClusterCall, _ addressee: Addressee, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> [UInt8] {
-        while true {
+        // The last attempt needs some time, too.
+        try await KraftCluster.backoff.retry(until: deadline - KraftCluster.pause) {
+            () async throws(KraftError) -> Backoff.Outcome<[UInt8]> in
             do throws(KraftError) {
-                return try await encodedAnswer(to: call, addressee, deadline)
+                return .done(try await encodedAnswer(to: call, addressee, deadline))
             } catch {
-                guard error.code == .unavailable, error.group == .directory, kraft.running != nil,
-                    deadline.timeLeft > KraftCluster.pause * 2
+                guard error.code == .unavailable, error.group == .directory, kraft.running != nil
                 else { throw error }
-                try await rest()
+                return .retry(after: error)
             }
         }
-    }
-
-    func rest(_ time: Duration = KraftCluster.pause) async throws(KraftError) {
-        do { try await Task.sleep(for: time) } catch { throw .cancelled() }
     }
 
     private func encodedAnswer(
@@ -228,7 +226,7 @@ extension KraftCluster {
     /// Waits up to two seconds until no node has a group any more that the directory has removed.
     package func awaitRemoval(of name: GroupName, until deadline: ContinuousClock.Instant) async {
         let end = min(deadline - KraftCluster.pause, .now + .seconds(2))
-        while end > .now, await exists(name, end), (try? await rest()) != nil {}
+        await KraftCluster.backoff.poll(until: end) { await !exists(name, end) }
     }
 
     /// The living nodes that don't know these calls.

@@ -74,13 +74,13 @@ public struct ClusterPlan: Sendable {
     ) async throws(KraftError) -> Status {
         let doubt = KraftError(.outcomeUnknown, "plan \(id) is still running")
         var last: Status?
-        var pause = GrowingPause()
-        while true {
+        return try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<Status> in
             do throws(KraftError) {
                 let status = try await status(
                     timeout: min(.seconds(1), deadline?.timeLeft ?? .seconds(1)))
                 if status != last { changed(status) }
-                guard status.state == .running else { return status }
+                guard status.state == .running else { return .done(status) }
                 last = status
             } catch {
                 // Those that know the plan may be away for a while.
@@ -88,7 +88,7 @@ public struct ClusterPlan: Sendable {
                 guard mayPass, cluster.kraft.running != nil else { throw error }
                 if !emptiesOwnNode, await cluster.kraft.status().hasLeft { throw error }
             }
-            try await pause.wait(after: doubt, deadline: deadline ?? .now + .seconds(60))
+            return .retry(after: doubt)
         }
     }
 }

@@ -32,6 +32,8 @@ package final class DirectoryAgent: Sendable {
         }
     }
 
+    private static let backoff: Backoff = Backoff(every: .milliseconds(20))
+
     struct State {
         var conductor = Conductor()
         var placed: [GroupName: Placed] = [:]
@@ -83,9 +85,22 @@ package final class DirectoryAgent: Sendable {
     /// Returns when the table is as new as it can be, or at the deadline.
     func catchUp(until deadline: ContinuousClock.Instant) async {
         let wanted = hurry()
-        while state.withLock({ $0.rounds.ended < wanted }), deadline > .now, !Task.isCancelled {
-            try? await Task.sleep(for: .milliseconds(20))
+        await DirectoryAgent.backoff.poll(until: deadline) {
+            state.withLock { $0.rounds.ended >= wanted }
         }
+    }
+
+    /// Lets rounds follow at once while `isWaiting` holds, until the deadline at most. Throws
+    /// `cancelled` only if there is something to wait for.
+    func hurry(until deadline: ContinuousClock.Instant, while isWaiting: () async -> Bool)
+        async throws(KraftError)
+    {
+        await DirectoryAgent.backoff.poll(until: deadline) {
+            guard await isWaiting() else { return true }
+            hurry()
+            return false
+        }
+        if Task.isCancelled, await isWaiting() { throw .cancelled() }
     }
 
     // MARK: Running
@@ -112,10 +127,8 @@ package final class DirectoryAgent: Sendable {
     /// node reports that it can open none.
     private func awaitProgram(_ kraft: KraftMultiRaft) async {
         let end = ContinuousClock.now + .seconds(3)
-        while end > .now, !Task.isCancelled, kraft.keyspaces.hosts.isEmpty,
-            state.withLock({ $0.rounds.wanted == 0 })
-        {
-            try? await Task.sleep(for: .milliseconds(20))
+        await DirectoryAgent.backoff.poll(until: end) {
+            !kraft.keyspaces.hosts.isEmpty || state.withLock { $0.rounds.wanted != 0 }
         }
     }
 

@@ -15,13 +15,13 @@ struct HolderCalls {
                 .notFound, "this node is a witness of the group, and has none of its keys",
                 group: name)
         }
-        var pause = GrowingPause()
-        while true {
+        try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<Void> in
             do throws(KraftError) {
-                return try await kraft.catchUp(with: name, timeout: deadline.timeLeft)
+                return .done(try await kraft.catchUp(with: name, timeout: deadline.timeLeft))
             } catch {
                 guard error.code == .staleRoute else { throw error.knownToHaveNoEffect }
-                try await pause.wait(after: error, deadline: deadline)
+                return .retry(after: error)
             }
         }
     }
@@ -129,7 +129,8 @@ struct HolderCalls {
         _ name: GroupName, _ change: MembershipChange, setsCopies: Bool
     ) async throws(KraftError) -> ClusterPlan.Begun {
         let isPlaced = await cluster.hasDirectory() && setsCopies
-        while true {
+        return try await KraftCluster.backoff.retry(until: deadline - KraftCluster.pause) {
+            () async throws(KraftError) -> Backoff.Outcome<ClusterPlan.Begun> in
             let before = try await kraft.status(of: name.string)
             let id: ChangeID
             do throws(KraftError) {
@@ -138,11 +139,8 @@ struct HolderCalls {
                     timeout: deadline.timeLeft)
             } catch {
                 // Placement may be changing the group just now. That doesn't take long.
-                if error.code == .conflict, isPlaced, deadline.timeLeft > KraftCluster.pause * 2,
-                    await !wouldStop(name, change)
-                {
-                    try await cluster.rest()
-                    continue
+                if error.code == .conflict, isPlaced, await !wouldStop(name, change) {
+                    return .retry(after: error)
                 }
                 guard error.code == .badRequest else { throw error }
                 id = try await earlier(change, name)
@@ -156,7 +154,7 @@ struct HolderCalls {
             {
                 await cluster.tellDirectory(copies: count, of: name, deadline)
             }
-            return .init(id: .init(id))
+            return .done(.init(id: .init(id)))
         }
     }
 

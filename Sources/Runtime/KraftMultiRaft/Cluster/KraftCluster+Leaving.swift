@@ -22,19 +22,21 @@ extension KraftCluster {
         }
         let plan = try await drain(node, timeout: timeout)
         // Each node knows the table, so this doesn't depend on the directory's leader.
-        while deadline.timeLeft > KraftCluster.pause {
+        let hasLeft: Bool = try await KraftCluster.backoff.poll(
+            until: deadline - KraftCluster.pause
+        ) { () async throws(KraftError) -> Bool in
             let table = kraft.agent.table
             var mode: NodeMode?
             if case .directory(let id) = plan.id.form, table.version.rawValue >= id.rawValue {
                 mode = table.node(node)?.mode
             }
             if node == kraft.node, await kraft.status().hasLeft { mode = .left }
-            if mode == .left { return plan.warnings }
             if mode == .active || mode == .maintenance {
                 throw KraftError(.conflict, "node \(node) stays, because plan \(plan.id) has ended")
             }
-            guard (try? await rest()) != nil else { break }
+            return mode == .left
         }
+        if hasLeft { return plan.warnings }
         throw KraftError(
             .outcomeUnknown,
             "node \(node) is still leaving, as plan \(plan.id); repeat the request to wait for it")
@@ -124,10 +126,10 @@ extension HolderCalls {
     private func remove(_ node: NodeID, from name: GroupName) async -> KraftError? {
         var (hasBegun, obstacle) = (false, "its removal isn't committed yet")
         var removal: EntryPosition?
-        while deadline > .now, !Task.isCancelled {
+        let isOut: Bool = await Backoff(every: .milliseconds(30)).poll(until: deadline) {
             do throws(KraftError) {
                 let group = try await kraft.status(of: name.string)
-                if group.isWithout(node) { return nil }
+                if group.isWithout(node) { return true }
                 if group.holds(node), removal == nil || group.change != removal {
                     // So that nobody has to wait for a leader that leaves.
                     if group.change == nil, group.leader == node,
@@ -144,12 +146,13 @@ extension HolderCalls {
                 }
             } catch {
                 // A replica is deleted when its removal is committed.
-                if error.code == .notFound { return nil }
+                if error.code == .notFound { return true }
                 (hasBegun, obstacle) = (hasBegun || error.code == .outcomeUnknown, error.message)
             }
-            try? await Task.sleep(for: .milliseconds(30))
+            return false
         }
-        return KraftError(hasBegun ? .outcomeUnknown : .unavailable, obstacle, group: name)
+        return isOut
+            ? nil : KraftError(hasBegun ? .outcomeUnknown : .unavailable, obstacle, group: name)
     }
 }
 

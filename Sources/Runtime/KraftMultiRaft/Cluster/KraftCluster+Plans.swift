@@ -201,7 +201,7 @@ extension KraftCluster {
         guard await hasDirectory() else { return }
         // Whoever asked must still get an answer, and placement waits only a few seconds for this.
         let end = min(deadline - KraftCluster.pause, .now + .seconds(2))
-        while end > .now, !Task.isCancelled {
+        await KraftCluster.backoff.poll(until: end) {
             do throws(KraftError) {
                 if let count {
                     let call = ClusterCall.begin(Coded(.copies(group, count)))
@@ -210,15 +210,12 @@ extension KraftCluster {
                     let call = ClusterCall.cancelCopies(group.string)
                     _ = try await attempt(call, .directory, end) as ClusterPlan.ID?
                 }
-                return
+                return true
             } catch {
-                if error.code == .earlierRelease,
-                    let courier = kraft.agent.state.withLock({ $0.courier }),
-                    await courier(.copies(group, count), end) != nil
-                {
-                    return
-                }
-                try? await rest()
+                guard error.code == .earlierRelease,
+                    let courier = kraft.agent.state.withLock({ $0.courier })
+                else { return false }
+                return await courier(.copies(group, count), end) != nil
             }
         }
     }

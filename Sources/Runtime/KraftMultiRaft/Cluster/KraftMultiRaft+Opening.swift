@@ -164,11 +164,9 @@ extension KraftMultiRaft {
             // It may have been deleted a moment ago, or while this node was down. Writes to its old
             // groups would be deleted with them.
             let isHere = await status().groups.contains { fresh.contains($0.name) }
-            while isHere, agent.table.version == Epoch(0), deadline > .now,
-                await cluster.hasDirectory()
-            {
-                agent.hurry()
-                try await cluster.rest(.milliseconds(20))
+            try await agent.hurry(until: deadline) {
+                guard isHere, agent.table.version == Epoch(0) else { return false }
+                return await cluster.hasDirectory()
             }
             if isHere || agent.table.keyspace(wanted.name) != nil {
                 await agent.catchUp(until: deadline)
@@ -214,11 +212,8 @@ extension KraftMultiRaft {
             }
             agent.place(wanted.name, placed)
         }
-        while isPlaced, found.isEmpty, !isDormant, !agent.table.isReady(keyspace: wanted.name),
-            deadline > .now
-        {
-            agent.hurry()
-            try await cluster.rest(.milliseconds(20))
+        try await agent.hurry(until: deadline) {
+            isPlaced && found.isEmpty && !isDormant && !agent.table.isReady(keyspace: wanted.name)
         }
         try table.learn(agent.table.claims(of: wanted.name))
         if agent.table.isReady(keyspace: wanted.name) { dormancy?.end() }

@@ -81,8 +81,9 @@ extension KraftMultiRaft {
         guard let host = keyspaces.host(named: name), let dormancy = host.dormancy, !dormancy.isOver
         else { return }
         let wanted = dormancy.wanted
-        var pause = GrowingPause()
-        while !dormancy.isOver {
+        try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<Void> in
+            if dormancy.isOver { return .done(()) }
             // A node of format 3 would take the groups for those of its key-value store.
             let objection = await onDriver {
                 $0.objection(to: "the keyspace \(name)", of: FormatVersion(4))
@@ -91,7 +92,7 @@ extension KraftMultiRaft {
             if reason == nil, await cluster.hasDirectory() {
                 guard !agent.table.isReady(keyspace: wanted.name) else {
                     try host.table.learn(agent.table.claims(of: wanted.name))
-                    break
+                    return .done(())
                 }
                 agent.state.withLock { $0.placed[wanted.name]?.entry = .keyspace(wanted) }
                 agent.hurry()
@@ -99,8 +100,8 @@ extension KraftMultiRaft {
             } else if reason == nil {
                 reason = await askFounders(host.table, until: deadline)
             }
-            guard let reason else { break }
-            try await pause.wait(after: KraftError(.unavailable, reason), deadline: deadline)
+            guard let reason else { return .done(()) }
+            return .retry(after: KraftError(.unavailable, reason))
         }
         dormancy.end()
     }

@@ -3,11 +3,13 @@ extension KraftMultiRaft {
     func trackedStatus(
         of name: GroupName, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> GroupStatus {
-        var pause = GrowingPause()
         var hasCaughtUp = false
-        while true {
+        return try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<GroupStatus> in
             let status = try await status(of: name.string)
-            guard status.owned == nil, let table = keyspaces.table(of: name) else { return status }
+            guard status.owned == nil, let table = keyspaces.table(of: name) else {
+                return .done(status)
+            }
             var failure = KraftError(.unavailable, "the group's keys aren't known yet", group: name)
             if let part = table.firstPart(of: name) {
                 // The keys of a later incarnation may have gone to other groups before it was removed. But a
@@ -27,7 +29,7 @@ extension KraftMultiRaft {
                 } catch { failure = error.knownToHaveNoEffect }
             }
             // If the group keeps track of its keys already, this node lags behind.
-            try await pause.wait(after: failure, deadline: deadline)
+            return .retry(after: failure)
         }
     }
 }

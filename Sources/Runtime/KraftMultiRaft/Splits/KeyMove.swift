@@ -43,12 +43,12 @@ public final class KeyMove: Sendable {
         AsyncStream { continuation in
             let watching = Task {
                 var last = ""
-                while !Task.isCancelled {
-                    let state = state
+                await Backoff(every: .milliseconds(20)).poll {
+                    let state = self.state
                     if "\(state)" != last { continuation.yield(state) }
                     last = "\(state)"
-                    guard case .running = state else { break }
-                    try? await Task.sleep(for: .milliseconds(20))
+                    guard case .running = state else { return true }
+                    return false
                 }
                 continuation.finish()
             }

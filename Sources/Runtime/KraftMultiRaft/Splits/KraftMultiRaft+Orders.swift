@@ -20,21 +20,21 @@ extension KraftMultiRaft {
         _ order: Action.Order, firstPart: (GroupName) -> KeyPart?, timeout: Duration
     ) async throws(KraftError) {
         let (name, deadline) = (order.group, ContinuousClock.now + timeout)
-        var (run, pause) = (OrderRun(order), GrowingPause())
-        while true {
+        var run: OrderRun = OrderRun(order)
+        try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<Void> in
             var groups: [GroupStatus] = []
             for group in order.groups { groups.append(try await status(of: group.string)) }
             let left = deadline.timeLeft
             switch try run.next(groups, firstPart: firstPart) {
             case .track(let group, let part, let epoch):
                 try await own(part, by: group.string, at: epoch, timeout: left)
-                guard try await status(of: group.string).owned == nil else { continue }
+                guard try await status(of: group.string).owned == nil else { return .proceed }
                 let lag = KraftError(.unavailable, "this node lags behind", group: group)
-                try await pause.wait(after: lag, deadline: deadline)
-                continue
+                return .retry(after: lag)
             case .findMiddle(let part):
                 try run.take(middle: try await middle(of: part, in: name.string))
-                continue
+                return .proceed
             case .change(let change):
                 _ = try await changeMembers(
                     of: name.string, add: change.add, remove: change.remove, timeout: left)
@@ -53,7 +53,7 @@ extension KraftMultiRaft {
                     part, from: name, to: receiver, bytesPerSecond: nil,
                     until: .after(.zero) + OrderRun.moveTime)
             }
-            return
+            return .done(())
         }
     }
 }

@@ -67,8 +67,13 @@ extension KraftMultiRaft {
     ) async throws(KraftError) -> KeyMove {
         let parent = try GroupName(checking: name)
         let deadline = ContinuousClock.now + (timeout ?? configuration.requestTimeout)
-        var pause = GrowingPause()
-        while true {
+        var refusal: (error: KraftError, epoch: Epoch)?
+        return try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<KeyMove> in
+            // If the group has changed its keys meanwhile, this node didn't know them.
+            if let refusal, try await self.status(of: name).epoch <= refusal.epoch {
+                throw refusal.error
+            }
             let status = try await trackedStatus(of: parent, deadline: deadline)
             guard let owned = status.owned else { throw SlicedMove.isUnaccounted(parent) }
             let part = try await part(of: owned, from: key.map { Array($0.utf8) }, in: parent)
@@ -78,12 +83,11 @@ extension KraftMultiRaft {
                 try await split(
                     name, off: part, into: child.string, at: status.epoch,
                     timeout: deadline.timeLeft)
-                return awaitEnd(of: status, child)
+                return .done(awaitEnd(of: status, child))
             } catch {
                 guard error.code == .conflict else { throw error }
-                try await pause.wait(after: error, deadline: deadline)
-                // If the group has changed its keys meanwhile, this node didn't know them.
-                guard try await self.status(of: name).epoch > status.epoch else { throw error }
+                refusal = (error, status.epoch)
+                return .retry(after: error)
             }
         }
     }
@@ -114,15 +118,18 @@ extension KraftMultiRaft {
     private func awaitEnd(of parent: GroupStatus, _ child: GroupName) -> KeyMove {
         let move = KeyMove()
         move.run { [self] move in
-            while true {
+            var end: KeyMove.State?
+            await Backoff(every: .milliseconds(5)).poll {
                 let new = try? await status(of: child.string)
                 let old = try? await status(of: parent.name.string)
-                guard running != nil else { return .failed(.notRunning(child)) }
-                let state = KeyMove.stateOfSplit(parent, old, into: child, new)
-                guard case .running = state else { return state }
-                move.set(state)
-                do { try await Task.sleep(for: .milliseconds(5)) } catch { return .done }
+                let state: KeyMove.State =
+                    running == nil
+                    ? .failed(.notRunning(child))
+                    : KeyMove.stateOfSplit(parent, old, into: child, new)
+                if case .running = state { move.set(state) } else { end = state }
+                return end != nil
             }
+            return end ?? .done
         }
         return move
     }
