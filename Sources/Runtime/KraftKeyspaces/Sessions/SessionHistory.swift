@@ -6,11 +6,11 @@ struct SessionHistory: Sendable {
     /// All groups have heard of the session at this time or later.
     private var lastUse: ContinuousClock.Instant
     /// The last number that was used, by its remainder. Any lower one has left the window that groups remember.
-    private var numbers = [UInt64](repeating: 0, count: SessionWindow.limit)
+    private var numbers = [UInt64](repeating: 0, count: SessionNumbers.limit)
     /// Set if the session is brief: the birth that new numbers get, and since when it is known.
     private var young: (birth: GroupTime, since: ContinuousClock.Instant)?
     /// The births with which `numbers` were first used.
-    private var births = [GroupTime](repeating: .zero, count: SessionWindow.limit)
+    private var births = [GroupTime](repeating: .zero, count: SessionNumbers.limit)
 
     init(_ now: ContinuousClock.Instant) { lastUse = now }
 

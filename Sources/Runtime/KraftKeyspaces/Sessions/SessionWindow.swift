@@ -2,10 +2,8 @@ import Synchronization
 
 /// The numbers of a `GroupSession`. Callers that find no room wait in a queue, which is limited in length and time.
 package final class SessionWindow: Sendable {
-    /// The limit of commands in flight. The group remembers as many.
-    package static let limit = SessionNumbers.limit
     /// The limit of callers that wait for room. Further ones fail with `overloaded`.
-    package static let waiterLimit = 1_024
+    private static let waiterLimit = 1_024
 
     private struct Waiter {
         var id: UInt64
@@ -17,6 +15,12 @@ package final class SessionWindow: Sendable {
         var waiters: [Waiter] = []
         var nextWaiter: UInt64 = 0
         var error: KraftError?
+
+        /// Nil if the caller has to wait.
+        mutating func takeAtOnce() -> Result<UInt64, KraftError>? {
+            if let error { return .failure(error) }
+            return waiters.isEmpty && numbers.hasRoom ? .success(numbers.take()) : nil
+        }
     }
 
     private let state = Mutex(State())
@@ -29,12 +33,7 @@ package final class SessionWindow: Sendable {
     /// deadline, `cancelled` if the task is cancelled. Each number must later be passed to
     /// `answered`.
     package func take(deadline: ContinuousClock.Instant) async throws(KraftError) -> UInt64 {
-        let atOnce = state.withLock { state -> Result<UInt64, KraftError>? in
-            if let error = state.error { return .failure(error) }
-            return state.waiters.isEmpty && state.numbers.hasRoom
-                ? .success(state.numbers.take()) : nil
-        }
-        if let atOnce { return try atOnce.get() }
+        if let atOnce = state.withLock({ $0.takeAtOnce() }) { return try atOnce.get() }
         let id = state.withLock { state in
             state.nextWaiter += 1
             return state.nextWaiter
@@ -57,10 +56,7 @@ package final class SessionWindow: Sendable {
 
     private func wait(_ waiter: Waiter) {
         let result = state.withLock { state -> Result<UInt64, KraftError>? in
-            if let error = state.error { return .failure(error) }
-            if state.waiters.isEmpty, state.numbers.hasRoom {
-                return .success(state.numbers.take())
-            }
+            if let atOnce = state.takeAtOnce() { return atOnce }
             guard state.waiters.count < SessionWindow.waiterLimit else {
                 return .failure(
                     KraftError(

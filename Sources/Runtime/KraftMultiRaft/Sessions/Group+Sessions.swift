@@ -58,7 +58,7 @@ extension Group {
         let tag = SessionTag(session: session.id, sequence: sequence)
         do throws(KraftError) {
             let call = try await finalCall(command, tag, route, timeout: deadline - .now)
-            session.wasUsed()
+            session.keepAlive.wasUsed()
             return (call.index, try call.reply())
         } catch {
             if error.code == .sessionExpired { session.window.close(error) }

@@ -114,10 +114,7 @@ final class SessionKeeper: Sendable {
 
     private func onLoop(_ body: @escaping @Sendable (LoopKeyspace) -> Bool) async -> Bool? {
         guard let keyspace = store.current else { return nil }
-        return await withCheckedContinuation { continuation in
-            let isTaken = keyspace.execute { continuation.resume(returning: body(keyspace)) }
-            if !isTaken { continuation.resume(returning: nil) }
-        }
+        return await keyspace.caller.onLoop(or: nil) { then in then(body(keyspace)) }
     }
 
     /// Nodes of format 3 are asked over HTTP.
@@ -151,24 +148,10 @@ final class SessionKeeper: Sendable {
     private func inAllGroups(
         _ body: @escaping @Sendable (GroupName) async throws(KraftError) -> Void
     ) async -> [KraftError] {
-        await withTaskGroup(of: KraftError?.self) { tasks in
-            var errors: [KraftError] = []
-            for (position, group) in groups.enumerated() {
-                if position >= SessionKeeper.parallelLimit, let result = await tasks.next() {
-                    if let result { errors.append(result) }
-                }
-                tasks.addTask {
-                    do throws(KraftError) {
-                        try await body(group)
-                        return nil
-                    } catch {
-                        return error
-                    }
-                }
-            }
-            for await result in tasks { if let result { errors.append(result) } }
-            return errors
-        }
+        await groups.mapAtOnce(limit: SessionKeeper.parallelLimit) { group -> KraftError? in
+            do throws(KraftError) { try await body(group) } catch { return error }
+            return nil
+        }.compactMap { $0 }
     }
 
     // MARK: Keeping sessions alive
