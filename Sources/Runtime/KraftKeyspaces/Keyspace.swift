@@ -50,7 +50,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         let call = AwaitedGroupCall()
         call.isPatient = true
         let reply = try await call.run(by: onLoop.caller) { [onLoop] in
-            if call.mayStart() { onLoop.propose(bytes, on: key, timeout: timeout, call) }
+            if call.isAwaited { onLoop.propose(bytes, on: key, timeout: timeout, call) }
         }
         return try reply.withBytes { bytes throws(KraftError) in
             try Schema.Reply(reply: bytes, of: call.source)

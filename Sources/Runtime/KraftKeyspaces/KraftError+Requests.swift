@@ -5,6 +5,13 @@ extension KraftError {
             .cancelled, "the task was cancelled before the request took effect", group: group)
     }
 
+    /// For a task that was cancelled while its request may still take effect.
+    package static func cancelledInFlight(_ group: GroupName?) -> KraftError {
+        KraftError(
+            .outcomeUnknown, "the task was cancelled while the request was in progress",
+            group: group)
+    }
+
     static var loopHasEnded: KraftError { KraftError(.unavailable, "the node is not running") }
 
     /// The command has been applied, so no other code would be correct.

@@ -2,62 +2,49 @@
 ///
 /// `@unchecked Sendable`: it belongs to the task until it is passed to the loop, and again once the task is resumed.
 package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
+    private let task: SuspendedTask = SuspendedTask()
     // Unchecked: see above.
-    @exclusivity(unchecked) private var continuation: UnsafeContinuation<Void, Never>?
     @exclusivity(unchecked) private var bytes = ReplyBytes()
     @exclusivity(unchecked) private var error: KraftError?
     /// The group that the reply is from. The call itself may go on after its task was cancelled.
     @exclusivity(unchecked) package private(set) final var source: GroupName?
-    // Only the loop uses these.
-    @exclusivity(unchecked) private var hasStarted = false
-    @exclusivity(unchecked) private var wasCancelled = false
 
     /// Runs `start` on the caller's loop, and returns the reply. Returns soon if the task is cancelled.
     package final func reply(
         by caller: Caller, start: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> [UInt8] {
-        try await run(by: caller) { [self] in if mayStart() { start() } }.withBytes { Array($0) }
+        try await run(by: caller) { [self] in if isAwaited { start() } }.withBytes { Array($0) }
     }
 
-    /// The first thing to call on the loop. False if the call has ended instead.
-    final func mayStart() -> Bool {
-        if wasCancelled { failed(.cancelled()) } else { hasStarted = true }
-        return hasStarted
-    }
-
-    /// Like `reply`, with two allocations less. The job must ask `mayStart`.
+    /// Like `reply`, with two allocations less. The job must do nothing unless `isAwaited`.
     final func run(
         by caller: Caller, _ job: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> ReplyBytes {
-        await withTaskCancellationHandler {
-            await withUnsafeContinuation { continuation in
-                self.continuation = continuation
-                if !caller.network.execute(job) { failed(.loopHasEnded) }
-            }
+        let hasStarted: Bool = await task.wait {
+            if !caller.network.execute(job) { failed(.loopHasEnded) }
         } onCancel: {
-            _ = caller.network.execute { [self] in
-                wasCancelled = true
-                if hasStarted, let error = caller.cancel(self) { failed(error) }
-            }
+            // Only the loop knows whether an attempt is in flight.
+            _ = caller.network.execute { [self] in if isAwaited { failed(caller.cancel(self)) } }
         }
+        guard hasStarted else { throw .cancelled() }
         if let error { throw error }
         return bytes
     }
 
     /// Whether the task still waits. Afterwards it may read the call at any time.
-    package final var isAwaited: Bool { continuation != nil }
+    package final var isAwaited: Bool { !task.hasEnded }
 
     package final override func succeeded(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {
-        guard let waiting = continuation else { return }
+        guard task.claim() else { return }
         bytes.keep(reply)
-        (source, continuation) = (group, nil)
-        waiting.resume()
+        source = group
+        task.resume()
     }
 
     package final override func failed(_ error: KraftError) {
-        guard let waiting = continuation else { return }
-        (self.error, continuation) = (error, nil)
-        waiting.resume()
+        guard task.claim() else { return }
+        self.error = error
+        task.resume()
     }
 }
 

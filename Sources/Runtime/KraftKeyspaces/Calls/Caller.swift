@@ -88,16 +88,13 @@ package final class Caller: @unchecked Sendable {
         (call.attempt.tag, call.attempt.node) = (nil, .none)
     }
 
-    /// Makes no further attempt. Returns what the caller may be told now; nil if the call has ended.
-    package func cancel(_ call: GroupCall) -> KraftError? {
-        guard call.progress.caller != nil else { return nil }
+    /// Makes no further attempt. Returns what the call's owner may be told at once.
+    package func cancel(_ call: GroupCall) -> KraftError {
+        guard call.progress.caller != nil else { return .cancelled() }
         call.progress.isCancelled = true
-        guard call.attempt.hasEffect, call.progress.isInFlight || call.progress.isInDoubt else {
-            return .cancelled(call.group)
-        }
-        return KraftError(
-            .outcomeUnknown, "the task was cancelled while the request was in progress",
-            group: call.group)
+        let mayTakeEffect: Bool =
+            call.attempt.hasEffect && (call.progress.isInFlight || call.progress.isInDoubt)
+        return mayTakeEffect ? .cancelledInFlight(call.group) : .cancelled(call.group)
     }
 
     // MARK: Attempts
