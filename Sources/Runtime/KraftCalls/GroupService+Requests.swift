@@ -52,7 +52,7 @@ extension GroupService {
             if session != 0 {
                 call.attempt.tag = SessionTag(session: SessionID(session), sequence: sequence)
             }
-            if !keyspace.isAdopted { try checkKeys(call.attempt, group.name, keyspace) }
+            try keyspace.validate(call.attempt, for: group.name, on: self)
         case .read(let query, let freshness, let epoch):
             if case .leader = freshness { call.needsLeader = true }
             guard replica == .leader || replica == .follower && !call.needsLeader else {
@@ -72,7 +72,7 @@ extension GroupService {
     }
 
     /// Programs outside the cluster decide by themselves what a command's key is, perhaps as an older version did.
-    private func checkKeys(
+    func checkKeys(
         _ attempt: Attempt, _ name: GroupName, _ keyspace: HostedKeyspace
     ) throws(KraftError) {
         let undecodable = KraftError(.badRequest, "the command can't be decoded", group: name)

@@ -13,19 +13,27 @@ package class HostedKeyspace: @unchecked Sendable {
     /// What stands before a transaction's command in the log, and before its reply, so that the state
     /// machine can tell them from others.
     let transactionPrefix: [UInt8]
+    /// Nil if the machine has no transactions. Looked up once, because each sweep needs it for each
+    /// group.
+    private let visit: Visit?
 
     init(
         _ table: KeyspaceTable, adapterIndex: Int, boxType: MachineBox.Type,
-        transactionPrefix: [UInt8], attachment: (any Sendable)?
+        transactionPrefix: [UInt8], visit: Visit?, attachment: (any Sendable)?
     ) {
         (self.table, self.adapterIndex) = (table, adapterIndex)
         self.boxType = ObjectIdentifier(boxType)
-        (self.transactionPrefix, self.attachment) = (transactionPrefix, attachment)
+        (self.transactionPrefix, self.visit, self.attachment) = (
+            transactionPrefix, visit, attachment
+        )
     }
 
-    /// Whether the program has opened and named its groups itself. Programs outside the cluster can't
-    /// reach such a keyspace, and nodes of format 3 ask for it with `EarlierCalls`.
-    package final var isAdopted: Bool { table.division == nil }
+    /// Whether programs outside the cluster may use it.
+    package var acceptsClients: Bool { true }
+    /// Whether a group's name tells that the group belongs to this keyspace.
+    package var namesItsGroups: Bool { true }
+    /// Whether nodes of format 3 ask for it with `EarlierCalls`.
+    var usesEarlierCalls: Bool { false }
 
     package final func holds(_ box: MachineBox) -> Bool {
         ObjectIdentifier(type(of: box)) == boxType
@@ -36,6 +44,13 @@ package class HostedKeyspace: @unchecked Sendable {
     /// - Parameter box: Nil if the group isn't open.
     func contains(_ group: GroupName, _ box: @autoclosure () -> MachineBox?) -> Bool {
         table.contains(group)
+    }
+
+    /// Throws if a command from another node or a client must not get into the group's log.
+    func validate(_ attempt: Attempt, for group: GroupName, on service: GroupService)
+        throws(KraftError)
+    {
+        try service.checkKeys(attempt, group, self)
     }
 
     /// The key of a command from another node or a client; nil if it can't be decoded.
@@ -53,7 +68,11 @@ package class HostedKeyspace: @unchecked Sendable {
     }
 
     /// Calls `body` unless the machine has no transactions.
-    package func withTransactions(in box: MachineBox, _ body: (any TransactionalState) -> Void) {}
+    package final func withTransactions(
+        in box: MachineBox, _ body: (any TransactionalState) -> Void
+    ) {
+        visit?(box, body)
+    }
 }
 
 package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: HostedKeyspace,
@@ -67,7 +86,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         TransactionMark.write(to: &mark)
         super.init(
             table, adapterIndex: adapterIndex, boxType: Box.self, transactionPrefix: mark.bytes,
-            attachment: attachment)
+            visit: Held.visit, attachment: attachment)
     }
 
     package override func key(ofCommand bytes: [UInt8]) -> [UInt8]? {
@@ -142,28 +161,27 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
                 ?? .failed(KraftError(.badRequest, "the answer can't be encoded"))
         }
     }
-
-    package override func withTransactions(
-        in box: MachineBox, _ body: (any TransactionalState) -> Void
-    ) {
-        unsafeDowncast(box, to: Box.self).withMachine { if !$0.transactions.isEmpty { body($0) } }
-    }
 }
 
+/// A keyspace whose groups the program has opened and named itself, like the key-value store.
 package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspace,
     @unchecked Sendable
 {
     private typealias Box = TypedMachineBox<Machine>
 
-    /// Looked up once, because each sweep needs it for each group.
-    private let visit = (Machine.self as? any (TransactionalState & LockingStateMachine).Type)?
-        .visit
-
     package init(_ table: KeyspaceTable, attachment: (any Sendable)? = nil) {
         super.init(
-            table, adapterIndex: 0, boxType: Box.self, transactionPrefix: [], attachment: attachment
-        )
+            table, adapterIndex: 0, boxType: Box.self, transactionPrefix: [],
+            visit: (Machine.self as? any (TransactionalState & LockingStateMachine).Type)?.visit,
+            attachment: attachment)
     }
+
+    package override var acceptsClients: Bool { false }
+    package override var namesItsGroups: Bool { false }
+    override var usesEarlierCalls: Bool { true }
+
+    /// Its commands come only from nodes, which agree about their keys.
+    override func validate(_ attempt: Attempt, for group: GroupName, on service: GroupService) {}
 
     override func contains(_ group: GroupName, _ box: @autoclosure () -> MachineBox?) -> Bool {
         box().map(holds) ?? false
@@ -202,15 +220,9 @@ package final class AdoptedKeyspace<Machine: LockingStateMachine>: HostedKeyspac
             box.withArrangeable { $0.answer(encoded: query, at: now, lastLock: lastLock) }
         }
     }
-
-    package override func withTransactions(
-        in box: MachineBox, _ body: (any TransactionalState) -> Void
-    ) {
-        visit?(box, body)
-    }
 }
 
-extension TransactionalState where Self: LockingStateMachine {
+extension TransactionalState where Self: StateMachine & Sendable {
     fileprivate static var visit: HostedKeyspace.Visit {
         { box, body in
             unsafeDowncast(box, to: TypedMachineBox<Self>.self).withMachine {

@@ -74,7 +74,7 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
 
     private func send(_ request: KeyspaceRequest, _ number: UInt64, to node: NodeID) -> Bool {
         if host.speaksEarlierCalls, !request.isOfCluster,
-            keyspaces.host(forGroup: request.group)?.isAdopted == true
+            keyspaces.host(forGroup: request.group)?.usesEarlierCalls == true
         {
             // A node that is still starting would give no answer. It names its HTTP port when it is done.
             guard host.peers.contains(where: { $0.node == node && $0.info.contains("http=") }),
@@ -191,7 +191,8 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
     }
 
     private func serveEarlier(_ request: KeyspaceRequest, _ number: UInt64, for node: NodeID) {
-        guard let keyspace = keyspaces.host(forGroup: request.group), keyspace.isAdopted else {
+        guard let keyspace = keyspaces.host(forGroup: request.group), keyspace.usesEarlierCalls
+        else {
             return
         }
         keyspaces.answer(request, on: host) { [host, keyspaces] answer in

@@ -69,8 +69,11 @@ package final class Keyspaces: Sendable {
         if let host = host(named: String(name.prefix { $0 != "." })), host.table.contains(group) {
             return host
         }
-        let adopted = state.withLock { $0.hosts.values.filter(\.isAdopted) }
-        return adopted.first { $0.table.contains(group) } ?? adopted.first
+        let candidates: [HostedKeyspace] = state.withLock {
+            $0.hosts.values.filter { !$0.namesItsGroups }
+        }
+        return candidates.first { $0.table.contains(group) }
+            ?? candidates.min { $0.table.name < $1.table.name }
     }
 
     /// The node that probably leads a group. Nothing depends on it but how soon a request gets there.

@@ -70,7 +70,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
 
     func sessionStart(in group: GroupContact) -> SessionStart {
         if let birth = host.sessionBirth { return .brief(birth: birth) }
-        return service.keyspace(of: group)?.isAdopted == true && host.speaksEarlierCalls
+        return service.keyspace(of: group)?.usesEarlierCalls == true && host.speaksEarlierCalls
             ? .impossible : .opened
     }
 

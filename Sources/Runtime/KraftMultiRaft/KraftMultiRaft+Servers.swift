@@ -31,7 +31,7 @@ extension KraftMultiRaft {
 
     /// This node's share in backups of a keyspace that `keyspace` has opened.
     package func backups(ofKeyspace name: String) -> BackupService? {
-        keyspaces.host(named: name).flatMap { $0.isAdopted ? nil : $0.backups }
+        keyspaces.host(named: name).flatMap { $0.namesItsGroups ? $0.backups : nil }
     }
 
     /// Updates a keyspace's table with what the groups on the other nodes say about their keys.

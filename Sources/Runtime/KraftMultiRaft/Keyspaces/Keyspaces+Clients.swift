@@ -9,14 +9,14 @@ extension Keyspaces {
         let host = host(forGroup: request.group)
         // Kraft's own groups have the tokens.
         let isOwn = gate != nil && GroupName(request.group)?.isInternal == true
-        guard let role = request.work.role, host?.isAdopted != true, !isOwn else {
+        guard let role = request.work.role, host?.acceptsClients != false, !isOwn else {
             throw KraftError(.badRequest, "only nodes ask for that")
         }
         guard let gate, let identity = try gate.admit(identity, as: role) else { return }
         for (keyspace, keys) in try request.work.keys(in: host) {
             // Nobody could finish a transaction with keys in any other.
             if let keyspace,
-                keyspace == Keyspaces.ownName || self.host(named: keyspace)?.isAdopted != false
+                keyspace == Keyspaces.ownName || self.host(named: keyspace)?.acceptsClients != true
             {
                 throw KraftError(.badRequest, "the keyspace \(keyspace) isn't open to clients here")
             }
