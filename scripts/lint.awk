@@ -97,6 +97,9 @@ FNR == 1 {
     target = target_of(path)
     isOrdered = path ~ /^Sources\/Values\// || target ~ /^Kraft(KeyValue|Redis|QueueMachine)$/
     isValue = isOrdered || target ~ /^(KraftTestKit|KraftSwarm)$/
+    # Simulated clusters run tasks. `SimulatedTasks` is their only link to the real runtime.
+    hasTasks = target == "KraftSwarm" || path ~ /KraftTestKit\/Cluster\//
+    if (path ~ /\/SimulatedTasks\.swift$/) isValue = 0
     inText = 0
     marked = 0
     if (target == "" && path ~ /^Sources\//)
@@ -139,6 +142,7 @@ module ~ /^import / {
 }
 
 isValue {
+    if (hasTasks) gsub(/async|await|Task\.isCancelled|ContinuousClock\.Instant/, "", code)
     n = split("Task TaskGroup async await actor DispatchQueue Thread", words, " ")
     for (i = 1; i <= n; i++) if (has(code, words[i])) fail("value-task", words[i])
     n = split("ContinuousClock SuspendingClock clock_gettime gettimeofday mach_absolute_time", \

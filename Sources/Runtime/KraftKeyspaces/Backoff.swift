@@ -77,6 +77,3 @@ extension Backoff {
         }
     }
 }
-
-/// The name by which backup and restore know `Backoff`.
-package typealias GrowingPause = Backoff

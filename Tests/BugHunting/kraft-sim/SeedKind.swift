@@ -117,7 +117,7 @@ extension SeedReport {
             simulated: report.simulated)
     }
 
-    fileprivate init(_ report: SwarmReport) {
+    fileprivate init(_ report: SwarmRun.Report) {
         self.init(
             violations: report.violations, traceHash: report.traceHash, counts: Counts(),
             simulated: report.simulated)

@@ -88,12 +88,15 @@ package final class BackupService: Sendable {
     private func awaitSpanningTransactions(
         _ host: some BackupHost, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
-        var wait = GrowingPause()
-        var open = try await host.spanningTransactions(deadline: deadline)
-        while !open.isEmpty {
-            let failure = KraftError(.unavailable, "a transaction waits for another keyspace")
-            try await wait.wait(after: failure, deadline: deadline)
-            open.formIntersection(try await host.spanningTransactions(deadline: deadline))
+        var open: Set<TransactionID>?
+        try await Backoff().retry(until: deadline) {
+            () async throws(KraftError) -> Backoff.Outcome<Void> in
+            let found = try await host.spanningTransactions(deadline: deadline)
+            open = found.intersection(open ?? found)
+            return open?.isEmpty == true
+                ? .done(())
+                : .retry(
+                    after: KraftError(.unavailable, "a transaction waits for another keyspace"))
         }
     }
 
@@ -102,10 +105,9 @@ package final class BackupService: Sendable {
     ) async throws(KraftError) -> [BackupMark] {
         let deadline = Environment.now + length
         await host.pause(for: length)
-        var wait = GrowingPause()
-        while await !host.isAtRest() {
-            let failure = KraftError(.unavailable, "a group takes long to apply its writes")
-            try await wait.wait(after: failure, deadline: deadline)
+        let failure = KraftError(.unavailable, "a group takes long to apply its writes")
+        try await Backoff().retry(until: deadline) { () async -> Backoff.Outcome<Void> in
+            await host.isAtRest() ? .done(()) : .retry(after: failure)
         }
         return try await host.marks(withDigests: false)
     }

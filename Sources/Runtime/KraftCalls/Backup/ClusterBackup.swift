@@ -57,9 +57,8 @@ package struct ClusterBackup: Sendable {
 
     private func findCut() async throws(KraftError) -> (UInt64, [[LedGroup]]) {
         let deadline = Environment.now + min(timeout, ClusterBackup.searchLimit)
-        var wait = GrowingPause()
         var pause = Duration.seconds(1)
-        while true {
+        return try await Backoff().retry(until: deadline) { () async throws(KraftError) in
             let began = Environment.now
             do throws(KraftError) {
                 // Writes aren't paused for a cut that can't succeed, nor for nodes that don't answer.
@@ -71,16 +70,15 @@ package struct ClusterBackup: Sendable {
                     throw KraftError(
                         .conflict, "a backup is being restored into \(closed.mark.name)")
                 }
-                return try await cut(on: groups.map(ClusterBackup.leaders), pause: pause)
+                return .done(try await cut(on: groups.map(ClusterBackup.leaders), pause: pause))
             } catch {
                 guard error.isPassing else { throw error }
                 // Writes get at least as much time as they have lost.
                 let lost = min(Environment.now - began, pause)
                 if lost == pause { pause = min(pause * 2, .seconds(4)) }
                 try? await Environment.sleep(for: min(lost, deadline.timeLeft))
-                try await wait.wait(
-                    after: KraftError(.unavailable, "no backup could be taken: \(error.message)"),
-                    deadline: deadline)
+                return .retry(
+                    after: KraftError(.unavailable, "no backup could be taken: \(error.message)"))
             }
         }
     }
@@ -152,7 +150,9 @@ private final class CheckedFile: @unchecked Sendable {
     private var draft: (any BackupDraft)?
     private var check = BackupCheck()
 
-    init(of group: GroupName, in folder: any BackupDestination) { (self.group, self.folder) = (group, folder) }
+    init(of group: GroupName, in folder: any BackupDestination) {
+        (self.group, self.folder) = (group, folder)
+    }
 
     func append(_ bytes: [UInt8]) throws(KraftError) {
         do { try bytes.withUnsafeBytes { try check.add($0) } } catch { throw damaged(error) }

@@ -68,7 +68,8 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     }
 
     private mutating func carryOut(upTo phase: RestorePhase) async throws(KraftError) {
-        var wait = GrowingPause()
+        // The deadline moves with the progress.
+        var backoff = Backoff()
         var deadline: ContinuousClock.Instant?
         var mostWhole = 0
         var isOpening = false
@@ -99,20 +100,21 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
                 let end = deadline ?? Environment.now + timeout
                 deadline = end
                 let failure = "the restore isn't complete, run it again: \(error.message)"
-                try await wait.wait(after: KraftError(.unavailable, failure), deadline: end)
+                try await backoff.wait(after: KraftError(.unavailable, failure), deadline: end)
             }
         }
     }
 
     private func look() async throws(KraftError) -> [LedGroup] {
-        let deadline = Environment.now + timeout
-        var wait = GrowingPause()
-        while true {
+        try await Backoff().retry(until: Environment.now + timeout) {
+            () async -> Backoff.Outcome<[LedGroup]> in
             do throws(KraftError) {
-                return try await nodes.groups(
-                    .look(withDigests: true), of: await nodes.all(), only: only, timeout: timeout)
+                return .done(
+                    try await nodes.groups(
+                        .look(withDigests: true), of: await nodes.all(), only: only,
+                        timeout: timeout))
             } catch {
-                try await wait.wait(after: error, deadline: deadline)
+                return .retry(after: error)
             }
         }
     }

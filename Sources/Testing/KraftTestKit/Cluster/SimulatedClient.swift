@@ -7,7 +7,7 @@ package final class SimulatedClient: CallNetwork, @unchecked Sendable {
     package typealias Reply = (NodeAnswer) -> Void
 
     /// How long after a request's own deadline the answer may still arrive.
-    private static let grace = Nanoseconds.milliseconds(200)
+    private static let grace = Duration.milliseconds(200)
 
     package let requestTimeout = Duration.seconds(5)
     package var obstacleToCalls: KraftError?
@@ -52,11 +52,11 @@ package final class SimulatedClient: CallNetwork, @unchecked Sendable {
             let error = KraftError(.notFound, "node \(node) can't be reached")
             return settle(NodeAnswer(error), after: latency())
         }
-        let timeout = Nanoseconds.milliseconds(request.timeoutMilliseconds) + SimulatedClient.grace
+        let timeout = Duration.milliseconds(request.timeoutMilliseconds) + SimulatedClient.grace
         let isLost = random.chance(lossPermille)
         settle(
             NodeAnswer(KraftError(.outcomeUnknown, "the connection was lost")),
-            after: isLost ? latency() : Duration(timeout))
+            after: isLost ? latency() : timeout)
         // A request of a lost connection may arrive long after the client has sent it again.
         let delay = isLost && random.chance(300) ? latency() * 200 : latency()
         process.host.run(after: Nanoseconds(delay)) { [self] in

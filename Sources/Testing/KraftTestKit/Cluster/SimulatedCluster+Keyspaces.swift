@@ -115,8 +115,8 @@ extension SimulatedCluster {
             _ = try await directory(until: deadline) { _ in true }
             let leader = simulation.leader(of: GroupName.directory.string) ?? anyNode
             if let conductors, simulation.format(on: leader) ?? .oldest >= command.format {
-                let reply = await withUnsafeContinuation { continuation in
-                    conductors.propose(command, on: leader, then: continuation.resume)
+                let reply: DirectoryReply? = await withUnsafeContinuation { continuation in
+                    conductors.propose(command, on: leader) { continuation.resume(returning: $0) }
                 }
                 if case .refused(let refusal)? = reply { throw KraftError(refusal) }
                 if reply != nil { return }

@@ -4,7 +4,7 @@ import KraftRouting
 import RaftCore
 
 /// The type of all state machines in a simulation that has a directory.
-package protocol ConductedMachine: SplittableStateMachine {
+package protocol ConductedMachine: SplittableStateMachine, SendableMetatype {
     /// Nil in other groups.
     var directory: Directory? { get }
     static var directoryQuery: Query { get }

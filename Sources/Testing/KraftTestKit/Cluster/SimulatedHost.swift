@@ -186,7 +186,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
             }
         return OpenReplica(
             name: box.engine.name(of: slot), box: replica.machine.box,
-            leader: box.engine.leader(of: slot))
+            leader: box.engine.leader(of: slot).node)
     }
 
     func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
