@@ -59,6 +59,19 @@ private struct Pair {
             try pair.round().filter(\.isDeletion) == [.delete("old", GroupID(7), isReplaced: true)])
     }
 
+    @Test func `a replica that has missed the end of a merge doesn't keep its node unready`() throws
+    {
+        var pair = Pair()
+        pair.directory.take(.createGroup(GroupShape("old", id: GroupID(7)), copies: 3))
+        pair.directory.take(.removeGroup("old", GroupID(7)))
+        pair.seen.groups = [GroupStatus("old", 7), GroupStatus("unlisted", 8)]
+        for index in pair.seen.groups.indices {
+            (pair.seen.groups[index].role, pair.seen.groups[index].leader) = (.candidate, .none)
+        }
+        #expect(
+            try pair.round().filter(\.isDeletion) == [.delete("old", GroupID(7), isReplaced: true)])
+    }
+
     @Test func `replicas of a deleted keyspace wait for no keys that are on their way`() throws {
         var pair = Pair()
         pair.directory.take(.foundKeyspace(books(), founders: []))

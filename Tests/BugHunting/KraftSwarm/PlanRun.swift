@@ -508,10 +508,8 @@ package final class PlanRun {
     private func leftover(_ table: DirectoryTable) -> String? {
         for name in simulation.groupNames where table.group(name) == nil {
             for node in simulation.nodeIDs where !conductors.outsiders.contains(node) {
-                // One that was away when the others were deleted may wait for them for ever.
                 guard let replica = simulation.status(of: name.string, on: node),
-                    replica.handsOver == nil, replica.splitOff == nil,
-                    // So does one that was split off while its keyspace was deleted.
+                    // One that was split off while its keyspace was deleted stays for ever.
                     table.isRemoved(replica.id) || PlanRun.keyspace(of: name) != PlanRun.books
                 else { continue }
                 return "node \(node) keeps its replica of \(name), which is gone"

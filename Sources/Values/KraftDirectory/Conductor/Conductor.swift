@@ -220,8 +220,12 @@ package struct Conductor: Sendable {
         }
         var effects = gone.map { group in
             let isDeleted = table.hasDeleted(group.name.keyspaceInName, at: group.epoch)
+            // A replica that was away during a merge can't learn from the others how that has ended, because they are
+            // gone. The table has removed the group only after its keys had arrived.
+            let isOrphan = table.isRemoved(group.id) && group.leader.isNone
             return Effect.delete(
-                group.name, group.id, isReplaced: isDeleted || table.group(group.name) != nil)
+                group.name, group.id,
+                isReplaced: isDeleted || isOrphan || table.group(group.name) != nil)
         }
         for group in table.groups where group.founders.contains(seen.node) {
             guard let keyspace = group.keyspace, seen.serves.contains(keyspace),

@@ -347,8 +347,8 @@ extension Engine {
     /// that group waits for this one.
     public func mayRemove(_ slot: GroupSlot) -> Bool { mayRemove(slot, isReplaced: false) }
 
-    /// - `isReplaced`: another group has its name by now, or its keyspace is deleted. So no group waits
-    ///   for its splits and hand-overs, even if this replica can never learn how they end.
+    /// - `isReplaced`: another group has its name or its keys by now, or its keyspace is deleted. So no group
+    ///   waits for its splits and hand-overs, even if this replica can never learn how they end.
     package func mayRemove(_ slot: GroupSlot, isReplaced: Bool) -> Bool {
         guard !keepsForChild(slot.rawValue) else { return false }
         guard let shape = groups[slot.rawValue].shape, !isReplaced else { return true }
