@@ -273,6 +273,7 @@ upgrade: setup ## upgrades a cluster node by node under checked load: UPGRADE_FR
 
 soak: build ## new seeds, states and fuzz rounds for MINUTES=10 each, or seeds FROM=1 COUNT=…
 	@$(BIN)/kraft-sim $(if $(COUNT),$(FROM) $(COUNT),--minutes $(MINUTES))
+	@$(BIN)/kraft-sim --all $(MINUTES)
 	@$(BIN)/kraft-explore --minutes $(MINUTES)
 	KRAFT_FUZZ_FROM=$(FUZZ_FROM) KRAFT_FUZZ_FACTOR=$(MINUTES) \
 		swift test $(CONFIG) --skip-build --filter 'Fuzz|CommandLayout|ClientFrames|RedisSimulation'

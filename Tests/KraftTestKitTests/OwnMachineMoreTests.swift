@@ -22,15 +22,17 @@ private struct FlawedAdder: StateMachine {
 
 @Suite("A user's own state machine in the simulator")
 struct OwnMachineMoreTests {
-    @Test("The guide shows, to the letter, the file that these tests compile")
-    func guide() throws {
+    @Test(
+        "The guide shows, to the letter, the files that these tests compile",
+        arguments: [("OwnMachineTests.swift", 41), ("OwnProgramTests.swift", 40)])
+    func guide(file: String, lineLimit: Int) throws {
         let here = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
         let example = try String(
-            contentsOf: here.appending(path: "OwnMachineTests.swift"), encoding: .utf8)
+            contentsOf: here.appending(path: file), encoding: .utf8)
         let guide = try String(
             contentsOf: here.appending(path: "../../docs/guides/simulator.md"), encoding: .utf8)
         #expect(guide.contains("```swift\n" + example + "```\n"))
-        #expect(example.split(separator: "\n", omittingEmptySubsequences: false).count <= 43)
+        #expect(example.split(separator: "\n", omittingEmptySubsequences: false).count <= lineLimit)
     }
 
     @Test("It survives the crash of a node, and reads show what was acknowledged")

@@ -1,6 +1,4 @@
-import KraftEngine
 import KraftTestKit
-import RaftCore
 import Testing
 
 /// What a user of the library brings: here a sum.

@@ -1,4 +1,5 @@
 import KraftSwarm
+import KraftTestKit
 import Testing
 
 @Suite struct TransactionRunTests {
@@ -38,8 +39,36 @@ import Testing
         }
     }
 
-    @Test func `the same seed gives the same run`() {
-        let hashes = (0..<2).map { _ in SeedReport.ofTransactions(seed: 7).traceHash }
-        #expect(hashes[0] == hashes[1])
+    @Test func `a program's calls end, and one order explains their answers`() {
+        var counts = Counts()
+        // In 57 and 73, a node is away while one of its groups is merged into another.
+        for seed in Array(1...TransactionRunTests.count / 2) + [57, 73] {
+            let report = SeedReport.ofPrograms(seed: seed)
+            counts += report.counts
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --programs \(seed)")
+        }
+        for (name, count) in counts.all { #expect(count > 0, "\(name)") }
+    }
+
+    @Test func `bulk calls are atomic, and eviction makes room`() {
+        var counts = Counts()
+        for seed in 1...TransactionRunTests.count / 2 {
+            let report = SeedReport.ofStore(seed: seed)
+            counts += report.counts
+            #expect(report.violations.isEmpty, "reproduce: kraft-sim --store \(seed)")
+        }
+        for name in ["bulk writes", "bulk reads", "hits", "keys evicted"] {
+            #expect(counts[name] > 0, "\(name)")
+        }
+    }
+
+    /// Each `Dictionary` and `Set` has its own order, so this finds code that depends on one.
+    @Test(arguments: [UInt64(3), 7])
+    func `the same seed gives the same run`(seed: UInt64) {
+        let kinds: [(UInt64, ((String) -> Void)?) -> SeedReport] = [
+            SeedReport.ofTransactions, SeedReport.ofQueues, SeedReport.ofPrograms,
+            SeedReport.ofStore,
+        ]
+        for run in kinds { #expect(run(seed, nil).traceHash == run(seed, nil).traceHash) }
     }
 }

@@ -135,7 +135,8 @@ struct LoopLanes {
         let (slot, bytes) = (lanes[lane].slot, UnsafeRawBufferPointer(command))
         let (token, deadline) = (UInt64(place) + 1, turn + LoopLanes.patience)
         if let route = lanes[lane].route {
-            driver.propose(slot, bytes, session: nil, route: route, token: token, deadline: deadline)
+            driver.propose(
+                slot, bytes, session: nil, route: route, token: token, deadline: deadline)
         } else {
             driver.propose(slot, bytes, token: token, deadline: deadline)
         }

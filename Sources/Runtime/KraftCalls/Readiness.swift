@@ -55,7 +55,8 @@ package struct Readiness: Equatable, Sendable {
     }
 
     /// Groups that apply nothing here, such as damaged ones, aren't waited for: other nodes serve them.
-    package mutating func unappliedLog(_ groups: [GroupStatus], at now: Instant = .zero) -> String? {
+    package mutating func unappliedLog(_ groups: [GroupStatus], at now: Instant = .zero) -> String?
+    {
         guard !ends.isEmpty else { return nil }
         let here = Dictionary(groups.map { ($0.name, $0) }) { first, _ in first }
         ends = ends.filter { name, end in

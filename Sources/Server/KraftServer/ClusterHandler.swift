@@ -294,12 +294,15 @@ final class ClusterHandler: Sendable {
         // The first requests find the groups that own their keys now.
         await manager.learnClaims()
         var node = Readiness.Observation(status)
-        (node.keyOwners, node.canForward) = (manager.keyHolders, PassingOn.canPass(to: status.peers))
+        (node.keyOwners, node.canForward) = (
+            manager.keyHolders, PassingOn.canPass(to: status.peers)
+        )
         if let reason = readinessState.withLock({ $0.reason(node, at: .loopClock) }) {
             guard node.fault != nil else { throw HTTPFault(.unavailable, reason) }
             // Health names the cause behind a fault.
             let causes =
-                ClusterHealth(status).reasons.prefix(1) + status.neededDialFailures.map(\.description)
+                ClusterHealth(status).reasons.prefix(1)
+                + status.neededDialFailures.map(\.description)
             throw HTTPFault(.unavailable, causes.joined(separator: "; "))
         }
         guard !dispatcher.table.isIncomplete else { throw RouteTable.starting }

@@ -153,7 +153,10 @@ final class BankRun: TransactionStage, @unchecked Sendable {
         let (number, files) = (bank.nextNumber, MemoryBackup())
         bank.begin(Bank.audit, at: simulation.now)
         let nodes = cluster.backupNodes(of: BankRun.keyspace)
-        guard (try? await ClusterBackup([(nodes, files)], timeout: .seconds(1)).run()) != nil else {
+        do throws(KraftError) {
+            _ = try await ClusterBackup([(nodes, files)], timeout: .seconds(1)).run()
+        } catch {
+            simulation.note("a backup has failed: \(error)")
             return counts.count("backups given up")
         }
         guard let contents = try? files.contents(), contents.isOneCut,

@@ -22,12 +22,12 @@ final class MemoryBackup: BackupDestination, @unchecked Sendable {
     func empty() { files = [:] }
 
     func contents() throws(KraftError) -> BackupContents<KeyValueStore> {
-        try BackupContents(
-            files: files.keys.sorted(), firstPart: { _ in nil }, make: { KeyValueStore() }
-        ) {
-            [files] name in
+        let open: BackupContents<KeyValueStore>.Open = { [files] name in
             var unread = files[name]
             return { unread.take() ?? [] }
         }
+        return try BackupContents(
+            files: files.keys.sorted(), firstPart: { _ in nil }, make: { KeyValueStore() },
+            open: open)
     }
 }

@@ -78,7 +78,7 @@ private final class ProgramRun: @unchecked Sendable {
     private var simulation: Simulation<AnyMachine> { cluster.simulation }
 
     func run() -> SeedReport {
-        cluster.run(counting: { counts }) { [self] in
+        cluster.run(counting: counts) { [self] in
             keyspaces = [
                 try await cluster.keyspace("left", .range(borders: ["c"])) { Books() },
                 try await cluster.keyspace("right", .hash(groups: 2)) { Books() },
@@ -209,13 +209,19 @@ private final class ProgramRun: @unchecked Sendable {
         let owners =
             cluster.conductors?.table?.table.groups.filter { $0.part?.isEmpty == false } ?? []
         guard let group = random.element(owners) else { return }
+        let keys = ProgramRun.accounts.filter { group.part?.contains(Array($0.utf8)) == true }
+        let key = random.element(keys)
         let others = owners.filter { $0.keyspace == group.keyspace && $0.name != group.name }
-        if random.chance(400), let other = random.element(others) {
-            if (try? await cluster.merge(group.name.string, into: other.name.string)) != nil {
+        do throws(KraftError) {
+            if random.chance(400), let other = random.element(others) {
+                try await cluster.merge(group.name.string, into: other.name.string)
                 counts.count("merges")
+            } else {
+                try await cluster.split(group.name.string, at: random.chance(200) ? nil : key)
+                counts.count("splits")
             }
-        } else if (try? await cluster.split(group.name.string)) != nil {
-            counts.count("splits")
+        } catch {
+            simulation.note("a plan has failed: \(error)")
         }
     }
 

@@ -46,7 +46,7 @@ final class RestoreRun: @unchecked Sendable {
     private var simulation: Simulation<AnyMachine> { cluster.simulation }
 
     func run() -> SeedReport {
-        cluster.run(counting: { counts }) { [self] in
+        cluster.run(counting: counts) { [self] in
             cluster.startFaults()
             await restore(upTo: .closing)
             let client = Environment.spawn { [self] in

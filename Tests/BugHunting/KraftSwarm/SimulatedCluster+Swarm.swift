@@ -4,7 +4,8 @@ import KraftTestKit
 extension SimulatedCluster {
     /// Runs a swarm's program. It is a violation if that throws or doesn't end.
     func run(
-        counting counts: () -> Counts, _ program: @escaping @Sendable () async throws -> Void
+        counting counts: @autoclosure () -> Counts,
+        _ program: @escaping @Sendable () async throws -> Void
     ) -> SeedReport {
         let result = run(program)
         if simulation.violations.isEmpty {

@@ -5,7 +5,7 @@ import KraftTestKit
 
 extension SeedReport {
     package static func ofStore(seed: UInt64, log: ((String) -> Void)? = nil) -> SeedReport {
-        seed.isMultiple(of: 2)
+        seed % 4 != 1
             ? EvictionRun(seed: seed, log: log).run() : BulkRun(seed: seed, log: log).run()
     }
 }

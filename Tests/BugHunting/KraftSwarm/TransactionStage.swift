@@ -58,7 +58,7 @@ class TransactionStage: @unchecked Sendable {
         start: @escaping @Sendable () async throws -> Void,
         judge: @escaping @Sendable ([AnyMachine]) async -> Void
     ) -> SeedReport {
-        cluster.run(counting: { counts }) { [self] in
+        cluster.run(counting: counts) { [self] in
             await found()
             try await start()
             cluster.observer = { [self] in observe($2, in: $1, on: $0) }

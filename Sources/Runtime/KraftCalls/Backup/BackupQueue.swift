@@ -5,7 +5,8 @@ import Dispatch
 package enum BackupQueue {
     private static let queue = DispatchQueue(label: "kraft.backup", attributes: .concurrent)
 
-    package static func run<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
+    package static func run<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value
+    {
         guard Environment.simulated == nil else { return body() }
         return await withUnsafeContinuation { continuation in
             queue.async { continuation.resume(returning: body()) }

@@ -37,7 +37,9 @@ final class FrozenCuts: Sendable {
     /// Frees a cut that is idle. Otherwise returns when it may be.
     private func expire(_ cut: UInt64) -> ContinuousClock.Instant? {
         guard let lastUse = cuts.withLock({ $0[cut]?.lastUse }) else { return nil }
-        if lastUse + FrozenCuts.idleLimit > Environment.now { return lastUse + FrozenCuts.idleLimit }
+        if lastUse + FrozenCuts.idleLimit > Environment.now {
+            return lastUse + FrozenCuts.idleLimit
+        }
         remove(cut)
         return nil
     }

@@ -42,7 +42,9 @@ package final class Evictor: @unchecked Sendable {
 
     private func tick() {
         if keyspace.format >= FormatVersion(4) {
-            for (route, query) in reads.sorted(by: { ($0.key.group, $0.key.epoch) < ($1.key.group, $1.key.epoch) }) { ask(query, of: route) { _ in } }
+            for (route, query) in reads.sorted(by: {
+                ($0.key.group, $0.key.epoch) < ($1.key.group, $1.key.epoch)
+            }) { ask(query, of: route) { _ in } }
         }
         (reads, readBytes) = ([:], 0)
         for (route, perMille) in keyspace.evictions where evicting.insert(route.group).inserted {

@@ -64,8 +64,9 @@ struct SimulatedBackupHost: BackupHost {
     func barrier(_ group: GroupName, deadline: ContinuousClock.Instant) async throws(KraftError) {
         _ = try await groupNames()
         let timeout = Nanoseconds(deadline.timeLeft)
+        let epoch = simulation.status(of: group.string, on: node)?.epoch
         let isDone = await withUnsafeContinuation { continuation in
-            simulation.read(on: node, group: group.string, (), timeout: timeout) {
+            simulation.read(on: node, group: group.string, (), timeout: timeout, route: epoch) {
                 continuation.resume(returning: $0.isDone)
             }
         }

@@ -69,7 +69,9 @@ extension SimulatedCluster {
         stopFaults()
         await sleep(for: .milliseconds(1_001))
         await wait(atMost: SimulatedCluster.recoveryLimit) {
-            nodes.lazy.compactMap { [self] node in
+            // A write that had failed before the end may still fence its node.
+            for node in nodes { simulation.restart(node) }
+            return nodes.lazy.compactMap { [self] node in
                 process(of: node).reasonNotReady().map { "node \(node) isn't ready: \($0)" }
             }.first
         }
