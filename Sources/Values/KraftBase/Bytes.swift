@@ -7,7 +7,7 @@ public struct ByteWriter: Sendable {
     @inlinable
     public init(capacity: Int = 0) {
         storage = []
-        storage.reserveCapacity(capacity)
+        if capacity > 0 { storage.reserveCapacity(capacity) }
     }
 
     @inlinable public var bytes: [UInt8] { storage }
@@ -58,7 +58,7 @@ public struct ByteReader {
 
     @inlinable public var remaining: Int { rest.count }
 
-    @inlinable
+    @inlinable @inline(__always)
     public mutating func read<T: FixedWidthInteger>(
         _: T.Type = T.self
     ) throws(Malformed) -> T {
@@ -88,6 +88,8 @@ public struct ByteReader {
 
     public mutating func readString(limit: Int) throws(Malformed) -> String {
         let utf8 = try readBlob(limit: limit)
+        // ASCII is always valid, and `String(validating:)` is generic code that isn't specialized.
+        if utf8.allSatisfy({ $0 < 0x80 }) { return String(decoding: utf8, as: UTF8.self) }
         guard let string = String(validating: utf8, as: UTF8.self) else { throw Malformed() }
         return string
     }

@@ -49,6 +49,7 @@ extension Membership {
         let count = Int(try reader.read(UInt8.self))
         guard count <= Membership.memberLimit else { throw ByteReader.Malformed() }
         var members: [Replica] = []
+        members.reserveCapacity(count)
         for _ in 0..<count {
             let node = NodeID(try reader.read(UInt32.self))
             members.append(Replica(node, ReplicaID(added: try reader.readPosition())))

@@ -233,25 +233,35 @@ struct BatchHeader: Hashable {
         return header
     }
 
-    /// The records of the batch at `offset`, and where each begins. Nil unless all are valid, because
-    /// a batch counts either as a whole or not at all.
-    func records(
-        in segment: UnsafeRawBufferPointer, at offset: Int, nonce: UInt64
-    ) -> [(header: RecordHeader, payload: UnsafeRawBufferPointer, offset: Int)]? {
+    /// A record, and where it begins in its segment.
+    typealias Record = (header: RecordHeader, payload: UnsafeRawBufferPointer, offset: Int)
+
+    /// The records of the batch at `offset`. Nil unless all are valid, because a batch counts either
+    /// as a whole or not at all.
+    func records(in segment: UnsafeRawBufferPointer, at offset: Int, nonce: UInt64) -> [Record]? {
+        var records: [Record] = []
+        return readRecords(in: segment, at: offset, nonce: nonce, into: &records) ? records : nil
+    }
+
+    /// Like `records`, into an array that is used again. Returns whether all are valid.
+    func readRecords(
+        in segment: UnsafeRawBufferPointer, at offset: Int, nonce: UInt64,
+        into records: inout [Record]
+    ) -> Bool {
+        records.removeAll(keepingCapacity: true)
         guard SectorSums.paddedCount(for: Int(byteCount)) <= segment.count - offset else {
-            return nil
+            return false
         }
         let whole = UnsafeRawBufferPointer(rebasing: segment[..<(offset + Int(byteCount))])
-        var records: [(RecordHeader, UnsafeRawBufferPointer, Int)] = []
         var place = offset + LogFormat.batchHeaderSize
         for _ in 0..<recordCount {
             guard
                 let record = RecordHeader.decode(whole, at: place, nonce: nonce, offset: place)
-            else { return nil }
+            else { return false }
             records.append((record.header, record.payload, place))
             place += LogFormat.recordSize(payload: record.header.payloadCount)
         }
-        return place == whole.count ? records : nil
+        return place == whole.count
     }
 }
 

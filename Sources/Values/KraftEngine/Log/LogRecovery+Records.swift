@@ -96,9 +96,8 @@ extension LogRecovery {
         }
     }
 
-    private mutating func add(_ group: RecoveringGroup) {
-        if let place = places[group.id] { groups[place] = nil }
-        places[group.id] = groups.count
+    private mutating func add(_ group: consuming RecoveringGroup) {
+        if let place = places.updateValue(groups.count, forKey: group.id) { groups[place] = nil }
         groups.append(group)
     }
 
@@ -106,7 +105,8 @@ extension LogRecovery {
         _ header: RecordHeader, _ position: LogPosition,
         _ body: (inout RecoveringGroup) throws(RecoveringGroup.Contradiction) -> Void
     ) throws(RecoveringGroup.Contradiction) {
-        if places[header.group] == nil {
+        var place: Int? = places[header.group]
+        if place == nil {
             // The group's first records are gone, either with freed segments or because of damage.
             guard log.firstSegment > 1 || beginsInMiddle || !log.damages.isEmpty else {
                 throw RecoveringGroup.Contradiction(reason: "a record of an unknown group")
@@ -114,12 +114,9 @@ extension LogRecovery {
             add(
                 RecoveringGroup(
                     id: header.group, isDamaged: !log.damages.isEmpty, at: position))
+            place = places[header.group]
         }
-        guard let place = places[header.group], var group = groups[place] else { return }
-        // Moved out and back, so that it is changed in place and not copied.
-        groups[place] = nil
-        defer { groups[place] = group }
-        try body(&group)
+        if let place { try groups[place]?.change(body) }
     }
 
     /// Turns what was read into the recovered groups.
@@ -148,5 +145,14 @@ extension LogRecovery {
     private func end(of group: GroupID, _ problem: String) -> LogDamage {
         LogDamage(
             segment: log.end.segment, offset: log.end.offset, reason: "group \(group): \(problem)")
+    }
+}
+
+extension RecoveringGroup {
+    /// Lets an optional group be changed in place, without a copy.
+    fileprivate mutating func change(
+        _ body: (inout RecoveringGroup) throws(Contradiction) -> Void
+    ) throws(Contradiction) {
+        try body(&self)
     }
 }

@@ -121,6 +121,8 @@ struct LogRecovery {
     /// The log is read from its middle; the caller already knows the earlier records.
     private(set) var beginsInMiddle = false
     private var lastWrite: LastWrite?
+    /// Valid only within `readBatch`. Kept for its capacity.
+    private var records: [BatchHeader.Record] = []
     /// Segments whose files still have format 2.
     private var unconverted: [UInt64] = []
     /// Files with other numbers don't belong to the log.
@@ -501,7 +503,7 @@ struct LogRecovery {
         }
         if isTorn { return .torn }
         let rest = UnsafeRawBufferPointer(rebasing: bytes[start...])
-        return rest.contains { $0 != 0 } ? .torn : .nothing
+        return SectorSums.areZero(rest) ? .nothing : .torn
     }
 
     /// Reads the batch at `offset` and returns its size. Nil if the log ends there or the batch
@@ -517,7 +519,7 @@ struct LogRecovery {
             // If the sequence is unknown, a batch after other bytes may be a remnant of a torn
             // write.
             log.nextSequence > 0 || offset == LogFormat.blockSize,
-            let records = batch.records(in: bytes, at: offset, nonce: nonce)
+            batch.readRecords(in: bytes, at: offset, nonce: nonce, into: &records)
         else { return nil }
         if batch.sequence != log.nextSequence, log.nextSequence > 0, !isGapKnown {
             let rest = rests.last
@@ -540,9 +542,12 @@ struct LogRecovery {
         }
         log.nextSequence = batch.sequence + 1
         if lastWrite?.sequence != batch.writeSequence || lastWrite?.start.segment != number {
+            // The array is used again, since most batches begin a write.
+            var batches: [(offset: Int, byteCount: Int)] = lastWrite.take()?.batches ?? []
+            batches.removeAll(keepingCapacity: true)
             lastWrite = LastWrite(
                 sequence: batch.writeSequence, start: LogPosition(segment: number, offset: offset),
-                batches: [])
+                batches: batches)
         }
         lastWrite?.batches.append((offset, Int(batch.byteCount)))
         return SectorSums.paddedCount(for: Int(batch.byteCount))

@@ -97,7 +97,7 @@ struct RecoveringGroup {
         truncate(from: header.index)
         guard header.term >= last.term else { throw Contradiction(reason: "a term falls") }
         pieces.append(RecoveringGroup.piece(header, position))
-        configurations += found
+        if !found.isEmpty { configurations += found }
     }
 
     private mutating func truncate(from index: LogIndex) {
@@ -175,6 +175,7 @@ struct RecoveringGroup {
             header.index.rawValue < ByteReader.numberLimit,
             let memberships = EntryRun.check(payload, count: header.count)
         else { throw Contradiction(reason: "malformed entries") }
+        if memberships.isEmpty { return [] }
         return memberships.map { .init(index: header.index + $0.offset, membership: $0.membership) }
     }
 

@@ -117,7 +117,18 @@ enum SectorSums {
     }
 
     static func isZero(_ sector: UnsafeRawPointer) -> Bool {
-        let words = UnsafeRawBufferPointer(start: sector, count: sectorSize)
-        return words.allSatisfy { $0 == 0 }
+        var bits: SIMD8<UInt64> = .zero
+        for row in 0..<8 {
+            bits |= sector.loadUnaligned(fromByteOffset: 64 * row, as: SIMD8<UInt64>.self)
+        }
+        return bits == .zero
+    }
+
+    /// Whether all bytes are zero. They needn't be whole sectors.
+    static func areZero(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        guard let base: UnsafeRawPointer = bytes.baseAddress else { return true }
+        let end: Int = bytes.count - bytes.count % sectorSize
+        return stride(from: 0, to: end, by: sectorSize).allSatisfy { isZero(base + $0) }
+            && bytes[end...].allSatisfy { $0 == 0 }
     }
 }
