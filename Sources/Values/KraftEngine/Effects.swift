@@ -44,25 +44,25 @@ public struct Effects {
     public init() {}
 
     public mutating func removeAll() {
-        connects.removeAll(keepingCapacity: true)
-        closes.removeAll(keepingCapacity: true)
-        sends.removeAll(keepingCapacity: true)
-        logWrites.removeAll(keepingCapacity: true)
-        segmentPreparations.removeAll(keepingCapacity: true)
+        if !connects.isEmpty { connects.removeAll(keepingCapacity: true) }
+        if !closes.isEmpty { closes.removeAll(keepingCapacity: true) }
+        if !sends.isEmpty { sends.removeAll(keepingCapacity: true) }
+        if !logWrites.isEmpty { logWrites.removeAll(keepingCapacity: true) }
+        if !segmentPreparations.isEmpty { segmentPreparations.removeAll(keepingCapacity: true) }
         if !segmentRemovals.isEmpty { segmentRemovals.removeAll() }
-        logReads.removeAll(keepingCapacity: true)
+        if !logReads.isEmpty { logReads.removeAll(keepingCapacity: true) }
         if !snapshotCaptures.isEmpty { snapshotCaptures.removeAll() }
         if !snapshotReads.isEmpty { snapshotReads.removeAll() }
         if !snapshotWrites.isEmpty { snapshotWrites.removeAll() }
         if !snapshotRemovals.isEmpty { snapshotRemovals.removeAll() }
         if !snapshotRestores.isEmpty { snapshotRestores.removeAll() }
         if !machineJobs.isEmpty { machineJobs.removeAll(keepingCapacity: true) }
-        completions.removeAll(keepingCapacity: true)
-        replyBytes.removeAll()
+        if !completions.isEmpty { completions.removeAll(keepingCapacity: true) }
+        if replyBytes.count > 0 { replyBytes.removeAll() }
         if !refusalReasons.isEmpty { refusalReasons.removeAll() }
-        readsReady.removeAll(keepingCapacity: true)
+        if !readsReady.isEmpty { readsReady.removeAll(keepingCapacity: true) }
         if !serverMessages.isEmpty { serverMessages.removeAll() }
-        notices.removeAll(keepingCapacity: true)
+        if !notices.isEmpty { notices.removeAll(keepingCapacity: true) }
     }
 }
 

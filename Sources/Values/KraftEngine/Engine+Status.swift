@@ -213,6 +213,11 @@ extension Engine {
             durableIndex: groups[place].raft.durableIndex)
     }
 
+    package func incarnation(of slot: GroupSlot) -> UInt64 { groups[slot.rawValue].incarnation }
+
+    /// The indexes and terms of a group's log, durable or not.
+    package func logTerms(of slot: GroupSlot) -> LogTerms { groups[slot.rawValue].raft.log }
+
     /// The term of an entry in this node's log, durable or not; nil if the log doesn't hold the
     /// entry.
     package func termOfEntry(at index: LogIndex, in slot: GroupSlot) -> Term? {

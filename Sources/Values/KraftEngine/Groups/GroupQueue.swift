@@ -27,7 +27,7 @@ struct GroupQueue: ~Copyable {
     /// Removes and returns the group that has waited longest.
     mutating func next() -> Int? {
         guard head < slots.count else {
-            slots.removeAll(keepingCapacity: true)
+            if head > 0 { slots.removeAll(keepingCapacity: true) }
             head = 0
             return nil
         }

@@ -161,6 +161,10 @@ struct Link {
         return target
     }
 
+    /// Whether this turn has begun a frame.
+    @inline(__always)
+    var isWriting: Bool { writer != nil }
+
     /// Ends the turn's frames and returns them as one block; nil if there are none.
     mutating func flush(format: some WireFormat) -> Block? {
         guard var writer else { return nil }

@@ -107,8 +107,13 @@ struct Peers: ~Copyable {
     }
 
     /// Ends the turn's frames to a peer. Returns them as one block; nil if there are none.
-    mutating func flush(_ place: Int) -> Block? { all[place].link.flush(format: wire) }
-    mutating func flushBulk(_ place: Int) -> Block? { all[place].bulk.flush(format: wire) }
+    mutating func flush(_ place: Int) -> Block? {
+        all[place].link.isWriting ? all[place].link.flush(format: wire) : nil
+    }
+
+    mutating func flushBulk(_ place: Int) -> Block? {
+        all[place].bulk.isWriting ? all[place].bulk.flush(format: wire) : nil
+    }
 
     /// The driver has sent the oldest block of a connection. False if none was queued.
     mutating func sent(_ place: Int, now: Instant) -> Bool {

@@ -170,7 +170,8 @@ extension Engine {
     /// Ends a turn of the log: frees and prepares segments, and starts the next write if none is in
     /// progress.
     mutating func writeLog(now: Instant) {
-        effects.segmentRemovals += log.takeRemovals()
+        let removals: [UInt64] = log.takeRemovals()
+        if !removals.isEmpty { effects.segmentRemovals += removals }
         if disk.mayPrepare(now) || log.canRecycle,
             var preparation = log.takePreparation(
                 isGrowing: disk.isFull && disk.isTight && disk.mayPrepare(now),

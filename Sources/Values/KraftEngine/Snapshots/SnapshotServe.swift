@@ -93,7 +93,8 @@ struct SnapshotServes {
     /// The transfers, first the one that has waited longest for a read. If one always came first, it could use up the
     /// whole rate.
     var inTurn: [Int] {
-        running.indices.sorted { (running[$0].lastRead, $0) < (running[$1].lastRead, $1) }
+        guard running.count > 1 else { return running.isEmpty ? [] : [0] }
+        return running.indices.sorted { (running[$0].lastRead, $0) < (running[$1].lastRead, $1) }
     }
 
     /// The number of the transfer to this node; starts one if there is none. Nil if there are too
