@@ -42,10 +42,12 @@ public struct AuditLog: StateMachine, BinaryCodable {
             padding = Int(head & ~(Command.expiresFlag | Command.newFlag))
             isNew = head & Command.newFlag != 0
             if head & Command.expiresFlag != 0 { lifetimeMilliseconds = try reader.read() }
-            for byte in try reader.read(count: padding)
-            where byte != UInt8(truncatingIfNeeded: id | 1) {
-                throw ByteReader.Malformed()
-            }
+            let filler: UInt8 = UInt8(truncatingIfNeeded: id | 1)
+            let bytes: UnsafeRawBufferPointer = try reader.read(count: padding)
+            // No early exit, so that the compiler vectorizes the loop.
+            var difference: UInt8 = 0
+            for offset in 0..<bytes.count { difference |= bytes[offset] ^ filler }
+            guard difference == 0 else { throw ByteReader.Malformed() }
         }
     }
 

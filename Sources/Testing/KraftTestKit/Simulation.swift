@@ -18,11 +18,11 @@ import RaftCore
 /// ```
 public final class Simulation<Machine: StateMachine> {
     public let seed: UInt64
-    public var options: SimulationOptions
-    public internal(set) var groupNames: [GroupName]
+    @exclusivity(unchecked) public var options: SimulationOptions
+    @exclusivity(unchecked) public internal(set) var groupNames: [GroupName]
     /// The invariants that were broken so far. The first violation stops the simulation.
     @exclusivity(unchecked) public internal(set) var violations: [Violation] = []
-    private var isApplying = false
+    @exclusivity(unchecked) private var isApplying = false
     public var coverage: Coverage {
         var total = pastCoverage
         for node in nodes {
@@ -34,7 +34,7 @@ public final class Simulation<Machine: StateMachine> {
     /// Called for each event that is worth a log line; for debugging a seed.
     @exclusivity(unchecked) public var log: ((String) -> Void)?
     /// Whether each request and message is logged as well.
-    public var isLogVerbose = false
+    @exclusivity(unchecked) public var isLogVerbose = false
 
     /// Commands that only the current version of the program knows. By default there are none.
     public var isNewCommand: (Machine.Command) -> Bool = { _ in false }
@@ -48,22 +48,24 @@ public final class Simulation<Machine: StateMachine> {
     @exclusivity(unchecked) private var eventsNow = 0
     /// Without the counters of the running engines and of the disks.
     @exclusivity(unchecked) var pastCoverage = Coverage()
-    var queue = EventQueue<Scheduled>()
+    @exclusivity(unchecked) var queue = EventQueue<Scheduled>()
     @exclusivity(unchecked) var trace = TraceHash()
     @exclusivity(unchecked) var nodes: [SimulatedNode<Machine>] = []
-    var connections: [SimulatedConnection] = []
-    var links: [SimulatedLink]
-    var requests: [Request<Machine>] = []
+    /// Unlike `nodes.count`, this needs no type metadata where the class isn't specialized.
+    let nodeCount: Int
+    @exclusivity(unchecked) var connections: [SimulatedConnection] = []
+    @exclusivity(unchecked) var links: [SimulatedLink]
+    @exclusivity(unchecked) var requests: [Request<Machine>] = []
     /// Requests of all kinds that haven't ended.
-    public internal(set) var pendingRequests = 0
-    var oracles: Oracles
-    var turnsUntilLogMatch: Int
+    @exclusivity(unchecked) public internal(set) var pendingRequests = 0
+    @exclusivity(unchecked) var oracles: Oracles
+    @exclusivity(unchecked) var turnsUntilLogMatch: Int
     /// Incremented when all planned crashes are cancelled.
     var faultEra = 0
     /// The state that the operators want each group to be in.
-    var wishes: [GroupWish]
+    @exclusivity(unchecked) var wishes: [GroupWish]
     /// The newest configuration, by track, that any node knows to be committed.
-    var memberships: [Raft.Configuration?] = []
+    @exclusivity(unchecked) var memberships: [Raft.Configuration?] = []
     /// The number of streams in which bytes were changed or made up, so that a node may find a bad
     /// frame in them; and the number of bad frames found by nodes that have ended since.
     var badStreams: UInt64 = 0
@@ -72,9 +74,9 @@ public final class Simulation<Machine: StateMachine> {
     var oldAnswers: [(from: Int, to: Int, bytes: [UInt8])] = []
     /// A hello as an engine would send it, by cluster. Made when it is first needed.
     var strangerHellos: [String: [UInt8]] = [:]
-    var networkRandom: SeededRandom
-    var diskRandom: SeededRandom
-    var turnRandom: SeededRandom
+    @exclusivity(unchecked) var networkRandom: SeededRandom
+    @exclusivity(unchecked) var diskRandom: SeededRandom
+    @exclusivity(unchecked) var turnRandom: SeededRandom
     var bootRandom: SeededRandom
     var workerRandom: SeededRandom
     package internal(set) var workerCounts = WorkerCounts()
@@ -99,6 +101,7 @@ public final class Simulation<Machine: StateMachine> {
         precondition((1...9).contains(count), "1 to 9 nodes")
         precondition(groups.count <= 1_024, "at most 1,024 groups")
         self.seed = seed
+        nodeCount = count
         self.options = options
         self.makeMachine = makeMachine
         let names = groups.map { name in
@@ -128,7 +131,7 @@ public final class Simulation<Machine: StateMachine> {
 
     /// Simulated time since the start.
     public var now: Nanoseconds { Nanoseconds(time) }
-    public var nodeIDs: [NodeID] { nodes.map(\.id) }
+    public var nodeIDs: [NodeID] { nodes.map { $0.id } }
     /// A hash over everything that has happened so far.
     public var traceHash: UInt64 { trace.value }
 
@@ -186,7 +189,9 @@ public final class Simulation<Machine: StateMachine> {
         didBoot = nil
     }
 
-    func schedule(_ event: Scheduled, after delay: UInt64) { queue.add(event, at: time + delay) }
+    func schedule(_ event: consuming Scheduled, after delay: UInt64) {
+        queue.add(event, at: time + delay)
+    }
 
     private func runNext() {
         guard let (next, event) = queue.removeFirst() else { return }

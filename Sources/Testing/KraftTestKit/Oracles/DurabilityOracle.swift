@@ -321,7 +321,7 @@ struct DurabilityOracle {
         replica.hardState = state
         replica.isTermGuessed = false
         let count = Int(base.index.rawValue)
-        let disk = "disk of node \(node + 1)"
+        var disk: String { "disk of node \(node + 1)" }
         if count > 0, committed(base.index) != base.term {
             return (
                 .durability, "\(disk): its log gives way up to \(base.index), which isn't committed"

@@ -104,9 +104,10 @@ struct RequestOracle {
 
     /// A proposal was refused: it must never take effect.
     mutating func refuse(command: UInt64, reason: Completion.Refusal) -> Finding? {
-        guard commands[command] != nil else { return nil }
-        commands[command]?.isRefused = true
-        guard let index = commands[command]?.appliedAt, index > .zero else { return nil }
+        guard let known = commands.index(forKey: command) else { return nil }
+        commands.values[known].isRefused = true
+        let index: LogIndex = commands.values[known].appliedAt
+        guard index > .zero else { return nil }
         return (.linearizability, "a command was refused (\(reason)), but applied at \(index)")
     }
 

@@ -90,9 +90,12 @@ struct SessionOracle {
         let ticket = ticket(Key(track: track, session: tag.session), sequence: tag.sequence)
         let key = CommandKey(key: ticket.key, sequence: tag.sequence)
         if let command { tagged[track, default: [:]][command] = key }
-        let isRetry = commands[key] != nil
-        commands[key, default: Command(floor: floor)].openTries += 1
-        return (ticket, commands[key]?.floor ?? .zero, isRetry)
+        guard let known = commands.index(forKey: key) else {
+            commands[key] = Command(floor: floor, openTries: 1)
+            return (ticket, floor, false)
+        }
+        commands.values[known].openTries += 1
+        return (ticket, commands.values[known].floor, true)
     }
 
     /// Returns one ticket for each session that the change names.

@@ -4,40 +4,75 @@
 /// A binary heap keyed by (time, sequence), so that the order depends only on what was added. The
 /// heap moves only small keys; the elements stay in place.
 struct EventQueue<Element> {
-    private struct Key {
-        var time: UInt64
-        var sequence: UInt64
-        /// The element's place in `elements`.
-        var place: Int
-
-        func isBefore(_ other: Key) -> Bool {
-            time != other.time ? time < other.time : sequence < other.sequence
-        }
-    }
-
-    private var heap: [Key] = []
+    private var keys: EventKeys = EventKeys()
     private var elements: [Element?] = []
     private var free: [Int] = []
     private var sequence: UInt64 = 0
 
-    var count: Int { heap.count }
-    var nextTime: UInt64? { heap.first?.time }
+    var count: Int { elements.count - free.count }
+    var nextTime: UInt64? { keys.first?.time }
 
-    mutating func add(_ element: Element, at time: UInt64) {
+    mutating func add(_ element: consuming Element, at time: UInt64) {
         sequence += 1
         let place: Int
-        if let last = free.popLast() {
-            place = last
-            elements[place] = element
-        } else {
+        if free.isEmpty {
             place = elements.count
             elements.append(element)
+        } else {
+            place = free.removeLast()
+            elements[place] = element
         }
-        let key = Key(time: time, sequence: sequence, place: place)
-        heap.append(key)
-        var child = heap.count - 1
+        keys.insert(EventKeys.Key(time: time, sequence: sequence, place: place))
+    }
+
+    mutating func removeFirst() -> (time: UInt64, element: Element)? {
+        guard let first: EventKeys.Key = keys.removeFirst() else { return nil }
+        free.append(first.place)
+        guard let element: Element = elements[first.place].take() else { return nil }
+        return (first.time, element)
+    }
+}
+
+/// The order of an `EventQueue`.
+private struct EventKeys {
+    struct Key {
+        var time: UInt64
+        var sequence: UInt64
+        /// The element's position in the queue's `elements`.
+        var place: Int
+
+        /// One wide comparison needs no branch, and the outcome is hard to predict.
+        func isBefore(_ other: Key) -> Bool { rank < other.rank }
+        private var rank: UInt128 { UInt128(time) &<< 64 | UInt128(sequence) }
+    }
+
+    /// A key that is before all in `heap`. Many events are the next to run when they are added, and
+    /// they never enter the heap.
+    private var front: Key?
+    private var heap: [Key] = []
+
+    var first: Key? { front ?? heap.first }
+
+    mutating func insert(_ key: Key) {
+        if let first, first.isBefore(key) { return push(key) }
+        if let front { push(front) }
+        front = key
+    }
+
+    mutating func removeFirst() -> Key? {
+        if let key: Key = front.take() { return key }
+        guard let first: Key = heap.first else { return nil }
+        let last: Key = heap.removeLast()
+        if !heap.isEmpty { sink(last) }
+        return first
+    }
+
+    private mutating func push(_ key: Key) {
+        self.heap.append(key)
+        var heap: MutableSpan<Key> = self.heap.mutableSpan
+        var child: Int = heap.count - 1
         while child > 0 {
-            let parent = (child - 1) / 2
+            let parent: Int = (child - 1) / 2
             guard key.isBefore(heap[parent]) else { break }
             heap[child] = heap[parent]
             child = parent
@@ -45,23 +80,14 @@ struct EventQueue<Element> {
         heap[child] = key
     }
 
-    mutating func removeFirst() -> (time: UInt64, element: Element)? {
-        guard let first = heap.first else { return nil }
-        let last = heap.removeLast()
-        if !heap.isEmpty { sink(last) }
-        var element: Element?
-        swap(&element, &elements[first.place])
-        free.append(first.place)
-        return element.map { (first.time, $0) }
-    }
-
     /// Inserts a key at the top, where another was removed.
     private mutating func sink(_ key: Key) {
-        var parent = 0
+        var heap: MutableSpan<Key> = self.heap.mutableSpan
+        var parent: Int = 0
         while true {
-            var child = 2 * parent + 1
+            var child: Int = 2 * parent + 1
             guard child < heap.count else { break }
-            if child + 1 < heap.count, heap[child + 1].isBefore(heap[child]) { child += 1 }
+            if child + 1 < heap.count { child += heap[child + 1].isBefore(heap[child]) ? 1 : 0 }
             guard heap[child].isBefore(key) else { break }
             heap[parent] = heap[child]
             parent = child

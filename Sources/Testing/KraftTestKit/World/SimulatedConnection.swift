@@ -14,6 +14,11 @@ struct SimulatedConnection {
     /// When the dialler is told that the connection failed.
     var dialDeadline: UInt64
 
+    /// The positions of a stream's sender and receiver.
+    func nodes(ofStream side: Int) -> (from: Int, to: Int) {
+        (ends[side].node, ends[1 - side].node)
+    }
+
     enum State {
         case dialling, open
         /// Reset at some byte in flight. The bytes before it arrive, then nothing more.
@@ -34,34 +39,73 @@ struct SimulatedConnection {
         var isClosing = false
     }
 
+    /// Bytes on their way, in one buffer, and the portions in which they arrive.
     struct Stream {
-        var portions: [Portion] = []
+        /// What has arrived is dropped from the buffer once it is this much.
+        private static let spentLimitBytes: Int = 2_048
+
+        private var bytes: [UInt8] = []
+        /// Bytes before this one have arrived.
+        private var start: Int = 0
+        private var portions: [Portion] = []
         /// Portions before this one have arrived.
-        var head = 0
-        var bytesInFlight = 0
+        private var head = 0
         var lastArrival: UInt64 = 0
         var isPolling = false
 
         var isEmpty: Bool { head == portions.count }
+        var bytesInFlight: Int { bytes.count - start }
+        var portionsInFlight: Int { portions.count - head }
 
-        mutating func removeFirst() -> Portion {
-            let portion = portions[head]
-            head += 1
-            bytesInFlight -= portion.bytes.count
-            if head == portions.count {
-                portions.removeAll(keepingCapacity: true)
-                head = 0
+        /// Adds a portion; one without bytes ends the stream. Returns when it arrives, which is
+        /// never before an earlier one.
+        mutating func append(
+            _ portion: UnsafeRawBufferPointer, sent: UInt64, earliest: UInt64
+        ) -> UInt64 {
+            if start >= Stream.spentLimitBytes, start >= bytesInFlight {
+                bytes.removeFirst(start)
+                portions.removeFirst(head)
+                (start, head) = (0, 0)
             }
-            return portion
+            lastArrival = max(lastArrival, earliest)
+            bytes.append(contentsOf: portion)
+            portions.append(
+                Portion(
+                    count: portion.count, arrival: lastArrival, sent: sent, isEnd: portion.isEmpty))
+            return lastArrival
+        }
+
+        /// Takes the portions that have arrived, until they have `limit` bytes. `lateCount` says
+        /// how many of them took longer than `lateAfter`.
+        mutating func take(
+            arrivedBy time: UInt64, limit: Int, lateAfter: UInt64
+        ) -> (bytes: ArraySlice<UInt8>, isEnd: Bool, lateCount: Int) {
+            let first: Int = start
+            var (isEnd, lateCount): (Bool, Int) = (false, 0)
+            while !isEmpty, start - first < limit, portions[head].arrival <= time {
+                isEnd = portions[head].isEnd
+                if time - portions[head].sent > lateAfter { lateCount += 1 }
+                start += portions[head].count
+                head += 1
+            }
+            let taken: ArraySlice<UInt8> = bytes[first..<start]
+            if isEnd { freeIfEmpty() }
+            return (taken, isEnd, lateCount)
+        }
+
+        /// Connections are kept after they have ended, so their buffers must not be.
+        private mutating func freeIfEmpty() {
+            if isEmpty { (bytes, start, portions, head) = ([], 0, [], 0) }
         }
 
         /// Drops what is in flight after the next `keep` portions. Returns how many bytes were
         /// lost.
         mutating func truncate(keep: Int) -> Int {
             let first = min(portions.count, head + keep)
-            let lost = portions[first...].reduce(0) { $0 + $1.bytes.count }
+            let lost = portions[first...].reduce(0) { $0 + $1.count }
             portions.removeSubrange(first...)
-            bytesInFlight -= lost
+            bytes.removeLast(lost)
+            freeIfEmpty()
             return lost
         }
 
@@ -69,15 +113,15 @@ struct SimulatedConnection {
         mutating func truncate(keepBytes keep: Int) -> Int {
             var left = keep
             for place in head..<portions.count {
-                let count = portions[place].bytes.count
+                let count = portions[place].count
                 if count <= left {
                     left -= count
                     continue
                 }
-                portions[place].bytes.removeSubrange(left...)
-                portions[place].isEnd = false
-                bytesInFlight -= count - left
-                return count - left + truncate(keep: place - head + 1)
+                let later: Int = truncate(keep: place - head + 1)
+                portions[place].count = left
+                bytes.removeLast(count - left)
+                return count - left + later
             }
             return 0
         }
@@ -85,25 +129,17 @@ struct SimulatedConnection {
         /// Flips one bit in flight. Returns false if nothing is in flight.
         mutating func flip(bit: Int) -> Bool {
             guard bytesInFlight > 0 else { return false }
-            var left = bit / 8 % bytesInFlight
-            for place in head..<portions.count {
-                let count = portions[place].bytes.count
-                if left < count {
-                    portions[place].bytes[left] ^= 1 << UInt8(bit % 8)
-                    return true
-                }
-                left -= count
-            }
-            return false
+            bytes[start + bit / 8 % bytesInFlight] ^= 1 << UInt8(bit % 8)
+            return true
         }
     }
 
-    struct Portion {
-        var bytes: [UInt8]
+    private struct Portion {
+        var count: Int
         var arrival: UInt64
-        var sent: UInt64 = 0
+        var sent: UInt64
         /// The sender closed the stream. Nothing follows this portion.
-        var isEnd = false
+        var isEnd: Bool
     }
 }
 

@@ -21,6 +21,8 @@ final class SimulatedDisk: LogDirectory {
         var cached: [UInt8]
         /// What certainly survives a power cut.
         var durable: [UInt8]
+        /// All bytes from here on are zero, in the cache and on the disk.
+        var usedEnd: Int
         /// Writes that are in the cache but not durable yet, in order.
         var unsynced: [Write] = []
         /// The cache holds bytes that no sync will ever make durable.
@@ -60,25 +62,28 @@ final class SimulatedDisk: LogDirectory {
     private(set) var unfinished: [Snapshot] = []
 
     /// Ascending by number.
-    private(set) var segments: [Segment] = []
+    @exclusivity(unchecked) private(set) var segments: [Segment] = []
     /// Removed files, until the folder is synced. A power cut may bring them back.
     private var ghosts: [Segment] = []
     /// The first segment that is still needed. Earlier ones may still exist, because a power cut
     /// can bring them back.
-    private(set) var firstNeeded: UInt64 = 1
+    @exclusivity(unchecked) private(set) var firstNeeded: UInt64 = 1
     /// How many more operations a starting node can perform before the power fails.
     private var operationsUntilCrash: Int?
     private(set) var didCrash = false
     var coverage = Coverage()
     private var random: SeededRandom
     private var follower = LogFollower()
+    /// A segment in which `follower` has found a sound header and nothing else, and which hasn't
+    /// changed since.
+    @exclusivity(unchecked) private var blankSegment: UInt64?
     /// The log has decayed and no node has started on it since. It can't be followed until then.
-    private(set) var isDecayed = false
+    @exclusivity(unchecked) private(set) var isDecayed = false
     /// Where the log continued after it had decayed. What precedes that isn't read again.
-    private var mark: LogMark?
+    @exclusivity(unchecked) private var mark: LogMark?
     var hasDecayed: Bool { mark != nil }
     /// Where the last synced write begins.
-    private var lastSync: (segment: UInt64, offset: Int) = (0, 0)
+    @exclusivity(unchecked) private var lastSync: (segment: UInt64, offset: Int) = (0, 0)
 
     private(set) var wasRolledBack = false
     private var folderMarks = FolderMarks()
@@ -135,6 +140,8 @@ final class SimulatedDisk: LogDirectory {
         else { return false }
         SimulatedDisk.copy(write.bytes[...], to: &segments[position].cached, at: write.offset)
         segments[position].unsynced.append(write)
+        segments[position].usedEnd = max(segments[position].usedEnd, write.range.upperBound)
+        if blankSegment == number { blankSegment = nil }
         return true
     }
 
@@ -150,13 +157,13 @@ final class SimulatedDisk: LogDirectory {
     /// A data sync of the segment has succeeded.
     func sync(segment number: UInt64) {
         guard let position = position(of: number) else { return }
-        if let first = segments[position].unsynced.map(\.offset).min() {
+        if let first = segments[position].unsynced.lazy.map({ $0.offset }).min() {
             lastSync = (number, first)
         }
         for write in segments[position].unsynced {
             SimulatedDisk.copy(write.bytes[...], to: &segments[position].durable, at: write.offset)
         }
-        segments[position].unsynced.removeAll()
+        segments[position].unsynced.removeAll(keepingCapacity: true)
     }
 
     /// A sync has failed. An unknown part of its data is durable.
@@ -173,15 +180,21 @@ final class SimulatedDisk: LogDirectory {
     }
 
     func read(segment number: UInt64, offset: Int, count: Int) -> [UInt8]? {
+        slice(segment: number, offset: offset, count: count).map(Array.init)
+    }
+
+    /// Like `read`, without a copy.
+    func slice(segment number: UInt64, offset: Int, count: Int) -> ArraySlice<UInt8>? {
         guard let position = position(of: number), offset >= 0 else { return nil }
         let bytes = segments[position].cached
         guard offset <= bytes.count else { return nil }
-        return Array(bytes[offset..<min(bytes.count, offset + count)])
+        return bytes[offset..<min(bytes.count, offset + count)]
     }
 
     /// Adds a complete segment file. Returns false if one with this number exists.
     func add(_ segment: SegmentPreparation, isEntryDurable: Bool) -> Bool {
         guard position(of: segment.number) == nil else { return false }
+        blankSegment = nil
         if let old = segment.recycles {
             remove(old)
             // The recycled file was overwritten with zeros, up to an unknown point.
@@ -199,6 +212,7 @@ final class SimulatedDisk: LogDirectory {
         segments.insert(
             Segment(
                 number: segment.number, cached: bytes, durable: bytes,
+                usedEnd: segment.header.count,
                 isEntryDurable: isEntryDurable),
             at: place)
         return true
@@ -286,17 +300,23 @@ final class SimulatedDisk: LogDirectory {
 
     /// Passes on the records that have become durable since the last call.
     func follow(_ onRecord: (LogFollower.Record) -> Void) throws(KraftError) {
-        for segment in segments
-        where segment.number >= max(follower.segment, firstNeeded) && segment.isEntryDurable {
+        for position in segments.indices {
+            let number: UInt64 = segments[position].number
+            guard number >= max(follower.segment, firstNeeded), segments[position].isEntryDurable
+            else { continue }
+            if number == blankSegment { continue }
             var failure: KraftError?
-            segment.durable.withUnsafeBytes { bytes in
+            segments[position].durable.withUnsafeBytes { bytes in
                 do throws(KraftError) {
-                    _ = try follower.read(segment.number, bytes, onRecord: onRecord)
+                    _ = try follower.read(number, bytes, onRecord: onRecord)
                 } catch {
                     failure = error
                 }
             }
             if let failure { throw failure }
+            if segments[position].usedEnd <= Block.alignment, segments[position].unsynced.isEmpty {
+                blankSegment = number
+            }
         }
     }
 
@@ -304,6 +324,7 @@ final class SimulatedDisk: LogDirectory {
     ///
     /// Returns whether that is the first record since the log continued after it had decayed.
     func followAgain() -> Bool {
+        blankSegment = nil
         if let mark, mark.segment >= firstNeeded {
             follower = LogFollower(after: mark)
             return true
@@ -333,6 +354,7 @@ final class SimulatedDisk: LogDirectory {
             $0 != place && segments[$0].number >= firstNeeded && segments[$0].isHeaderSound
         }
         let first = isAlone ? 8 : 0
+        segments[place].usedEnd = .max
         switch kind {
         case .flippedBit:
             let sectors = usedSectors(place).filter { $0 >= first }
@@ -380,6 +402,7 @@ final class SimulatedDisk: LogDirectory {
         for place in segments.indices {
             guard let found = segments[place].durable.firstRange(of: bytes) else { continue }
             segments[place].durable[found.lowerBound + random.below(bytes.count)] ^= 1
+            segments[place].usedEnd = .max
             segments[place].cached = segments[place].durable
             isDecayed = true
             return true
@@ -399,6 +422,7 @@ final class SimulatedDisk: LogDirectory {
     func wentOn(at mark: LogMark) {
         isDecayed = false
         self.mark = mark
+        blankSegment = nil
         follower = LogFollower(after: mark)
     }
 
@@ -530,7 +554,11 @@ final class SimulatedDisk: LogDirectory {
         let bytes = segments[position].cached
         let block = Block(capacity: bytes.count)
         block.load { memory in
-            memory.copyBytes(from: bytes)
+            // Writing zeros is faster than copying them.
+            let used: Int = min(bytes.count, segments[position].usedEnd)
+            bytes[..<used].withUnsafeBytes { memory.copyMemory(from: $0) }
+            UnsafeMutableRawBufferPointer(rebasing: memory[used...])
+                .initializeMemory(as: UInt8.self, repeating: 0)
             return bytes.count
         }
         return block

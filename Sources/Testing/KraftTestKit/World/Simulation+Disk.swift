@@ -8,8 +8,8 @@ enum DiskStep {
     /// A segment file gets its name; then its folder is synced.
     case nameSegment(UInt64)
     case syncFolder(UInt64)
-    case read(LogRead)
-    case snapshot(SnapshotStep)
+    indirect case read(LogRead)
+    indirect case snapshot(SnapshotStep)
 }
 
 /// How a log write can fail; the node then fences itself.
@@ -137,9 +137,10 @@ extension Simulation {
         _ node: SimulatedNode<Machine>
     ) {
         guard count > 0 else { return }
+        let bytes: [UInt8] =
+            count == pending.bytes.count ? pending.bytes : Array(pending.bytes[..<count])
         _ = node.disk.cache(
-            .init(offset: pending.write.offset, bytes: Array(pending.bytes[..<count])),
-            segment: pending.write.segment)
+            .init(offset: pending.write.offset, bytes: bytes), segment: pending.write.segment)
     }
 
     /// A random number of the write's bytes, in whole sectors: less is never written.
@@ -155,7 +156,7 @@ extension Simulation {
 
     private func sync(_ node: SimulatedNode<Machine>, id: LogWrite.ID) {
         guard let pending = node.pendingWrite else { return }
-        guard bytes(of: pending.write) == pending.bytes else {
+        guard pending.write.holds(pending.bytes) else {
             report((.interface, "node \(node.id) changed bytes while they were written"))
             return
         }
@@ -254,6 +255,26 @@ extension Simulation {
             } else {
                 pastCoverage.count(.preparationsLost)
             }
+        }
+    }
+}
+
+extension LogWrite {
+    /// Whether the pieces hold exactly these bytes.
+    fileprivate func holds(_ bytes: [UInt8]) -> Bool {
+        guard bytes.count == byteCount else { return false }
+        return bytes.withUnsafeBytes { expected in
+            var start: Int = 0
+            // No early exit, so that the compiler vectorizes the loop.
+            var difference: UInt8 = 0
+            for piece in pieces {
+                let actual: UnsafeRawBufferPointer = piece.block.bytes(piece.range)
+                for offset in 0..<actual.count {
+                    difference |= actual[offset] ^ expected[start &+ offset]
+                }
+                start += actual.count
+            }
+            return difference == 0
         }
     }
 }

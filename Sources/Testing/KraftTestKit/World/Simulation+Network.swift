@@ -7,7 +7,7 @@ extension Simulation {
     /// The delay before something that waits for a cut link or a paused node is tried again.
     private var pollDelay: UInt64 { networkRandom.number(in: 10_000_000...50_000_000) }
 
-    private func link(from: Int, to: Int) -> SimulatedLink { links[from * nodes.count + to] }
+    private func link(from: Int, to: Int) -> SimulatedLink { links[from * nodeCount + to] }
 
     private func isCut(between a: Int, and b: Int) -> Bool {
         link(from: a, to: b).isCut || link(from: b, to: a).isCut
@@ -97,14 +97,37 @@ extension Simulation {
             report((.interface, "node \(node.id) sends to connection \(id.rawValue): not its own"))
             return
         }
-        let other = connections[place].ends[1 - side].node + 1
-        detail("node \(node.id) sends \(block.count) bytes to node \(other)")
-        connections[place].ends[side].queue.append((block, hash))
-        pump(place, side: side)
+        detail(
+            """
+            node \(node.id) sends \(block.count) bytes to node \
+            \(connections[place].ends[1 - side].node + 1)
+            """)
+        if connections[place].state == .open, connections[place].ends[side].queue.isEmpty,
+            hasRoom(place, side: side)
+        {
+            transmit(block, from: node, place, side: side)
+        } else {
+            connections[place].ends[side].queue.append((block, hash))
+            pump(place, side: side)
+        }
+    }
+
+    private func hasRoom(_ place: Int, side: Int) -> Bool {
+        connections[place].streams[side].bytesInFlight < options.network.socketBufferBytes
+    }
+
+    /// The operating system takes a block, and soon tells the sender.
+    private func transmit(
+        _ block: Block, from node: SimulatedNode<Machine>, _ place: Int, side: Int
+    ) {
+        launch(block.bytes, place, side: side)
+        let event = NodeEvent.sent(connection: place, side: side, byteCount: block.count)
+        schedule(
+            .node(event, node: node.position, life: node.life),
+            after: networkRandom.number(in: 1_000...50_000))
     }
 
     private func pump(_ place: Int, side: Int) {
-        let node = nodes[connections[place].ends[side].node]
         if connections[place].state == .dead || connections[place].state == .dying {
             // The connection was reset, and this end learns of it because it sends.
             connections[place].ends[side].queue.removeAll()
@@ -114,30 +137,27 @@ extension Simulation {
             return
         }
         guard connections[place].state == .open else { return }
-        while !connections[place].ends[side].queue.isEmpty,
-            connections[place].streams[side].bytesInFlight < options.network.socketBufferBytes
-        {
+        while !connections[place].ends[side].queue.isEmpty, hasRoom(place, side: side) {
+            let node = nodes[connections[place].ends[side].node]
             let (block, hash) = connections[place].ends[side].queue.removeFirst()
             guard TraceHash.of(block.bytes) == hash else {
                 report((.interface, "node \(node.id) changed a block that it had sent"))
                 return
             }
-            launch(Array(block.bytes), place, side: side)
-            let event = NodeEvent.sent(connection: place, side: side, byteCount: block.count)
-            schedule(
-                .node(event, node: node.position, life: node.life),
-                after: networkRandom.number(in: 1_000...50_000))
+            transmit(block, from: node, place, side: side)
         }
         if connections[place].ends[side].isClosing, connections[place].ends[side].queue.isEmpty {
             connections[place].ends[side].isClosing = false
-            launch(SimulatedConnection.Portion(bytes: [], arrival: 0, isEnd: true), place, side)
+            launchEnd(place, side: side)
         }
     }
 
     /// Sends bytes in portions, as a network would split them.
-    func launch(_ bytes: [UInt8], _ place: Int, side: Int) {
+    func launch(_ bytes: UnsafeRawBufferPointer, _ place: Int, side: Int) {
         let room = options.network.keptBytes - connections[place].kept[side].count
-        if room > 0 { connections[place].kept[side] += bytes.prefix(room) }
+        if room > 0 {
+            connections[place].kept[side] += UnsafeRawBufferPointer(rebasing: bytes.prefix(room))
+        }
         var start = 0
         while start < bytes.count {
             let rest = bytes.count - start
@@ -147,23 +167,21 @@ extension Simulation {
                 case .mixed: networkRandom.chance(600) ? rest : 1 + networkRandom.below(rest)
                 case .tiny: max(rest / 16, 1 + networkRandom.below(min(rest, 64)))
                 }
-            let portion = SimulatedConnection.Portion(
-                bytes: Array(bytes[start..<start + size]), arrival: 0)
-            launch(portion, place, side)
+            launch(portion: .init(rebasing: bytes[start..<start + size]), place, side)
             start += size
         }
     }
 
-    func launch(_ portion: SimulatedConnection.Portion, _ place: Int, _ side: Int) {
-        let ends = connections[place].ends
-        let last = connections[place].streams[side].lastArrival
-        let arrival = max(last, time + delay(from: ends[side].node, to: ends[1 - side].node))
-        var portion = portion
-        portion.arrival = arrival
-        portion.sent = time
-        connections[place].streams[side].lastArrival = arrival
-        connections[place].streams[side].bytesInFlight += portion.bytes.count
-        connections[place].streams[side].portions.append(portion)
+    /// Ends a stream behind all that was sent.
+    func launchEnd(_ place: Int, side: Int) {
+        launch(portion: UnsafeRawBufferPointer(start: nil, count: 0), place, side)
+    }
+
+    private func launch(portion: UnsafeRawBufferPointer, _ place: Int, _ side: Int) {
+        let (from, to): (Int, Int) = connections[place].nodes(ofStream: side)
+        let earliest: UInt64 = time + delay(from: from, to: to)
+        let arrival: UInt64 = connections[place].streams[side].append(
+            portion, sent: time, earliest: earliest)
         queue.add(.readable(connection: place, stream: side, isPoll: false), at: arrival)
     }
 
@@ -210,29 +228,21 @@ extension Simulation {
     }
 
     /// Takes the bytes of a stream that have arrived, up to a limit.
-    private func take(from place: Int, _ side: Int, limit: Int) -> (bytes: [UInt8], isEnd: Bool) {
-        var bytes: [UInt8] = []
-        var isEnd = false
-        while !connections[place].streams[side].isEmpty, bytes.count < limit {
-            let head = connections[place].streams[side].head
-            guard connections[place].streams[side].portions[head].arrival <= time else { break }
-            let portion = connections[place].streams[side].removeFirst()
-            isEnd = portion.isEnd
-            let lateness = time - portion.sent
-            if lateness > 2 * options.timing.electionTimeout.rawValue {
-                pastCoverage.count(.bytesVeryLate)
-            }
-            if bytes.isEmpty { bytes = portion.bytes } else { bytes += portion.bytes }
-        }
+    private func take(
+        from place: Int, _ side: Int, limit: Int
+    ) -> (bytes: ArraySlice<UInt8>, isEnd: Bool) {
+        let (bytes, isEnd, lateCount) = connections[place].streams[side].take(
+            arrivedBy: time, limit: limit, lateAfter: 2 * options.timing.electionTimeout.rawValue)
+        if lateCount > 0 { pastCoverage.count(.bytesVeryLate, lateCount) }
         return (bytes, isEnd)
     }
 
-    private func receive(_ bytes: [UInt8], _ place: Int, side: Int) {
-        let end = connections[place].ends[side]
-        let node = nodes[end.node]
+    private func receive(_ bytes: ArraySlice<UInt8>, _ place: Int, side: Int) {
+        let id: ConnectionID = connections[place].ends[side].id
+        let node = nodes[connections[place].ends[side].node]
         guard let box = node.box else { return }
         trace(node, 22, UInt64(bytes.count))
-        bytes.withUnsafeBytes { box.engine.step(.received(end.id, $0), now: instant(node)) }
+        bytes.withUnsafeBytes { box.engine.step(.received(id, $0), now: instant(node)) }
         touch(node)
     }
 
@@ -284,7 +294,7 @@ extension Simulation {
             if lost > 0 { pastCoverage.count(.bytesLostInFlight) }
             connections[place].ends[side].queue.removeAll()
             connections[place].ends[side].isClosing = false
-            launch(SimulatedConnection.Portion(bytes: [], arrival: 0, isEnd: true), place, side)
+            launchEnd(place, side: side)
         }
     }
 
@@ -310,12 +320,11 @@ extension Simulation {
                 continue
             }
             _ = connections[place].streams[1 - side].truncate(keep: 0)
-            let stream = connections[place].streams[side]
-            let keep = networkRandom.below(stream.portions.count - stream.head + 1)
+            let keep = networkRandom.below(connections[place].streams[side].portionsInFlight + 1)
             let lost = connections[place].streams[side].truncate(keep: keep)
             if lost > 0 { pastCoverage.count(.bytesLostInFlight) }
             if !isSudden {
-                launch(.init(bytes: [], arrival: 0, isEnd: true), place, side)
+                launchEnd(place, side: side)
             }
         }
         node.connections.removeAll()

@@ -75,7 +75,7 @@ extension Simulation {
         guard let box = node.box, !node.isPaused else { return }
         let wish = wishes[group]
         if let slot = box.engine.slot(of: groupNames[group]) {
-            let incarnation = box.engine.status(of: slot).incarnation
+            let incarnation = box.engine.incarnation(of: slot)
             if incarnation < wish.incarnation || !wish.isWanted {
                 remove(group, slot, on: node)
             } else if node.replica(of: group) == nil {
@@ -87,7 +87,7 @@ extension Simulation {
             open(group, on: node)
             // A node that missed a whole incarnation of the group has created the old one only now.
             if let slot = box.engine.slot(of: groupNames[group]),
-                box.engine.status(of: slot).incarnation < wish.incarnation
+                box.engine.incarnation(of: slot) < wish.incarnation
             {
                 remove(group, slot, on: node)
             }
@@ -107,7 +107,7 @@ extension Simulation {
             if wishes[group].isReusable {
                 // A node that was away may open an earlier group of this name.
                 wishes[group].track = max(wishes[group].track ?? track, track)
-            } else if box.engine.status(of: slot).incarnation == wishes[group].incarnation {
+            } else if box.engine.incarnation(of: slot) == wishes[group].incarnation {
                 wishes[group].track = track
             }
             node.add(
@@ -243,7 +243,7 @@ extension Simulation {
         case .worker(let report): handle(report, node, box, now)
         case .logRead(let read):
             trace(node, 10, read.id)
-            let bytes = node.disk.read(
+            let bytes = node.disk.slice(
                 segment: read.segment, offset: read.offset, count: read.count)
             guard let bytes else {
                 report((.interface, "node \(node.id) reads outside segment \(read.segment)"))
@@ -264,16 +264,24 @@ extension Simulation {
         reportWallClock(of: node, now)
         endTurn(of: box, now: now) { work, replies in apply(work, on: node, &replies) }
         if let trap = node.trap { return endTrapped(node, trap) }
-        // Take the effects out first: a completion may call the engine again.
-        swap(&box.engine.effects, &node.spareEffects)
-        perform(node.spareEffects, of: node)
-        node.spareEffects.removeAll()
+        performEffects(of: box, on: node, buffer: &node.spareEffects)
         if let trap = node.trap { return endTrapped(node, trap) }
-        node.closedInTurn.removeAll(keepingCapacity: true)
+        if !node.closedInTurn.isEmpty { node.closedInTurn.removeAll() }
         guard node.box === box else { return }
         scheduleTick(node)
         observe(node)
         if node.isFenced { stopFenced(node) }
+    }
+
+    /// Takes the effects out first, because a completion may call the engine again. `buffer` is
+    /// `inout` because reading it from the node would copy each of its arrays.
+    @inline(never)
+    private func performEffects(
+        of box: EngineBox, on node: SimulatedNode<Machine>, buffer: inout Effects
+    ) {
+        swap(&box.engine.effects, &buffer)
+        perform(buffer, of: node)
+        buffer.removeAll()
     }
 
     func scheduleTick(_ node: SimulatedNode<Machine>) {

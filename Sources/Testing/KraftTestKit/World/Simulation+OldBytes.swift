@@ -47,8 +47,8 @@ extension Simulation {
                 life: connections[place].ends[0].life), after: delay)
         // Not before the dialler has sent something.
         connections[place].streams[1].lastArrival = time + delay + 2_000_000
-        launch(bytes, place, side: 1)
-        launch(SimulatedConnection.Portion(bytes: [], arrival: 0, isEnd: true), place, 1)
+        bytes.withUnsafeBytes { launch($0, place, side: 1) }
+        launchEnd(place, side: 1)
         return true
     }
 }

@@ -74,7 +74,7 @@ extension Simulation {
     ) -> RequestID {
         let node = nodes[position(of: node)]
         let group = position(of: group)
-        var writer = ByteWriter()
+        var writer = ByteWriter(capacity: 128)
         command.encode(into: &writer)
         let hash = TraceHash.of(writer.bytes)
         let token = begin(.propose, on: node, group: group, timeout: timeout)
