@@ -1,31 +1,109 @@
 import RaftCore
 
+/// What one check of an engine's invariants leaves for the next, so that the next can skip the
+/// groups that haven't changed.
+package struct InvariantCache {
+    /// What groups contribute to the engine's counters.
+    fileprivate struct Tally {
+        var waiting: Int = 0
+        var led: Int = 0
+    }
+
+    /// By slot.
+    private var tallies: [Tally] = []
+    /// The sum of `tallies`.
+    fileprivate private(set) var total: Tally = Tally()
+    /// By slot: the size of the forwarded commands. All zero between checks.
+    fileprivate var forwardedBytes: [Int] = []
+    /// Groups whose invariants involve state outside the group. They are checked even if they
+    /// haven't changed.
+    fileprivate var dependent: SlotMask = .all
+
+    package init() {}
+
+    fileprivate mutating func makeRoom(slotCount: Int) {
+        while tallies.count < slotCount {
+            tallies.append(Tally())
+            forwardedBytes.append(0)
+        }
+    }
+
+    fileprivate mutating func update(_ slot: Int, to tally: Tally) {
+        total.waiting += tally.waiting - tallies[slot].waiting
+        total.led += tally.led - tallies[slot].led
+        tallies[slot] = tally
+    }
+}
+
 /// Invariants that are too expensive to check in production, because they look at every group and
 /// request. The simulator checks them after each turn. Cheap invariants are preconditions where
 /// they belong.
 extension Engine {
+    /// The slots whose groups may have changed since `takeChangedSlots`.
+    package var changedSlots: SlotMask { groups.changed }
+
+    /// The slots whose groups may have changed since the last call.
+    package mutating func takeChangedSlots() -> SlotMask { groups.takeChanged() }
+
     /// Describes a broken invariant; nil if all hold.
-    package func brokenInvariant() -> String? {
-        var forwarded = 0
-        for place in peers.indices { forwarded += peers[place].forwarded.count }
-        var waiting = durability.waitingSnapshotAnswers + forwarded
-        var led = 0
-        for slot in groups.indices where groups.isLive(slot) {
-            if groups[slot].isCountedAsLeader { led += 1 }
-            // Most groups are idle after most turns, and quickly looked at.
-            let isIdle = forwarded == 0 && !groups[slot].mayBeWaitedFor
-            if !isIdle { waiting += groups[slot].waitingRequests }
-            if let broken = brokenInvariant(of: slot, isIdle: isIdle) {
+    ///
+    /// - `changed`: the slots whose groups have changed since the last call with this cache.
+    package func brokenInvariant(changed: SlotMask, cache: inout InvariantCache) -> String? {
+        var due: SlotMask = changed
+        due.formUnion(cache.dependent)
+        cache.dependent = SlotMask()
+        cache.makeRoom(slotCount: groups.indices.count)
+        let forwarded: Int = countForwarded(into: &cache)
+        due.formUnion(cache.dependent)
+        var slot: Int = due.first(from: 0)
+        while slot < groups.indices.count {
+            if let broken: String = check(slot, &cache) {
+                cache = InvariantCache()
                 return "group \(groups[slot].name): \(broken)"
             }
+            slot = due.first(from: slot + 1)
         }
+        let waiting: Int = durability.waitingSnapshotAnswers + forwarded + cache.total.waiting
         if waiting != requests.waiting, !isFenced {
             return "\(waiting) requests wait, but \(requests.waiting) are counted"
         }
+        let led: Int = cache.total.led
         return led == groupsLed ? nil : "leads \(led) groups, but counts \(groupsLed)"
     }
 
-    private func brokenInvariant(of slot: Int, isIdle: Bool) -> String? {
+    /// Adds up the forwarded commands by group. Returns how many requests wait for an answer.
+    private func countForwarded(into cache: inout InvariantCache) -> Int {
+        var count: Int = 0
+        for place in peers.indices where !peers[place].forwarded.isEmpty {
+            peers[place].forwarded.forEachWaiting { slot, serial, byteCount in
+                count += 1
+                guard groups.holds(slot, serial) else { return }
+                cache.forwardedBytes[slot] += byteCount
+                cache.dependent.insert(slot)
+            }
+        }
+        return count
+    }
+
+    /// Checks one slot and updates what the cache knows about it.
+    private func check(_ slot: Int, _ cache: inout InvariantCache) -> String? {
+        guard groups.isLive(slot) else {
+            cache.update(slot, to: InvariantCache.Tally())
+            return nil
+        }
+        let forwardedBytes: Int = cache.forwardedBytes[slot]
+        if forwardedBytes > 0 { cache.forwardedBytes[slot] = 0 }
+        // Most groups are idle after most turns, and quickly looked at.
+        let isIdle: Bool = forwardedBytes == 0 && !groups[slot].mayBeWaitedFor
+        let tally: InvariantCache.Tally = .init(
+            waiting: isIdle ? 0 : groups[slot].waitingRequests,
+            led: groups[slot].isCountedAsLeader ? 1 : 0)
+        cache.update(slot, to: tally)
+        if groups[slot].dependsOnOthers { cache.dependent.insert(slot) }
+        return brokenInvariant(of: slot, isIdle: isIdle, forwardedBytes: forwardedBytes)
+    }
+
+    private func brokenInvariant(of slot: Int, isIdle: Bool, forwardedBytes: Int) -> String? {
         guard groups.slot(of: groups[slot].id) == slot else { return "isn't found by its id" }
         guard groups[slot].isLeaderCounted else { return "its change of role wasn't noticed" }
         guard groups[slot].appliedIndex <= groups[slot].raft.commitIndex else {
@@ -39,10 +117,8 @@ extension Engine {
         let counted = groups[slot].proposals.byteCount
         if isIdle { return counted == 0 ? nil : "nobody waits, but \(counted) bytes are counted" }
         var byteCount = groups[slot].proposals.countBytes(staged: stage)
-        byteCount += groups[slot].orphans.byteCount
-        for place in peers.indices {
-            byteCount += peers[place].forwarded.byteCount(of: slot, groups[slot].serial)
-        }
+        byteCount += forwardedBytes
+        if groups[slot].hasOrphans { byteCount += groups[slot].orphans.byteCount }
         return byteCount == counted
             ? nil : "\(byteCount) bytes wait, but \(counted) are counted"
     }
@@ -51,8 +127,8 @@ extension Engine {
 extension Engine {
     /// A state that isn't in a snapshot must be in the log of the group that it was split off.
     private func brokenPromise(to slot: Int) -> String? {
-        guard groups[slot].isUnsaved, !groups[slot].isDamaged,
-            let origin = groups[slot].beginning.origin
+        guard let origin = groups[slot].beginning.origin, groups[slot].isUnsaved,
+            !groups[slot].isDamaged
         else { return nil }
         // A parent that was recovered from one replica has another id.
         guard let parent = groups.slot(of: origin.parent) else { return nil }
@@ -69,6 +145,13 @@ extension Group {
         guard let rest = cold.state else { return false }
         return !rest.pointee.orphans.isEmpty || !rest.pointee.changes.isEmpty
             || !rest.pointee.snapshotWaiters.isEmpty || rest.pointee.transfer != nil
+    }
+    /// Whether its invariants involve the staging buffer or its parent's log.
+    @inline(__always)
+    fileprivate var dependsOnOthers: Bool {
+        if proposals.hasStaged { return true }
+        guard beginning.origin != nil else { return false }
+        return isUnsaved
     }
     @inline(__always)
     fileprivate var isLeaderCounted: Bool { raft.isLeader == isCountedAsLeader }

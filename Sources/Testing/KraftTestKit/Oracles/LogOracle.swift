@@ -124,6 +124,45 @@ struct LogOracle {
         return nil
     }
 
+    /// One node's log of a group, up to `last`.
+    struct Side {
+        var node: NodeID
+        var track: Int
+        var last: LogIndex
+        var log: LogTerms
+    }
+
+    /// I3 for each pair of logs of the same track.
+    static func match(_ all: [Side], depth: Int) -> [Finding] {
+        var findings: [Finding] = []
+        let sides: Span<Side> = all.span
+        for first in sides.indices {
+            for second in first + 1..<sides.count where sides[first].track == sides[second].track {
+                if let finding: Finding = match(sides[first], sides[second], depth: depth) {
+                    findings.append(finding)
+                }
+            }
+        }
+        return findings
+    }
+
+    /// Compares whole runs of one term, and single entries only if the logs differ.
+    private static func match(_ a: borrowing Side, _ b: borrowing Side, depth: Int) -> Finding? {
+        let base: LogIndex = max(a.log.base.index, b.log.base.index)
+        let last: LogIndex = min(a.last, b.last)
+        guard last > base else { return nil }
+        var index: LogIndex = base.next + max(0, last - base - depth)
+        while let term: Term = a.log.term(at: index), term == b.log.term(at: index) {
+            let end: LogIndex = min(a.log.endOfRun(at: index), b.log.endOfRun(at: index))
+            guard end < last else { return nil }
+            index = max(index, end).next
+        }
+        let (one, other): (LogTerms, LogTerms) = (a.log, b.log)
+        return match(
+            (a.node, a.last, one.term(at:)), (b.node, b.last, other.term(at:)), depth: depth,
+            base: base)
+    }
+
     /// I3: two logs are identical up to the last entry that they share.
     ///
     /// - `depth`: how many entries below it are compared.

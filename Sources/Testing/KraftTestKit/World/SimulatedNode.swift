@@ -6,33 +6,34 @@ import RaftCore
 final class EngineBox {
     /// Unchecked: the driver has one thread, and nobody looks at the engine while it applies.
     @exclusivity(unchecked) var engine: Engine
+    @exclusivity(unchecked) var invariants: InvariantCache = InvariantCache()
     init(_ engine: consuming Engine) { self.engine = engine }
 }
 
 /// An event that the driver passes to a node's engine. It waits in `SimulatedNode.inbox` while the
-/// node is paused.
+/// node is paused. Large cases are indirect, so that the frequent small ones move quickly.
 enum NodeEvent {
     case tick
     case accepted(connection: Int)
     case connected(connection: Int)
     case sent(connection: Int, side: Int, byteCount: Int)
     case closed(connection: Int, side: Int)
-    case stranger(StrangerStep, ConnectionID)
+    indirect case stranger(StrangerStep, ConnectionID)
     case logWritten(LogWrite.ID)
     case logWriteFailed(LogWrite.ID, isOutOfSpace: Bool = false)
     case segmentPrepared(UInt64)
     case segmentFailed(UInt64, isOutOfSpace: Bool = false)
-    case logRead(LogRead)
-    case logReadFailed(LogRead)
-    case snapshotCaptured(SnapshotName, byteCount: Int)
-    case snapshotCaptureFailed(SnapshotName)
-    case snapshotRead(SnapshotRead)
-    case snapshotReadFailed(SnapshotRead)
+    indirect case logRead(LogRead)
+    indirect case logReadFailed(LogRead)
+    indirect case snapshotCaptured(SnapshotName, byteCount: Int)
+    indirect case snapshotCaptureFailed(SnapshotName)
+    indirect case snapshotRead(SnapshotRead)
+    indirect case snapshotReadFailed(SnapshotRead)
     case snapshotWritten(SnapshotWrite.ID)
     case snapshotWriteFailed(SnapshotWrite.ID)
-    case restored(SnapshotRestore, replica: AnyObject, isUnreadable: Bool)
+    indirect case restored(SnapshotRestore, replica: AnyObject, isUnreadable: Bool)
     /// A group that was split off gets its first state.
-    case partTaken(SnapshotRestore)
+    indirect case partTaken(SnapshotRestore)
     case digested(GroupID, LogIndex, UInt64)
     indirect case worker(WorkerReport)
     case endTurn
@@ -45,7 +46,7 @@ final class Replica<Machine: StateMachine> {
     let group: Int
     /// The oracles' number for this incarnation of the group.
     let track: Int
-    var slot: GroupSlot
+    let slot: GroupSlot
     var machine: Machine
     /// Whether the replica's creation is durable, so that it can be used.
     @exclusivity(unchecked) var isOpen = false
@@ -79,7 +80,7 @@ final class SimulatedNode<Machine: StateMachine> {
     /// Incremented at each start. Events for an earlier life are dropped.
     @exclusivity(unchecked) var life = 0
     /// Whether the computer has power. It may still run no process, and then refuses connections.
-    var hasPower = false
+    @exclusivity(unchecked) var hasPower = false
     /// Nil while no process is running.
     @exclusivity(unchecked) var box: EngineBox?
     /// Serves the calls of keyspaces while the process runs. Only in a `SimulatedCluster`.
@@ -90,6 +91,12 @@ final class SimulatedNode<Machine: StateMachine> {
     /// By the node's own clock.
     @exclusivity(unchecked) var nextWallClockReport = Instant.zero
     @exclusivity(unchecked) var replicas: [Replica<Machine>] = []
+    /// The slots of `replicas`, in the same order.
+    @exclusivity(unchecked) private(set) var slots: [Int] = []
+    /// Slots whose replicas the oracles must look at even if the engine doesn't change them.
+    @exclusivity(unchecked) var unobserved: SlotMask = SlotMask()
+    /// Slots whose replicas have changed since their logs were last compared with others.
+    @exclusivity(unchecked) var unmatched: SlotMask = SlotMask()
     /// Positions in `replicas` by slot; -1 for none.
     @exclusivity(unchecked) private var replicaBySlot: [Int] = []
     /// Positions in `replicas` by group; -1 for none.
@@ -107,13 +114,13 @@ final class SimulatedNode<Machine: StateMachine> {
     var nextInboundID: UInt64 = 1
     /// The engine's outbound and the driver's inbound connections. `connection` is a position in
     /// `Simulation.connections`.
-    var connections: [(id: ConnectionID, connection: Int, side: Int)] = []
+    @exclusivity(unchecked) var connections: [(id: ConnectionID, connection: Int, side: Int)] = []
     /// Inbound connections from strangers, which aren't nodes.
-    var strangers: [ConnectionID] = []
+    @exclusivity(unchecked) var strangers: [ConnectionID] = []
     /// Connections that were closed in this turn. The engine may have sent on them before it
     /// learned that.
-    var closedInTurn: [ConnectionID] = []
-    var pendingWrite: PendingWrite?
+    @exclusivity(unchecked) var closedInTurn: [ConnectionID] = []
+    @exclusivity(unchecked) var pendingWrite: PendingWrite?
     var preparations: [SegmentPreparation] = []
     /// The complete files of snapshots that are being written.
     var captures: [(name: SnapshotName, bytes: [UInt8])] = []
@@ -124,18 +131,18 @@ final class SimulatedNode<Machine: StateMachine> {
     var folders: [Int: SimulatedFolder] = [:]
     var spareEffects = Effects()
     /// Positions of requests that may not have ended.
-    var openRequests: [Int] = []
-    var isFenced = false
+    @exclusivity(unchecked) var openRequests: [Int] = []
+    @exclusivity(unchecked) var isFenced = false
     var isHandingOver = false
     /// How the node will end in the middle of its next log write.
-    var endInWrite: CrashKind?
+    @exclusivity(unchecked) var endInWrite: CrashKind?
     /// How many more disk steps the node completes before it loses power.
-    var diskStepsUntilCrash: Int?
+    @exclusivity(unchecked) var diskStepsUntilCrash: Int?
     /// How the next operation of each kind fails.
-    var nextWriteFailure: WriteFailure?
+    @exclusivity(unchecked) var nextWriteFailure: WriteFailure?
     var nextPreparationFails = false
     /// The disk is full until then.
-    var fullUntil: UInt64 = 0
+    @exclusivity(unchecked) var fullUntil: UInt64 = 0
     /// Existing segments can't be written either, as on copy-on-write file systems.
     var isFullForWrites = false
     var nextReadFails = false
@@ -146,17 +153,17 @@ final class SimulatedNode<Machine: StateMachine> {
     /// The program on this node has a version whose state machines can't restore the existing
     /// snapshots.
     var refusesSnapshots = false
-    var program = ProgramVersion.current
+    @exclusivity(unchecked) var program = ProgramVersion.current
     /// Set in the turn in which it traps.
     @exclusivity(unchecked) var trap: SimulatedTrap?
     /// Traps that the driver remembers until the group is started.
     var traps: [SimulatedTrap] = []
     /// Mixed into the digests that the node reports, to simulate wrong states.
-    var digestError: UInt64 = 0
+    @exclusivity(unchecked) var digestError: UInt64 = 0
     /// Syncs are slow until then.
-    var slowUntil: UInt64 = 0
+    @exclusivity(unchecked) var slowUntil: UInt64 = 0
     /// No disk operation completes before then.
-    var hangsUntil: UInt64 = 0
+    @exclusivity(unchecked) var hangsUntil: UInt64 = 0
 
     struct PendingWrite {
         var write: LogWrite
@@ -197,6 +204,8 @@ final class SimulatedNode<Machine: StateMachine> {
         replicaBySlot[replica.slot.rawValue] = replicas.count
         replicaByGroup[replica.group] = replicas.count
         replicas.append(replica)
+        slots.append(replica.slot.rawValue)
+        unobserved.insert(replica.slot.rawValue)
     }
 
     /// The engine has released the slot.
@@ -211,6 +220,7 @@ final class SimulatedNode<Machine: StateMachine> {
         host.take()?.processEnded()
         box = nil
         replicas.removeAll()
+        slots.removeAll()
         replicaBySlot.removeAll()
         replicaByGroup.removeAll()
         turnIsOpen = false

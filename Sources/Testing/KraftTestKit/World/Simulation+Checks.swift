@@ -84,24 +84,38 @@ extension Simulation {
         return isNew
     }
 
-    /// Checks all groups of a node whose turn has ended.
+    /// Checks the groups of a node whose turn has ended, as far as they have changed.
     func observe(_ node: SimulatedNode<Machine>) {
         guard let box = node.box else { return }
-        for replica in node.replicas where replica.isOpen && !replica.isRemoved {
+        let changed: SlotMask = box.engine.takeChangedSlots()
+        var due: SlotMask = node.unobserved
+        due.formUnion(changed)
+        node.unobserved = SlotMask()
+        node.unmatched.formUnion(due)
+        for position in node.slots.indices where due.contains(node.slots[position]) {
+            let replica: Replica<Machine> = node.replicas[position]
+            if replica.isRemoved { continue }
+            guard replica.isOpen else {
+                node.unobserved.insert(replica.slot.rawValue)
+                continue
+            }
             let mark = box.engine.mark(of: replica.slot)
             if replica.lastMark == mark { continue }
             replica.lastMark = mark
             observe(EngineView.look(box.engine, replica.slot), replica, node, box)
-            guard violations.isEmpty else { return }
+            guard violations.isEmpty else {
+                (node.unobserved, box.invariants) = (.all, InvariantCache())
+                return
+            }
         }
         excuseGuesses(of: node, box)
         turnsUntilLogMatch -= 1
         if turnsUntilLogMatch <= 0 {
             turnsUntilLogMatch = options.checks.turnsPerLogMatch
-            matchLogs(depth: 64)
+            matchLogs(depth: 64, of: takeUnmatchedGroups())
         }
         // Checked last, because a violation that is visible from outside is more informative.
-        if let broken = box.engine.brokenInvariant() {
+        if let broken = box.engine.brokenInvariant(changed: changed, cache: &box.invariants) {
             report((.interface, "node \(node.id): \(broken)"))
         }
     }
@@ -123,17 +137,19 @@ extension Simulation {
         report(finding)
         // The configurations that were in force before the turn, and those that came into force in
         // it.
-        var memberships: [Membership] = []
-        if committed > 0 || look.role == .leader {
-            memberships = look.configurations.map(\.membership)
-            if let held = before?.configurations.last?.membership { memberships.append(held) }
+        func memberships() -> [Membership] {
+            var all: [Membership] = []
+            all.reserveCapacity(look.configurations.count + 1)
+            for configuration in look.configurations { all.append(configuration.membership) }
+            if let held = before?.configurations.last?.membership { all.append(held) }
+            return all
         }
         if committed > 0 {
             pastCoverage.count(.entriesCommitted, committed)
             let last = look.commit.rawValue
             report(
                 oracles.durability.checkCommit(
-                    track, last - UInt64(committed) + 1...last, by: memberships
+                    track, last - UInt64(committed) + 1...last, by: memberships()
                 ) { oracles.logs.committedTerm(track, $0) })
             noteMembership(of: replica, look)
         }
@@ -154,7 +170,7 @@ extension Simulation {
                 terms: terms))
         report(
             oracles.durability.checkVotes(
-                track, leader: node.id, term: look.term, by: memberships))
+                track, leader: node.id, term: look.term, by: memberships()))
         checkLeases(against: node, replica, look)
     }
 
@@ -201,30 +217,41 @@ extension Simulation {
         badFramesFound += box.engine.nodeMetrics.badFrames
     }
 
+    /// The groups whose logs may have changed on some node since the last call, ascending.
+    private func takeUnmatchedGroups() -> [Int] {
+        var isChanged: [Bool] = Array(repeating: false, count: groupNames.count)
+        for node in nodes {
+            guard let box = node.box else { continue }
+            // The node's turn may not have ended.
+            var changed: SlotMask = box.engine.changedSlots
+            changed.formUnion(node.unmatched)
+            node.unmatched = SlotMask()
+            for position in node.slots.indices where changed.contains(node.slots[position]) {
+                isChanged[node.replicas[position].group] = true
+            }
+        }
+        return isChanged.indices.filter { isChanged[$0] }
+    }
+
     /// Checks I3 on the logs in memory, for each pair of running nodes.
-    func matchLogs(depth: Int) {
+    ///
+    /// - `groups`: positions in `groupNames`; nil for all.
+    func matchLogs(depth: Int, of groups: [Int]? = nil) {
         pastCoverage.count(.logsMatched)
-        for group in groupNames.indices {
-            typealias Side = (NodeID, Int, LogIndex, LogIndex, LogOracle.Terms)
-            let sides = nodes.compactMap { node -> Side? in
+        var sides: [LogOracle.Side] = []
+        sides.reserveCapacity(nodeCount)
+        for group in groups ?? Array(groupNames.indices) {
+            sides.removeAll(keepingCapacity: true)
+            for node in nodes {
                 guard let box = node.box, let replica = node.replica(of: group),
-                    let look = replica.lastLook
-                else { return nil }
-                let slot = replica.slot
+                    let last: LogIndex = replica.lastLook?.last
+                else { continue }
                 // If the node's turn hasn't ended, its log may have been compacted since the last
                 // look.
-                return (
-                    node.id, replica.track, EngineView.base(box.engine, slot), look.last,
-                    { EngineView.term(box.engine, $0, slot) }
-                )
+                let log: LogTerms = box.engine.logTerms(of: replica.slot)
+                sides.append(.init(node: node.id, track: replica.track, last: last, log: log))
             }
-            for (place, a) in sides.enumerated() {
-                for b in sides[(place + 1)...] where a.1 == b.1 {
-                    report(
-                        LogOracle.match(
-                            (a.0, a.3, a.4), (b.0, b.3, b.4), depth: depth, base: max(a.2, b.2)))
-                }
-            }
+            for finding in LogOracle.match(sides, depth: depth) { report(finding) }
         }
     }
 
@@ -301,10 +328,6 @@ enum EngineView {
                 ? engine.termOfEntry(at: glance.lastIndex, in: slot) : nil,
             base: glance.base, isDamaged: glance.state == .damaged,
             configurations: glance.configurations)
-    }
-
-    static func base(_ engine: borrowing Engine, _ slot: GroupSlot) -> LogIndex {
-        engine.glance(at: slot).base.index
     }
 
     static func term(

@@ -72,6 +72,7 @@ struct Group: ~Copyable {
     @inline(__always)
     var isStateMissing: Bool { restoreFailure != nil || halt != nil || isStateAwaited }
     /// The group was split off another one, and no snapshot of its state is durable here yet.
+    @inline(__always)
     var isUnsaved: Bool { raft.log.base.index > .zero && snapshot == nil && !isWitness }
 
     // Counters of `GroupMetrics`.

@@ -22,6 +22,9 @@ struct GroupTable: ~Copyable {
     private var lastSerial: UInt64 = 0
     private var beginnings = Beginnings()
     private var nextIdle = 0
+    /// Contains every slot whose group has changed since `takeChanged`, because each change goes
+    /// through this type's subscript, `insert` or `remove`.
+    private(set) var changed: SlotMask = .all
 
     /// The last incarnation of each group removed here.
     private var tombstones: [GroupName: UInt64] = [:]  // ordered: looked up only
@@ -44,7 +47,16 @@ struct GroupTable: ~Copyable {
         @inline(__always)
         unsafeAddress { UnsafePointer(groups.pointer(to: slot)) }
         @inline(__always)
-        unsafeMutableAddress { groups.pointer(to: slot) }
+        unsafeMutableAddress {
+            changed.insert(slot)
+            return groups.pointer(to: slot)
+        }
+    }
+
+    /// The slots whose groups may have changed since the last call.
+    mutating func takeChanged() -> SlotMask {
+        defer { changed = SlotMask() }
+        return changed
     }
 
     /// Whether there is a group in the slot.
@@ -101,6 +113,8 @@ struct GroupTable: ~Copyable {
     mutating func insert(_ group: consuming Group) -> Int {
         let (id, name) = (group.id, group.name)
         precondition(slot(of: id) == nil, "duplicate group id")
+        // The table of ids changes, which concerns every group.
+        changed = .all
         let slot: Int
         if let free = freeSlots.popLast() {
             slot = free
@@ -126,6 +140,7 @@ struct GroupTable: ~Copyable {
     }
 
     mutating func remove(_ slot: Int) {
+        changed = .all
         ids.remove(slot, hash: GroupTable.hash(groups[slot].id))
         names.remove(slot, hash: hash(groups[slot].name))
         liveSlots[slot] = false
@@ -202,6 +217,8 @@ struct GroupTable: ~Copyable {
     mutating func releaseIdleCapacity() {
         for _ in 0..<min(groups.count, GroupTable.releasesPerBeat) {
             nextIdle = nextIdle + 1 < groups.count ? nextIdle + 1 : 0
+            // Freeing the empty queues of an idle group changes nothing that a check looks at.
+            if groups[nextIdle].waitingCount > 0 { changed.insert(nextIdle) }
             groups[nextIdle].releaseIdleCapacity()
         }
     }

@@ -67,11 +67,13 @@ struct ForwardedProposals {
 
     /// How many requests wait for an answer.
     var count: Int { requests.count { !$0.isDone } }
+    @inline(__always)
+    var isEmpty: Bool { requests.isEmpty }
 
-    /// The size of a group's commands among them.
-    func byteCount(of slot: Int, _ serial: UInt64) -> Int {
-        requests.reduce(0) {
-            $1.slot == slot && $1.serial == serial ? $0 + $1.proposal.command.count : $0
+    /// Visits the requests that wait for an answer.
+    func forEachWaiting(_ visit: (_ slot: Int, _ serial: UInt64, _ byteCount: Int) -> Void) {
+        for request in requests where !request.isDone {
+            visit(request.slot, request.serial, request.proposal.command.count)
         }
     }
 

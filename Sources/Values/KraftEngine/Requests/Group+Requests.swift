@@ -20,8 +20,11 @@ extension Group {
     // MARK: Invariants
 
     /// The number of requests that somebody is still waiting for.
+    @inline(__always)
     var waitingRequests: Int {
-        proposals.waitingCount + orphans.waitingCount + reads.waitingCount + changes.count
-            + snapshotWaiters.count + (transfer == nil ? 0 : 1)
+        let count: Int = proposals.waitingCount + reads.waitingCount
+        guard let rest: UnsafeMutablePointer<ColdState> = cold.state else { return count }
+        return count + rest.pointee.orphans.waitingCount + rest.pointee.changes.count
+            + rest.pointee.snapshotWaiters.count + (rest.pointee.transfer == nil ? 0 : 1)
     }
 }
