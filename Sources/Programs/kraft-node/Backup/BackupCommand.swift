@@ -144,7 +144,8 @@ struct BackupCommand: AsyncParsableCommand {
         }
         for place in parts.indices.dropFirst() {
             try finish(
-                parts[place].folder, with: items[place], of: clients[place], begun: begun,
+                BackupFolder("\(to)/\(names[place - 1])"), with: items[place], of: clients[place],
+                begun: begun,
                 companions: [])
         }
         return (items[0], names)
