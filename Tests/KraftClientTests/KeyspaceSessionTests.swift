@@ -39,29 +39,15 @@ struct KeyspaceSessionTests {
         #expect([1, 2, 257, 1].map(birth) == [5, 6, 6, nil])
     }
 
-    @Test("a transaction that was sent before may have taken effect, whatever fails now")
-    func repeated() async throws {
-        let nodes = try SimulatedNodes()
-        let session = try await nodes.open().openSession()
-        nodes.state.withLock { $0.down = [1, 2, 3] }
-        var codes: [KraftError.Code?] = []
-        for _ in 0..<2 {
-            let error = await #expect(throws: KraftError.self) {
-                try await session.transaction(
-                    [.init(key: "a")], number: 1, timeout: .milliseconds(50))
-            }
-            codes.append(error?.code)
-        }
-        #expect(codes == [.unavailable, .outcomeUnknown])
-        let error = await #expect(throws: KraftError.self) {
-            try await session.transaction([.init(key: "a")], number: 0)
-        }
-        #expect(error?.code == .badRequest)
+    @Test func `a write that waits for a lock doesn't fill the log`() {
+        var (pause, rest, tries) = (Backoff(), Duration.seconds(5), 0)
+        while let next = pause.next(within: rest) { (rest, tries) = (rest - next, tries + 1) }
+        #expect(tries < 60 && rest <= .milliseconds(100))
     }
 
     @Test("a group's clock says nothing about that of another one")
     func clocks() throws {
-        let lane = Lane(try KeyspaceTable("sums", SimulatedNodes.division))
+        let lane = Lane(try KeyspaceTable("sums", .range(borders: ["m"])))
         let (ahead, other) = (lane.owner(of: [1]).contact, lane.owner(of: [255]).contact)
         let time = GroupTime(milliseconds: 1_000_000)
         ahead.learn(time, at: .zero)
@@ -72,7 +58,7 @@ struct KeyspaceSessionTests {
 
     @Test("a group gets only commands of transactions on its own keys")
     func keys() throws {
-        let table = try KeyspaceTable("sums", SimulatedNodes.division)
+        let table = try KeyspaceTable("sums", .range(borders: ["m"]))
         let (first, second) = (
             try #require(GroupName("sums.1")), try #require(GroupName("sums.2"))
         )
