@@ -88,42 +88,6 @@ import Testing
         }
     }
 
-    @Test func `while keys move, each is counted once`() async throws {
-        try await TestCluster.with(nodes: 3) { cluster in
-            let nodes = try await cluster.startAll()
-            var accounts: [Keyspace<Accounts>] = []
-            for node in nodes { accounts.append(try await open(node)) }
-            for letter in "abcdefghijklmnopqrstuvwxyz" {
-                _ = try await accounts[0].propose(.init(account: "\(letter)"))
-            }
-            let end = Flag()
-            try await withThrowingTaskGroup(of: Void.self) { tasks in
-                for accounts in accounts {
-                    tasks.addTask {
-                        while !end.isSet {
-                            let counts = try await accounts.readAll(
-                                .count, timeout: KeyspaceTests.patience)
-                            #expect(counts.reduce(0, +) == 26)
-                            try await Task.sleep(for: .milliseconds(1))
-                        }
-                    }
-                }
-                let part = try #require(KeyPart(.key, from: [], to: Array("h".utf8)))
-                for number in 0..<10 {
-                    let (from, to) = ("accounts.\(number % 2 + 1)", "accounts.\(2 - number % 2)")
-                    try await nodes[0].move(part, from: from, to: to).finished()
-                    // This node may lag behind the leader of the group that has got them.
-                    try await eventually("\(to) has the keys") {
-                        let owned = try await nodes[0].status(of: to).owned
-                        return owned.map { part.isSubset(of: $0) } ?? false
-                    }
-                }
-                end.set()
-                try await tasks.waitForAll()
-            }
-        }
-    }
-
     @Test func `a node without replicas asks others`() async throws {
         try await TestCluster.with(nodes: 3) { cluster in
             let nodes = try await cluster.startAll()

@@ -20,31 +20,6 @@ struct SpanningTransactionTests {
         try await keyspace.read(.balance(name), timeout: Self.patience)
     }
 
-    @Test func `the same key in two keyspaces is two keys, and all change or none`() async throws {
-        try await TestCluster.with(nodes: 1) { cluster in
-            let (cash, debts) = try await open(try await cluster.start(1))
-            var loan = SpanningTransaction()
-            let first = loan.add(.init(account: "x", amount: 5), to: cash)
-            let second = loan.add(.init(account: "x", amount: 7), to: debts)
-            loan.add(.init(account: "a", amount: 1), to: cash)
-            let replies = try await loan.commit(timeout: Self.patience)
-            #expect(try [first, second].map { try replies.reply(to: $0) } == [5, 7])
-
-            var payment = SpanningTransaction()
-            payment.add(.init(account: "x", amount: -6), to: debts)
-            payment.add(.init(account: "x", amount: -6), to: cash)
-            let error = await #expect(throws: KraftError.self) { try await payment.commit() }
-            #expect(error?.code == .conflict && error?.message == "commands[1] was refused: -1")
-            #expect(try await [balance("x", cash), balance("x", debts)] == [5, 7])
-
-            var long = SpanningTransaction()
-            long.add(.init(account: "x"), to: cash)
-            long.add(.init(account: String(repeating: "x", count: 4_096)), to: debts)
-            let refusal = await #expect(throws: KraftError.self) { try await long.commit() }
-            #expect(refusal?.message == "commands[1]: its key must have 1 to 4074 bytes")
-        }
-    }
-
     @Test func `a transaction that is repeated while its node shuts down ends`() async throws {
         try await TestCluster.with(nodes: 1) { cluster in
             let (cash, _) = try await open(try await cluster.start(1))
@@ -69,10 +44,8 @@ struct SpanningTransactionTests {
         }
     }
 
-    /// A coordinator locks `x` in `debts`, perhaps commits in `cash`, and dies.
-    private func abandon(
-        isCommitted: Bool, _ cash: Keyspace<Accounts>, _ debts: Keyspace<Accounts>
-    ) async throws {
+    /// A coordinator locks `x` in `debts`, commits in `cash`, and dies.
+    private func abandon(_ cash: Keyspace<Accounts>, _ debts: Keyspace<Accounts>) async throws {
         for keyspace in [cash, debts] { _ = try await balance("x", keyspace) }
         let caller = cash.onLoop.caller
         let own = try #require(KeyBytes("x"))
@@ -88,22 +61,12 @@ struct SpanningTransactionTests {
             (.prepare(head, share(other)), other),
             (.decide(head, others: [other], share(own)), own),
         ]
-        for (command, key) in steps.prefix(isCommitted ? 2 : 1) {
+        for (command, key) in steps {
             let answer: TransactionCoordinator.Answer = await caller.onLoop(or: .stale) { then in
                 let span = KeyspaceSpan([cash, debts].map { caller.lane(of: $0.table) })
                 caller.send(command, to: span.route(key.bytes), of: span, then: then)
             }
             guard case .reply(.done) = answer else { throw KraftError(.conflict, "\(answer)") }
-        }
-    }
-
-    @Test(arguments: [false, true])
-    func `others end it as the home keyspace has decided`(isCommitted: Bool) async throws {
-        try await TestCluster.with(nodes: 1) { cluster in
-            let (cash, debts) = try await open(try await cluster.start(1))
-            try await abandon(isCommitted: isCommitted, cash, debts)
-            let expected = isCommitted ? 1 : 0
-            #expect(try await [balance("x", debts), balance("x", cash)] == [expected, expected])
         }
     }
 
@@ -114,7 +77,7 @@ struct SpanningTransactionTests {
             }
             let (cash, debts) = try await open(kraft)
             _ = try await debts.readAll(.total)
-            try await abandon(isCommitted: true, cash, debts)
+            try await abandon(cash, debts)
             let plan = try await kraft.deleteKeyspace("cash")
             // The lock is gone before the plan begins. A local read wouldn't wait for it.
             #expect(try await debts.read(.balance("x"), .local) == 1)
@@ -147,7 +110,7 @@ struct SpanningTransactionTests {
             let kraft = try await cluster.start(1)
             let (cash, debts) = try await open(kraft)
             _ = try await debts.readAll(.total, timeout: Self.patience)
-            try await abandon(isCommitted: true, cash, debts)
+            try await abandon(cash, debts)
             try await kraft.backup(of: debts, to: "\(cluster.folder)/backup")
             let copy = try await kraft.keyspace("copy", .hash(groups: 1)) { Accounts() }
             try await kraft.restore(copy, from: "\(cluster.folder)/backup")

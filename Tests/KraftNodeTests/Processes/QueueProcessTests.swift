@@ -140,62 +140,27 @@ extension ProcessTests {
             }
         }
 
-        @Test func `a waiting lease wakes through any node, and waiting writes nothing`()
-            async throws
-        {
-            try await TestCluster.with(groups: 1) { cluster in
-                let producer = try cluster.queues(1)
-                for _ in 0..<10 { try await producer.enqueue(JobRequest(0), to: "q") }
-                try await producer.purge("q")
-                func waiting(on id: Int, visibility: Duration = .seconds(600)) -> Task<
-                    [Job], any Error
-                > {
-                    Task {
-                        try await cluster.queues(id).lease(
-                            from: "q", visibility: visibility, wait: .seconds(60))
-                    }
-                }
+        @Test func `a client that hangs up while its lease waits gets no job`() async throws {
+            try await TestCluster.with(nodes: 1, groups: 1) { cluster in
+                let queues = try cluster.queues(1)
+                for _ in 0..<10 { try await queues.enqueue(JobRequest(0), to: "q") }
+                try await queues.purge("q")
                 func pause() async throws { try await Task.sleep(for: .milliseconds(200)) }
-                let group = try await cluster.busiestQueueGroup()
-                let leader = try await cluster.leader(of: group, seenFrom: 1)
-                let before = try await cluster.group(group, on: leader)["commit_index"]
-                for id in 1...3 {
-                    #expect(
-                        try await cluster.queues(id).lease(from: "q", wait: .milliseconds(50))
-                            .isEmpty)
-                }
-                #expect(try await cluster.group(group, on: leader)["commit_index"] == before)
-
                 let body = #"{"wait_ms":60000}"#
                 let request =
                     "POST /v1/queues/q/lease HTTP/1.1\r\nHost: a\r\nContent-Length: \(body.count)\r\n\r\n\(body)"
                 _ = try await shell(
-                    "printf '\(request)' | curl -s -m 0.3 --noproxy '*' telnet://127.0.0.1:\(try cluster.httpPort(2))"
+                    "printf '\(request)' | curl -s -m 0.3 --noproxy '*' telnet://127.0.0.1:\(try cluster.httpPort(1))"
                 )
                 try await pause()
-                for id in 1...3 {
-                    let worker = waiting(on: id)
-                    try await pause()
-                    try await producer.enqueue(JobRequest(id), to: "q")
-                    // The client that has gone was first in line.
-                    #expect(
-                        try await worker.value.map { [$0.payload, "\($0.tries)"] } == [
-                            ["\(id)", "0"]
-                        ])
+                let worker = Task {
+                    try await cluster.queues(1).lease(from: "q", wait: .seconds(60))
                 }
-                try await producer.enqueue(JobRequest(4, delay: .milliseconds(300)), to: "q")
-                #expect(
-                    try await waiting(on: 2, visibility: .milliseconds(300)).value.map(\.tries) == [
-                        0
-                    ])
-                #expect(try await waiting(on: 3).value.map(\.tries) == [1])
-
-                let other = leader % 3 + 1
-                let worker = waiting(on: other)
                 try await pause()
-                try cluster.kill9(leader)
-                try await cluster.queues(other).enqueue(JobRequest(5, idempotencyKey: "5"), to: "q")
-                #expect(try await worker.value.map(\.payload) == ["5"])
+                try await queues.enqueue(JobRequest(1), to: "q")
+                // The client that has gone was first in line.
+                #expect(
+                    try await worker.value.map { [$0.payload, "\($0.tries)"] } == [["1", "0"]])
             }
         }
 

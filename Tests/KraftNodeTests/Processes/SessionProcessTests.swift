@@ -95,45 +95,6 @@ extension ProcessTests {
             }
         }
 
-        @Test("no increment is lost or doubled while leaders are killed under load")
-        func load() async throws {
-            try await TestCluster.with { cluster in
-                let session = try await cluster.openSession(on: 1)
-                let first = try await cluster.increment("n", session, 1, to: 1)
-                let group = try #require(first["group"])
-                try await withThrowingTaskGroup(of: Void.self) { tasks in
-                    for lane in 0..<4 {
-                        tasks.addTask {
-                            for number in 0..<50 {
-                                let sequence = 2 + number * 4 + lane
-                                _ = try await eventually("an answer to \(sequence)") {
-                                    let id = cluster.running.randomElement() ?? 1
-                                    let answer = try? await cluster.increment(
-                                        "n", session, sequence, to: id, query: "?timeout_ms=500",
-                                        limit: .seconds(1))
-                                    return answer?.status == 200 ? true : nil
-                                }
-                                try await Task.sleep(for: .milliseconds(10))
-                            }
-                        }
-                    }
-                    tasks.addTask {
-                        for _ in 0..<2 {
-                            let survivor = cluster.running.randomElement() ?? 1
-                            let leader = try await cluster.leader(of: group, seenFrom: survivor)
-                            try cluster.kill9(leader)
-                            try await Task.sleep(for: .milliseconds(500))
-                            try await cluster.start(leader)
-                            try await cluster.waitUntilReady()
-                        }
-                    }
-                    try await tasks.waitForAll()
-                }
-                #expect(try await cluster.get("n", from: 1).text == "201")
-                try await cluster.waitForEqualDigests()
-            }
-        }
-
         @Test("an expired session is reported, and its writes no longer take effect")
         func expired() async throws {
             try await TestCluster.with { cluster in

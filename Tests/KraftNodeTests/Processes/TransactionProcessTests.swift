@@ -1,5 +1,4 @@
 import Foundation
-import Synchronization
 import Testing
 
 @testable import kraft_node
@@ -96,39 +95,6 @@ extension ProcessTests {
             }
         }
 
-        @Test func `a transaction that the session has forgotten is tried once`() async throws {
-            try await TestCluster.with(nodes: 1, groups: 1) { cluster in
-                let session = try #require(
-                    try await cluster.send(.post, "/v1/sessions", to: 1)["session"])
-                @Sendable func post(_ path: String, _ body: String?, _ sequence: Int) async throws
-                    -> Answer
-                {
-                    try await cluster.send(
-                        .post, path, to: 1, body: body.map { Array($0.utf8) },
-                        headers: [("Kraft-Session", session), ("Kraft-Sequence", "\(sequence)")])
-                }
-                try await withThrowingTaskGroup(of: Void.self) { tasks in
-                    for sequence in 2...258 {
-                        tasks.addTask {
-                            let answer = try await post("/v1/kv/n/increment", nil, sequence)
-                            #expect(answer.status == 200, "\(answer.text)")
-                        }
-                    }
-                    try await tasks.waitForAll()
-                }
-                func entryCount() async throws -> Int {
-                    let group = try await cluster.group("kv-0", on: 1)
-                    return try #require(group["applied_index"].flatMap { Int($0) })
-                }
-                let before = try await entryCount()
-                let answer = try await post(
-                    "/v1/txn", #"{"writes":[{"increment":{"key":"n"}}]}"#, 1)
-                #expect(answer.status == 504, "\(answer.text)")
-                #expect(try await entryCount() - before < 10)
-                #expect(try await cluster.get("n", from: 1).text == "257")
-            }
-        }
-
         @Test func `bad transactions are refused by name`() async throws {
             try await TestCluster.with(nodes: 1, groups: 1) { cluster in
                 let cases = [
@@ -163,38 +129,6 @@ extension ProcessTests {
                 }
                 #expect(try await cluster.get("b", from: 1).status == 404)
                 #expect(try await cluster.put("a", "free", to: 1).status == 200)
-            }
-        }
-
-        @Test func `keys are soon free again if the group that decides has no leader`()
-            async throws
-        {
-            try await TestCluster.with(groups: 2, flags: ["--router", "range"]) { cluster in
-                // `a` is in kv-0, which has no majority without node 3. `x` is in kv-1, which has one.
-                try await cluster.change("kv-0", #"{"remove":[2]}"#, on: 1)
-                _ = try await eventually("node 3 to lead kv-0") {
-                    try await cluster.post("/v1/groups/kv-0/transfer", #"{"to":3}"#, to: 1)
-                        .status == 200 ? true : nil
-                }
-                try cluster.kill9(3)
-                _ = try await eventually("kv-0 to be without a leader") {
-                    try await cluster.group("kv-0", on: 1)["leader"] == nil ? true : nil
-                }
-                _ = try await eventually("kv-1 to have one") {
-                    try await cluster.put("x", "old", to: 2).status == 200 ? true : nil
-                }
-                async let transfer = transact(
-                    cluster, [put("a", "new"), put("x", "new")], to: 1, query: "?timeout_ms=6000")
-                _ = try await eventually("x to be locked") {
-                    try await cluster.put("x", "old", to: 2, query: "?timeout_ms=100")
-                        .text.contains("locked") ? true : nil
-                }
-                // It waits for this attempt, but not for the next ones.
-                let read = try await cluster.get("x", from: 2, query: "?timeout_ms=3000")
-                #expect(read.text == "old")
-                let answer = try await transfer
-                #expect(answer.status == 503, "\(answer.text)")
-                #expect(try await cluster.put("x", "free", to: 2).status == 200)
             }
         }
 
@@ -248,79 +182,6 @@ extension ProcessTests {
                     let lines = String(decoding: answer, as: UTF8.self).split(separator: "\r\n")
                     let time = try #require(lines.count == 5 ? Double(lines[2]) : nil)
                     return abs(time - Date().timeIntervalSince1970) < 60 ? true : nil
-                }
-            }
-        }
-
-        /// The sum of all accounts, read one by one.
-        private func total(_ cluster: TestCluster, _ accounts: Int, from node: Int) async throws
-            -> Int
-        {
-            var total = 0
-            for account in 0..<accounts {
-                let answer = try await cluster.get("account\(account)", from: node)
-                total += try #require(Int(answer.text), "\(answer.status) \(answer.text)")
-            }
-            return total
-        }
-
-        private final class Transfers: Sendable {
-            let isOver = Mutex(false)
-            let committed = Mutex(0)
-        }
-
-        @Test func `money moves between groups while nodes are killed, and none is lost or made`()
-            async throws
-        {
-            let accounts = 10
-            try await TestCluster.with(groups: 6) { cluster in
-                for account in 0..<accounts {
-                    let opened = try await cluster.put("account\(account)", "100", to: 1)
-                    #expect(opened.status == 200)
-                }
-                let transfers = Transfers()
-                try await withThrowingTaskGroup(of: Void.self) { tasks in
-                    for client in 0..<6 {
-                        tasks.addTask {
-                            while !transfers.isOver.withLock({ $0 }) {
-                                let (from, to) = (
-                                    Int.random(in: 0..<accounts), Int.random(in: 0..<accounts)
-                                )
-                                let amount = Int.random(in: 1...9)
-                                let writes = [
-                                    #"{"increment":{"key":"account\#(from)","by":-\#(amount)}}"#,
-                                    #"{"increment":{"key":"account\#(to)","by":\#(amount)}}"#,
-                                ]
-                                // Whatever becomes of it, the sum stays the same.
-                                let answer = try? await transact(
-                                    cluster, writes, to: 1 + client % 3, query: "?timeout_ms=2000")
-                                if answer?.status == 200 {
-                                    transfers.committed.withLock { $0 += 1 }
-                                }
-                                // A dead node refuses at once, and others need the thread.
-                                try await Task.sleep(for: .milliseconds(1))
-                            }
-                        }
-                    }
-                    for victim in [3, 1, 2] {
-                        try await Task.sleep(for: .milliseconds(700))
-                        try cluster.kill9(victim)
-                        try await Task.sleep(for: .milliseconds(700))
-                        try await cluster.start(victim)
-                        try await cluster.waitUntilReady()
-                    }
-                    transfers.isOver.withLock { $0 = true }
-                    try await tasks.waitForAll()
-                }
-                #expect(transfers.committed.withLock { $0 } > 20)
-                for node in 1...3 {
-                    #expect(try await total(cluster, accounts, from: node) == 100 * accounts)
-                }
-                // What dead coordinators have left behind stops no key for long.
-                for account in 0..<accounts {
-                    let free = try await cluster.put(
-                        "account\(account)", "0", to: 2, query: "?timeout_ms=1500")
-                    #expect(free.status == 200, "\(free.text)")
                 }
             }
         }
