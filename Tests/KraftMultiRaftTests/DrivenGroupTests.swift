@@ -1,6 +1,7 @@
 import Synchronization
 import Testing
 
+@testable import KraftCalls
 @testable import KraftMultiRaft
 
 @Suite(.timeLimit(.minutes(2)))

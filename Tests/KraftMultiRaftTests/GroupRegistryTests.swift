@@ -1,5 +1,6 @@
 import Testing
 
+@testable import KraftCalls
 @testable import KraftMultiRaft
 
 /// Who is found under which name and id, as slots and names pass from one group to another.

@@ -1,4 +1,5 @@
 import KraftSwarm
+import KraftTestKit
 import Testing
 
 @Suite struct PlanRunTests {

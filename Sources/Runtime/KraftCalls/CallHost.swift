@@ -36,7 +36,7 @@ package protocol CallHost: AnyObject, Sendable {
     ///   runs on a thread for slow queries.
     /// - Parameter deadline: `then` gets an error if `work` hasn't begun by this time.
     func offload<Value: Sendable>(
-        for box: MachineBox, deadline: Instant, _ work: @escaping @Sendable () -> Value,
+        for box: MachineBox?, deadline: Instant, _ work: @escaping @Sendable () -> Value,
         then: @escaping (Result<Value, KraftError>) -> Void)
 
     // MARK: Replicas
@@ -65,6 +65,7 @@ package protocol CallHost: AnyObject, Sendable {
     // MARK: Other nodes
 
     func isAlive(_ node: NodeID) -> Bool
+    var hasLivingPeer: Bool { get }
     /// Sends a message to another node's servers. False if there is no connection or no room.
     func sendToServer(of node: NodeID, _ message: [UInt8]) -> Bool
     /// For metrics: another node was asked on behalf of a client, and this is its answer.

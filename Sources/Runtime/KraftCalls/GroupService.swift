@@ -44,7 +44,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
         }
         guard let found, keyspace(of: group)?.holds(found.box) == true else { return .absent }
         // Other nodes can answer queries sooner than a state that is being restored.
-        if found.box.readiness != .ready, host.peers.contains(where: \.isAlive) { return .witness }
+        if found.box.readiness != .ready, host.hasLivingPeer { return .witness }
         if found.leader == node { return .leader }
         let slot = GroupSlot(rawValue: group.slot)
         return host.inspect { $0.holdsData(slot) } ? .follower : .witness
@@ -162,7 +162,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     }
 
     private func give(
-        _ answer: EncodedAnswer, of box: MachineBox, to call: GroupCall, _ group: GroupContact,
+        _ answer: EncodedAnswer, of box: MachineBox?, to call: GroupCall, _ group: GroupContact,
         at index: LogIndex, waitingUntil end: Instant?
     ) {
         switch answer {
@@ -198,17 +198,19 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     /// The call has a token meanwhile, so that it ends if the node does.
     private func run(
-        _ work: @escaping @Sendable () -> @Sendable () -> EncodedAnswer, of box: MachineBox,
+        _ work: @escaping @Sendable () -> @Sendable () -> EncodedAnswer, of box: MachineBox?,
         for call: GroupCall, at index: LogIndex, waitingUntil end: Instant?
     ) {
         let token = token(for: call) & ~tokenStart
         host.offload(for: box, deadline: call.attempt.deadline, work) { [self] result in
             guard let call = take(token), let group = call.attempt.contact else { return }
+            guard box?.anyWorker == nil || replica(of: group) != .absent else {
+                return fail(call, .refused(.groupNotFound, leader: .none))
+            }
             switch result {
-            case .success where box.anyWorker != nil && replica(of: group) == .absent:
-                fail(call, .refused(.groupNotFound, leader: .none))
             case .success(let finish):
-                give(finish(), of: box, to: call, group, at: index, waitingUntil: end)
+                // More slow work doesn't need the machine, and must not hold up its worker.
+                give(finish(), of: nil, to: call, group, at: index, waitingUntil: end)
             case .failure(let error): call.refused(error)
             }
         }

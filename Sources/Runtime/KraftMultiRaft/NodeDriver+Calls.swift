@@ -5,6 +5,7 @@ extension LoopTimer: RepeatingTimer {}
 extension NodeDriver: CallHost {
     package var adapterIndex: Int { place }
     package var hasAdapters: Bool { places != nil }
+    package var hasLivingPeer: Bool { peersSeen.values.contains { $0.isAlive } }
     package var format: FormatVersion { engine.format }
 
     package func randomNumber() -> UInt64 { .random(in: 1...(.max)) }
@@ -55,11 +56,11 @@ extension NodeDriver: CallHost {
     }
 
     package func offload<Value: Sendable>(
-        for box: MachineBox, deadline: Instant, _ work: @escaping @Sendable () -> Value,
+        for box: MachineBox?, deadline: Instant, _ work: @escaping @Sendable () -> Value,
         then: @escaping (Result<Value, KraftError>) -> Void
     ) {
         let call = OffloadedCall(then)
-        guard let worker = box.worker else {
+        guard let box, let worker = box.worker else {
             let isTaken = Workers.queries.run { [loop] in
                 let late = KraftError(.unavailable, "the query has waited too long for a worker")
                 let result = Instant.loopClock < deadline ? Result.success(work()) : .failure(late)

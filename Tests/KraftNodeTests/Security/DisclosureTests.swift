@@ -22,7 +22,7 @@ import Testing
             for name in ["empty", "new"] {
                 let backup = BackupFolder("\(data)/\(name)")
                 try backup.make()
-                try backup.finish(backup.begin("whole.snap"))
+                try backup.begin("whole.snap").finish()
                 _ = try backup.begin("unfinished.snap")
             }
             let paths = try files.subpathsOfDirectory(atPath: data)

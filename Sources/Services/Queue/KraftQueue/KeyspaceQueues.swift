@@ -128,6 +128,7 @@ extension KeyspaceQueues: QueueBackend {
     func settle(_ receipts: [JobReceipt], _ timeout: Duration) async throws(KraftError) {
         typealias Part = [(place: Int, settlement: Settlement)]
         var parts: [(queue: String, part: Part)] = []
+        var indexes: [String: Int] = [:]
         func failure(_ outcome: Settlement.Outcome, at place: Int) -> KraftError {
             KraftError(outcome, path: receipts.count == 1 ? "" : "jobs[\(place)].")
         }
@@ -136,7 +137,8 @@ extension KeyspaceQueues: QueueBackend {
                 throw failure(.unknown, at: place)
             }
             let lease = UInt64(receipt.leaseID, radix: 16) ?? 0
-            let index = parts.lastIndex { $0.queue == queue } ?? parts.count
+            let index = indexes[queue] ?? parts.count
+            indexes[queue] = index
             if index == parts.count { parts.append((queue, [])) }
             parts[index].part.append(
                 (place, Settlement(job: id, lease: lease, receipt.verdict)))

@@ -168,8 +168,10 @@ public final class SimulatedCluster: @unchecked Sendable {
             let host = node.host
             node.dropProcess()
             host?.endServers()
+            node.disk.erase()
         }
         simulation.close()
+        (simulation.connections, simulation.oracles) = ([], Oracles(nodes: 0))
         (injector, observer, didStart) = (nil, nil, { _ in })
         client.intercept = { _, _, _, _ in }
     }

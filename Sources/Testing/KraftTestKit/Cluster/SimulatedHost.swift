@@ -160,7 +160,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     }
 
     func offload<Value: Sendable>(
-        for box: MachineBox, deadline: Instant, _ work: @escaping @Sendable () -> Value,
+        for box: MachineBox?, deadline: Instant, _ work: @escaping @Sendable () -> Value,
         then: @escaping (Result<Value, KraftError>) -> Void
     ) {
         run(after: Nanoseconds(randomNumber() % 5_000_000)) { [self] in
@@ -228,6 +228,8 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     func isAlive(_ node: NodeID) -> Bool {
         box.engine.peerStatus(now: now).contains { $0.node == node && $0.isAlive }
     }
+
+    var hasLivingPeer: Bool { peers.contains(where: \.isAlive) }
 
     func sendToServer(of node: NodeID, _ message: [UInt8]) -> Bool {
         change { engine, _ in message.withUnsafeBytes { engine.sendToServer(of: node, $0) } }

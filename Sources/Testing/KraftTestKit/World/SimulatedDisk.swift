@@ -105,6 +105,8 @@ final class SimulatedDisk: LogDirectory {
         (isDecayed, wasRolledBack) = (true, true)
     }
 
+    func erase() { (segments, ghosts, snapshots, unfinished) = ([], [], [], []) }
+
     private func takeFiles(of other: SimulatedDisk) {
         (snapshots, unfinished) = (other.snapshots, other.unfinished)
         (segments, ghosts) = (other.segments, other.ghosts)
