@@ -72,6 +72,25 @@ private struct Pair {
             try pair.round().filter(\.isDeletion) == [.delete("old", GroupID(7), isReplaced: true)])
     }
 
+    @Test func `a removed group stays while keys are on their way to it, or only in it`() throws {
+        var pair = Pair()
+        pair.directory.take(.createGroup(GroupShape("old", id: GroupID(7)), copies: 3))
+        pair.directory.take(.removeGroup("old", GroupID(7)))
+        let keys = part(from: "", to: "c")
+        var (old, giver) = (GroupStatus("old", 7), GroupStatus("a", 1))
+        (old.leader, giver.handsOver) = (.none, (keys, old.id))
+        pair.seen.groups = [old, giver]
+        // The engine refuses this one until the hand-over has ended.
+        #expect(
+            try pair.round().filter(\.isDeletion) == [.delete("old", old.id, isReplaced: false)])
+        (old.owned, old.epoch) = (keys, Epoch(3))
+        pair.seen.groups = [old]
+        #expect(try pair.round().filter(\.isDeletion) == [])
+        // These keys have a later owner, so the replica is only stale.
+        pair.directory.take(.publish([shape("a", 1, from: "", to: "m", epoch: 4)], isPinned: false))
+        #expect(try pair.round().filter(\.isDeletion) == [.delete("old", old.id, isReplaced: true)])
+    }
+
     @Test func `replicas of a deleted keyspace wait for no keys that are on their way`() throws {
         var pair = Pair()
         pair.directory.take(.foundKeyspace(books(), founders: []))

@@ -19,7 +19,9 @@ struct DirectoryRound {
         let observation = await observe(status)
         var effects = conduct { $0.look(observation, at: .loopClock) }[...]
         while let effect = effects.popFirst(), !Task.isCancelled {
-            do throws(KraftError) { effects += try await carryOut(effect) } catch {
+            do throws(KraftError) {
+                effects += try await carryOut(effect, after: observation)
+            } catch {
                 note("placement will try again", error)
             }
         }
@@ -72,7 +74,7 @@ struct DirectoryRound {
 
     /// Returns what follows from it.
     private func carryOut(
-        _ effect: Conductor.Effect
+        _ effect: Conductor.Effect, after observation: Conductor.Observation
     ) async throws(KraftError) -> [Conductor.Effect] {
         let directory = DirectoryCalls(cluster: cluster, deadline: deadline)
         switch effect {
@@ -95,7 +97,8 @@ struct DirectoryRound {
             let open = kraft.agent.state.withLock { $0.placed[keyspace]?.open }
             if await !kraft.creatable(among: [group]).isEmpty { await open?(group, voters) }
         case .delete(let group, let id, let isReplaced):
-            try await kraft.removeGroup(group, id, isReplaced: isReplaced)
+            let epoch = observation.groups.first { $0.id == id }?.epoch
+            try await kraft.removeGroup(group, id, at: epoch, isReplaced: isReplaced)
             kraft.configuration.logger.info(
                 "a group that was removed is deleted here", metadata: ["group": "\(group)"])
         case .close(let keyspace):

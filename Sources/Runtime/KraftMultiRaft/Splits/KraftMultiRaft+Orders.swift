@@ -3,11 +3,19 @@ import KraftDirectory
 extension KraftMultiRaft {
     /// Removes this node's replica of a group that the directory has removed, but none of a later group
     /// with that name.
+    ///
+    /// - Parameter epoch: At which the replica was seen. It stays if it has taken keys over since.
     package func removeGroup(
-        _ name: GroupName, _ id: GroupID, isReplaced: Bool
+        _ name: GroupName, _ id: GroupID, at epoch: Epoch? = nil, isReplaced: Bool
     ) async throws(KraftError) {
         try await onLoop(name) { driver, call in
-            guard driver.engine.slot(of: id) != nil else { return call.fail(.noSuchGroup(name)) }
+            guard let slot = driver.engine.slot(of: id) else {
+                return call.fail(.noSuchGroup(name))
+            }
+            guard epoch == nil || driver.engine.status(of: slot).epoch == epoch else {
+                return call.fail(
+                    KraftError(.conflict, "the group's keys have changed", group: name))
+            }
             driver.removeGroup(name, isReplaced: isReplaced, call: call)
         }
     }

@@ -203,13 +203,24 @@ package struct Conductor: Sendable {
         return gone.map { .close(keyspace: $0.name) } + [.learn(next)]
     }
 
+    /// Whether a group has taken keys over from one that the table lists. A program's own move can bring that about
+    /// while the directory removes the group as empty. Then nobody else has these keys.
+    private func hasNewestKeys(_ group: GroupStatus) -> Bool {
+        guard let owned = group.owned, !owned.isEmpty else { return false }
+        let keyspace = group.name.keyspaceInName ?? DirectoryEntries.keyspace
+        return table.claims(of: keyspace).contains {
+            $0.epoch < group.epoch && $0.part.placement == owned.placement
+                && !$0.part.isDisjoint(with: owned)
+        }
+    }
+
     /// What the table asks of this node.
     ///
     /// - `isCurrent`: the table was fetched after the observation, so it lists the keyspace of each new group.
     private mutating func chores(_ seen: Observation, isCurrent: Bool) -> [Effect] {
         guard table.version > Epoch(0) else { return [] }
         let gone = seen.groups.filter { group in
-            if table.isRemoved(group.id) { return true }
+            if table.isRemoved(group.id) { return !hasNewestKeys(group) }
             // A single group may have any name.
             if seen.serves.contains(group.name) { return false }
             // A replica without a state doesn't know its epoch. It may belong to the keyspace that has the name now.
@@ -222,7 +233,11 @@ package struct Conductor: Sendable {
             let isDeleted = table.hasDeleted(group.name.keyspaceInName, at: group.epoch)
             // A replica that was away during a merge can't learn from the others how that has ended, because they are
             // gone. The table has removed the group only after its keys had arrived.
-            let isOrphan = table.isRemoved(group.id) && group.leader.isNone
+            // But a living group that gives keys to it needs its answer.
+            let isAwaited = seen.groups.contains {
+                $0.handsOver?.to == group.id && !table.isRemoved($0.id)
+            }
+            let isOrphan = table.isRemoved(group.id) && group.leader.isNone && !isAwaited
             return Effect.delete(
                 group.name, group.id,
                 isReplaced: isDeleted || isOrphan || table.group(group.name) != nil)
