@@ -6,7 +6,8 @@ import Synchronization
 /// It is stored inside the call, and needs no lock and no allocation. Its owner must end each call
 /// that has started.
 package struct SuspendedTask: ~Copyable, Sendable {
-    private enum Phase: UInt8, AtomicRepresentable { case created, waiting, ended }
+    /// Not private: optimized code of other modules that destroys a call refers to this type.
+    package enum Phase: UInt8, AtomicRepresentable { case created, waiting, ended }
     private typealias Continuation = UnsafeContinuation<Bool, Never>
 
     private let phase: Atomic<Phase> = Atomic(.created)
