@@ -41,8 +41,9 @@ import Testing
 
     @Test func `a program's calls end, and one order explains their answers`() {
         var counts = Counts()
-        // In 57 and 73, a node is away while one of its groups is merged into another.
-        for seed in Array(1...TransactionRunTests.count / 2) + [57, 73] {
+        // In 57 and 73, a node is away while one of its groups is merged into another. In 1,257, two groups refuse
+        // the same `finish` again and again.
+        for seed in Array(1...TransactionRunTests.count / 2) + [57, 73, 1_257] {
             let report = SeedReport.ofPrograms(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --programs \(seed)")

@@ -237,21 +237,40 @@ package struct TransactionCoordinator: Hashable, Sendable {
             return takeConclusion(answer, to: wish, router, hasTime: hasTime)
         case .asking(let error): return takeNews(answer, instead: error, router, hasTime: hasTime)
         case .finishing(let isCommitted):
-            if answer == .stale, hasTime, let head {
-                // The keys may now be in several groups.
-                let keys = keys(of: number)
-                let routes = router.routes(of: keys)
-                open += routes.count
-                return routes.map {
-                    .send(number, to: $0, .finish(head.id, isCommitted: isCommitted, keys))
-                }
-            }
-            // Others will finish it if this fails.
-            if answer != .reply(.finished) { isClean = false }
-            guard open == 0 else { return [] }
-            return isCommitted ? end() : leave()
+            return takeFinish(
+                answer, of: number, isCommitted: isCommitted, router, hasTime: hasTime)
         case .idle, .over: preconditionFailure("an answer to nothing")
         }
+    }
+
+    /// A part's `finish` is sent again only when all groups that got it have answered. Otherwise its commands would
+    /// double with each round in which two groups refuse it.
+    private mutating func takeFinish(
+        _ answer: Answer, of place: Int, isCommitted: Bool, _ router: some KeyOwners, hasTime: Bool
+    ) -> [Order] {
+        if answer == .stale {
+            parts[place].isStale = true
+        } else if answer != .reply(.finished) {
+            // Others will finish it.
+            isClean = false
+        }
+        guard parts[place].otherFinishCount == 0 else {
+            parts[place].otherFinishCount -= 1
+            return []
+        }
+        if parts[place].isStale, hasTime, let head {
+            // The keys may now be in several groups.
+            let keys = keys(of: place)
+            let routes = router.routes(of: keys)
+            (parts[place].isStale, parts[place].otherFinishCount) = (false, routes.count - 1)
+            open += routes.count
+            return routes.map {
+                .send(place, to: $0, .finish(head.id, isCommitted: isCommitted, keys))
+            }
+        }
+        if parts[place].isStale { isClean = false }
+        guard open == 0 else { return [] }
+        return isCommitted ? end() : leave()
     }
 
     private mutating func takeAtomic(_ answer: Answer, hasTime: Bool) -> [Order] {

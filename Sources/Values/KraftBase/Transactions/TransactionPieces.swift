@@ -15,6 +15,10 @@ struct TransactionPiece: Hashable {
     /// It may have locked its keys.
     var isLocked = false
     var hasVoted = false
+    /// How many of its `finish` commands are unanswered beside one.
+    var otherFinishCount: Int = 0
+    /// Whether a group has refused one of these because of its route.
+    var isStale: Bool = false
 }
 
 extension Transaction {
