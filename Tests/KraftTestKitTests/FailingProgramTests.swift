@@ -65,6 +65,17 @@ private struct Forgetful: RecordStateMachine {
         #expect((1...2).contains(faults) && Plan.drawn(from: 2).faults.count > 10, "\(failure)")
     }
 
+    @Test func `a smaller plan must fail for the same reason`() throws {
+        let failure = try #require(throws: SimulationFailure.self) {
+            try SimulatedCluster.run(seed: 2) { cluster in
+                await cluster.withFaults { await cluster.sleep(for: .seconds(3)) }
+                let isCalm = cluster.coverage[.restarts] == 0
+                throw SimulationFailure(isCalm ? "nothing has happened" : "a node has restarted")
+            }
+        }
+        #expect(failure.reason.hasSuffix("a node has restarted"))
+    }
+
     @Test func `a test that waits for real time fails instead of hanging`() throws {
         let failure = try #require(throws: SimulationFailure.self) {
             try SimulatedCluster.run(seed: 1, timeLimit: .seconds(2)) { _ in
@@ -84,6 +95,12 @@ private struct Forgetful: RecordStateMachine {
             let missing = await #expect(throws: KraftError.self) {
                 try await cluster.split("bank.9")
             }
+            var policy = PlacementPolicy()
+            policy.splitSizeBytes = 100
+            let small = await #expect(throws: KraftError.self) {
+                try await cluster.setPolicy(policy)
+            }
+            #expect(small?.code == .badRequest)
             #expect(twice?.code == .conflict && missing?.code == .notFound)
         }
     }

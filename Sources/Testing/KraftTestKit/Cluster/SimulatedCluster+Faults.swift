@@ -5,22 +5,30 @@ extension SimulatedCluster {
     private static let recoveryLimit = Duration.seconds(120)
 
     /// Runs `body` while the seed's faults happen: crashes, cut links, slow disks and the rest. They go on for a few
-    /// simulated seconds at most. Then repairs everything, and waits until all nodes are ready.
+    /// simulated seconds at most, and dead nodes restart until `body` ends. Then repairs everything, and waits until all
+    /// nodes are ready. Within another such call it only runs `body`.
     public func withFaults<Value>(_ body: () async throws -> Value) async rethrows -> Value {
+        guard !restartsNodes else { return try await body() }
         startFaults()
+        defer {
+            stopFaults()
+            restartsNodes = false
+        }
         let value = try await body()
         await endFaults()
         return value
     }
 
     /// Cuts a node's power. Its calls end, with `outcomeUnknown` if they may have taken effect.
-    public func crash(_ node: NodeID) { simulation.crash(node) }
+    public func crash(_ node: NodeID) { simulation.crash(process(of: node).id) }
 
     /// Starts a node that isn't running. It recovers from its disk and opens the keyspaces.
-    public func restart(_ node: NodeID) { simulation.restart(node) }
+    public func restart(_ node: NodeID) { simulation.restart(process(of: node).id) }
 
     /// Cuts all links between these nodes and the others.
-    public func partition(_ some: [NodeID]) { simulation.partition(some) }
+    public func partition(_ some: [NodeID]) {
+        simulation.partition(some.map { process(of: $0).id })
+    }
 
     /// Heals all links.
     public func heal() { simulation.heal() }
@@ -39,18 +47,19 @@ extension SimulatedCluster {
         client.lossPermille = plan.faults.isEmpty ? 0 : 50
         conductors?.killLeaders(atMost: plan.faults.isEmpty ? 0 : 8)
         injector.start()
-        keepAlive(during: injector)
+        restartsNodes = true
+        keepAlive()
         simulation.after(plan.duration) { [self] in
             if self.injector === injector { stopFaults() }
         }
     }
 
     /// Restarts nodes that were killed, or that have fenced themselves because their disks failed.
-    private func keepAlive(during injector: FaultInjector<AnyMachine>) {
+    private func keepAlive() {
         simulation.after(.milliseconds(700)) { [self] in
-            guard self.injector === injector else { return }
+            guard restartsNodes else { return }
             for node in nodes { simulation.restart(node) }
-            keepAlive(during: injector)
+            keepAlive()
         }
     }
 
@@ -69,12 +78,11 @@ extension SimulatedCluster {
         stopFaults()
         await sleep(for: .milliseconds(1_001))
         await wait(atMost: SimulatedCluster.recoveryLimit) {
-            // A write that had failed before the end may still fence its node.
-            for node in nodes { simulation.restart(node) }
-            return nodes.lazy.compactMap { [self] node in
+            nodes.lazy.compactMap { [self] node in
                 process(of: node).reasonNotReady().map { "node \(node) isn't ready: \($0)" }
             }.first
         }
+        restartsNodes = false
     }
 
     /// Waits until `problem` returns nil. Reports a violation of liveness if that takes too long.

@@ -43,6 +43,7 @@ extension SimulatedCluster {
 
     /// Changes how placement balances, splits and merges groups by itself.
     public func setPolicy(_ policy: PlacementPolicy) async throws(KraftError) {
+        if let fault = policy.fault { throw KraftError(.badRequest, fault) }
         try await propose(.setPolicy(policy), until: now + SimulatedCluster.planTimeout)
     }
 
@@ -56,10 +57,14 @@ extension SimulatedCluster {
         var child = name
         try await execute { table throws(KraftError) in
             child = table.newName(besides: name, 0) ?? name
-            let placement = table.group(name)?.part?.placement ?? .key
-            return .split(
-                name, at: key.map { Array($0.utf8).withUnsafeBytes(placement.position) },
-                into: child)
+            let part = table.group(name)?.part
+            let position = key.map {
+                Array($0.utf8).withUnsafeBytes((part?.placement ?? .key).position)
+            }
+            guard position == nil || position != part?.borders.first else {
+                throw KraftError(.conflict, "at: the group begins there already", group: name)
+            }
+            return .split(name, at: position, into: child)
         }
         return child.string
     }
@@ -104,8 +109,9 @@ extension SimulatedCluster {
             if let directory = conductors?.table, holds(directory) { return directory }
             await sleep(for: .milliseconds(20))
         }
-        throw KraftError(
-            .outcomeUnknown, "the directory hasn't done that in time", group: .directory)
+        let dead = nodes.filter { !simulation.isRunning($0) }
+        let reason = dead.isEmpty ? "" : "; these nodes are down: \(dead)"
+        throw KraftError(.outcomeUnknown, "a change of the cluster isn't done in time\(reason)")
     }
 
     private func propose(_ command: DirectoryCommand, until deadline: Duration)

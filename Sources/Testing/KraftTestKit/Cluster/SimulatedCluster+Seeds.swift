@@ -51,7 +51,9 @@ extension SimulatedCluster {
         if !first.message.hasPrefix(unfinished) {
             withoutActuallyEscaping(configure) { configure in
                 var minimizer = Minimizer(runLimit: minimizationLimit) {
-                    violation(of: test, $0, timeLimit, configure, log: nil)
+                    violation(of: test, $0, timeLimit, configure, log: nil).flatMap {
+                        kind(of: $0) == kind(of: first) ? $0 : nil
+                    }
                 }
                 least = minimizer.minimize(whole) ?? least
             }
@@ -76,9 +78,13 @@ extension SimulatedCluster {
         }
     }
 
-    // The minimizer tells violations of liveness apart by how their messages begin.
+    /// What a test has thrown, without its numbers. A smaller plan must not fail for another reason.
+    private static func kind(of violation: Violation) -> String {
+        violation.message.hasPrefix(thrown) ? violation.message.filter(\.isLetter) : ""
+    }
+
     private static let thrown = "the test has thrown: "
-    private static let unfinished = "the run hasn't ended "
+    private static let unfinished = "the test doesn't end: "
 
     private static func violation(
         of test: @escaping Test, _ plan: Plan, _ timeLimit: Duration,
@@ -95,9 +101,13 @@ extension SimulatedCluster {
         case .failure(let error)?: message = thrown + "\(error)"
         case nil:
             if let violation = cluster.simulation.violations.first { return violation }
+            let rule =
+                "It must not wait for anything real, such as Task.sleep, a thread or the main actor"
             message =
-                unfinished + "after \(timeLimit) of simulated time. "
-                + "A test must not wait for anything real, such as Task.sleep or an unstructured task"
+                unfinished
+                + (cluster.hasStrayed
+                    ? "it has left the simulator. \(rule)"
+                    : "its timeLimit of \(timeLimit) is over. Is a node still down? \(rule)")
         }
         return Violation(invariant: .liveness, message: message, time: cluster.simulation.time)
     }

@@ -28,6 +28,8 @@ public final class SimulatedCluster: @unchecked Sendable {
     var random: SeededRandom
     /// Nil unless faults are being injected.
     var injector: FaultInjector<AnyMachine>?
+    /// Whether dead nodes are started again.
+    var restartsNodes = false
     private let tasks: SimulatedTasks
     private let program = Program()
     private let evicts: Bool
@@ -72,6 +74,9 @@ public final class SimulatedCluster: @unchecked Sendable {
     /// Simulated time since the start.
     public var now: Duration { Duration(simulation.now) }
 
+    /// What has happened so far, and how often.
+    public var coverage: Coverage { simulation.coverage }
+
     /// A running node, drawn from the seed; any node if none is running.
     public var anyNode: NodeID { random.element(nodes.filter(simulation.isRunning)) ?? nodes[0] }
 
@@ -84,7 +89,10 @@ public final class SimulatedCluster: @unchecked Sendable {
     // MARK: Processes
 
     package func process(of node: NodeID) -> SimulatedProcess {
-        guard let process = processes[node] else { preconditionFailure("no node \(node)") }
+        guard let process = processes[node] else {
+            preconditionFailure(
+                "there is no node \(node): they are numbered from 1 to \(nodes.count)")
+        }
         return process
     }
 
@@ -141,6 +149,9 @@ public final class SimulatedCluster: @unchecked Sendable {
 
     // MARK: Running
 
+    /// Whether a task has waited for something real, and so has left the simulation.
+    var hasStrayed: Bool { tasks.hasStrayed }
+
     /// Runs the simulation until the program returns. The cluster can't be run again afterwards.
     ///
     /// - Returns: Nil if an invariant was broken, or if the program hasn't ended in time.
@@ -154,7 +165,9 @@ public final class SimulatedCluster: @unchecked Sendable {
                     ending.result = .failure(error)
                 }
             }
-            _ = simulation.run(atMost: Nanoseconds(timeLimit)) { ending.result != nil }
+            _ = simulation.run(atMost: Nanoseconds(timeLimit)) {
+                ending.result != nil || tasks.hasStrayed
+            }
             simulation.inspectDisks()
             close()
         }

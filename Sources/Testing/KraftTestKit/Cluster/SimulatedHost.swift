@@ -14,6 +14,9 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     private static let ownBit: RequestToken = 1 << 63
     private static let serverShift: UInt64 = 56
 
+    /// Of pauses that have begun since the oldest one that is still going on.
+    private static let delayLimit = 100_000
+
     let simulation: Simulation<AnyMachine>
     let node: SimulatedNode<AnyMachine>
     var observer: Observer?
@@ -21,7 +24,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     private let box: EngineBox
     private let tasks: SimulatedTasks
     private var servers: [any LoopServer] = []
-    private var delays: [Delay] = []
+    private var delays: ArraySlice<Delay> = []
     private var observed: [RequestToken: () -> Void] = [:]
     /// Set when the process has ended. The node's next process has another clock.
     private var lastClock: SimulatedClock?
@@ -127,13 +130,17 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     }
 
     func execute(_ job: @escaping @Sendable () -> Void) -> Bool {
-        run(after: .zero, job)
+        // Time must pass for a task that keeps calling a process that has ended.
+        run(after: lastClock == nil ? .zero : .milliseconds(5), job)
         return true
     }
 
     func after(milliseconds: UInt64, _ then: @escaping () -> Void) {
         let delay = Delay(then)
-        if delays.count.isMultiple(of: 64) { delays.removeAll { $0.body == nil } }
+        while delays.first.map({ $0.body == nil }) == true { delays.removeFirst() }
+        if delays.count == SimulatedHost.delayLimit {
+            simulation.report((.liveness, "the calls of node \(node.id) multiply without a bound"))
+        }
         delays.append(delay)
         // Like a real loop, it is up to two milliseconds late.
         run(after: Nanoseconds(milliseconds * 1_000_000 + randomNumber() % 2_000_000)) {

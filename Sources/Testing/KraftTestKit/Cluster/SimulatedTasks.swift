@@ -1,4 +1,5 @@
 import KraftCalls
+import Synchronization
 
 #if canImport(Glibc)
     import Glibc
@@ -14,6 +15,7 @@ final class SimulatedTasks: SimulatedEnvironment, @unchecked Sendable {
     private var simulation: Simulation<AnyMachine>?
     private var random: SeededRandom
     private let thread = pthread_self()
+    private let strayed = Atomic(false)
     /// Only differences between instants have a meaning.
     private let origin = ContinuousClock.now
 
@@ -24,6 +26,8 @@ final class SimulatedTasks: SimulatedEnvironment, @unchecked Sendable {
 
     func close() { simulation = nil }
 
+    var hasStrayed: Bool { strayed.load(ordering: .relaxed) }
+
     var now: ContinuousClock.Instant { origin + Duration(simulation?.now ?? .zero) }
 
     func randomNumber() -> UInt64 { random.number(in: 1...UInt64.max - 1) }
@@ -31,7 +35,9 @@ final class SimulatedTasks: SimulatedEnvironment, @unchecked Sendable {
     func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
         // A task that has waited for something real stays suspended, and the run says so.
-        guard pthread_equal(thread, pthread_self()) != 0 else { return }
+        guard pthread_equal(thread, pthread_self()) != 0 else {
+            return strayed.store(true, ordering: .relaxed)
+        }
         simulation?.after(.zero) { [self] in job.runSynchronously(on: asUnownedTaskExecutor()) }
     }
 
