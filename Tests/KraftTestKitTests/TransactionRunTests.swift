@@ -53,7 +53,8 @@ import Testing
 
     @Test func `bulk calls are atomic, and eviction makes room`() {
         var counts = Counts()
-        for seed in 1...TransactionRunTests.count / 2 {
+        // In 1,360 and 1,452, a node leads a group that its routing doesn't list.
+        for seed in Array(1...TransactionRunTests.count / 2) + [1_360, 1_452] {
             let report = SeedReport.ofStore(seed: seed)
             counts += report.counts
             #expect(report.violations.isEmpty, "reproduce: kraft-sim --store \(seed)")

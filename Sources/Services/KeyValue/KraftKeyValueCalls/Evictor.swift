@@ -8,6 +8,7 @@ import KraftRedis
 /// `@unchecked Sendable`: loop-confined.
 package final class Evictor: @unchecked Sendable {
     private static let interval = Duration.milliseconds(10)
+    private static let ticksPerRefresh: Int = 25
     /// After a round, the nodes' levels need this long to show its effect.
     private static let rest = Duration.milliseconds(15)
     /// Of the reads that wait to be told, for each group and for all. Further ones are left out.
@@ -17,6 +18,7 @@ package final class Evictor: @unchecked Sendable {
     private let count: (Int) -> Void
     private var reads: [Route: [UInt8]] = [:]
     private var readBytes = 0
+    private var tickCount: Int = 0
     private var evicting: Set<GroupName> = []
 
     /// - Parameter count: Is told how many keys each round has evicted.
@@ -47,6 +49,12 @@ package final class Evictor: @unchecked Sendable {
             }) { ask(query, of: route) { _ in } }
         }
         (reads, readBytes) = ([:], 0)
+        // This node may lead groups that its routing doesn't list, because no request has told it of a split.
+        tickCount += 1
+        if tickCount.isMultiple(of: Evictor.ticksPerRefresh), keyspace.caller.network.isMemoryShort
+        {
+            keyspace.learn()
+        }
         for (route, perMille) in keyspace.evictions where evicting.insert(route.group).inserted {
             evict(perMille, from: route)
         }
