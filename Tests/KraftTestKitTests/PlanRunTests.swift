@@ -7,8 +7,11 @@ import Testing
     /// Seeds that failed once: members that caught up from the log were given up again and again; a replica
     /// that never got its group's first state wasn't told that the group had gone on without it; a migration
     /// waited for a node that had left; a founder never created its replica; a plan outlived its number of
-    /// copies; a keyspace with a lost group couldn't be deleted.
-    private static let former: [UInt64] = [1322, 1466, 5226, 708, 71, 130, 211]
+    /// copies; a keyspace with a lost group couldn't be deleted; a node kept a deleted keyspace in its
+    /// table; a replica moved to a node that hadn't said what it can open.
+    private static let former: [UInt64] = [
+        1322, 1466, 5226, 708, 71, 130, 211, 2_000_053, 2_000_346,
+    ]
 
     @Test func `a cluster arranges itself although the directory's leader is killed at each step`()
     {

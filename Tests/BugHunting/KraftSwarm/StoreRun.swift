@@ -146,7 +146,7 @@ private final class EvictionRun: TransactionStage, @unchecked Sendable {
                 Evictor(process.keyspace(EvictionRun.keyspace)) { [self] in
                     counts.count("keys evicted", $0)
                 }.start()
-                Environment.spawn { [self] in await watchMemory(of: process) }
+                watchMemory(of: process)
             }
             for _ in 0..<4 {
                 repeatedly(every: 2...20) { [self] in await act(random.below(all.count)) }
@@ -170,11 +170,10 @@ private final class EvictionRun: TransactionStage, @unchecked Sendable {
         return MemoryLevel(percent: size * 100 / EvictionRun.limitBytes, evicts: true)
     }
 
-    private func watchMemory(of process: SimulatedProcess) async {
-        while process.isRunning {
-            if !simulation.isPaused(process.id) { process.setMemory(level(on: process.id)) }
-            await cluster.sleep(for: .milliseconds(10))
-        }
+    private func watchMemory(of process: SimulatedProcess) {
+        guard process.isRunning else { return }
+        if !simulation.isPaused(process.id) { process.setMemory(level(on: process.id)) }
+        simulation.after(.milliseconds(10)) { [self] in watchMemory(of: process) }
     }
 
     private func act(_ index: Int) async {

@@ -264,6 +264,11 @@ extension Directory {
         if let new, new.kind != .learner { return .fail("node \(to) has a replica already") }
         guard table.node(to)?.mode == .active else { return .fail("node \(to) takes no replicas") }
         guard silence == nil else { return .wait(.planned, for: "node \(to) to answer") }
+        if reports.node(to) == nil, !name.isInternal,
+            table.group(name)?.keyspace != DirectoryEntries.keyspace
+        {
+            return .wait(.planned, for: "node \(to) to say what its program has opened")
+        }
         if let record = table.group(name), reports.node(to)?.canOpen(record) == false {
             return .fail("the program on node \(to) hasn't opened \(record.keyspace ?? name)")
         }

@@ -163,7 +163,12 @@ public struct DirectoryTable: Hashable, Sendable {
     private func keepsOwners(_ changes: DirectoryChanges) -> Bool {
         var old: [GroupRecord] = changes.groups.compactMap { groupTable[$0.name] }
         for removed in changes.removed {
-            guard let group = groupTable[removed.name], group.id == removed.id else { continue }
+            guard let group = groupTable[removed.name] else { continue }
+            guard group.id == removed.id else {
+                // A group gets its id when it begins. This table may list it from before that.
+                if group.incarnation == 0, removed.version > version { return false }
+                continue
+            }
             if !old.contains(where: { $0.name == removed.name }) { old.append(group) }
         }
         let (before, after) = (Owned(old), Owned(changes.groups))
