@@ -89,6 +89,13 @@ import Testing
         }
         var steward = Steward(now: .zero)
         steward.take(NodeReport(2, groups: names), reports, at: .zero)
+        // The targets haven't said yet whether their programs can open these groups.
+        #expect(steward.next(directory, at: .zero).orders.isEmpty)
+        for node: NodeID in [4, 5] {
+            var report = NodeReport(node, groups: [])
+            report.profile = .init(serves: names)
+            steward.take(report, [], at: .zero)
+        }
         #expect(steward.next(directory, at: .zero).orders.count == 2)
         #expect(steward.next(directory, at: .zero + .seconds(1)).orders.isEmpty)
     }
