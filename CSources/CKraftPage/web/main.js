@@ -3,10 +3,12 @@
 const TICK_MS = 500;
 const STALE_AFTER_MS = 7000;
 const FIRST_FINDINGS = 4;
+const FIRST_EVENTS = 8;
 const CERTIFICATE_WARNING_MS = 30 * 86400000;
 const ICON_COLOURS = { healthy: "#1a7f4b", degraded: "#b26a00", critical: "#c62f3b" };
 
 let showsAllFindings = false;
+let showsAllEvents = false;
 
 // Signing in
 
@@ -50,7 +52,7 @@ function drawFrame() {
   const isStale = data != null && (overview.error != null || overview.ageMs > STALE_AFTER_MS);
   document.body.classList.toggle("stale", isStale);
   render(byId("cluster"), data?.cluster_id);
-  render(byId("links"), data && ["Nodes", "Groups", "Plans", "Queues", "Collections"]
+  render(byId("links"), data && ["Nodes", "Events", "Groups", "Plans", "Queues", "Collections"]
     .filter((title) => !byId(title.toLowerCase()).hidden)
     .map((title) => h("a", { key: title, href: `#${title.toLowerCase()}` }, title)));
   render(byId("session"),
@@ -117,7 +119,42 @@ function drawNodes() {
     heading("Nodes", `${alive} of ${members.length} alive`, rebalanceButton()),
     table("Nodes", ["Node", "State", "Datacenter", "Version", numberColumn("Leaders"),
       numberColumn("Replicas"), "Memory", "Disk", "Certificate", actionsColumn()],
-    [...members, ...nodes.filter(hasLeft)].map(nodeRow)));
+    [...members, ...nodes.filter(hasLeft)].map(nodeRow)),
+    alive > 1 || overview.data.links?.length > 0 ? links(overview.data.links ?? []) : null);
+}
+
+/** The links between living nodes. The server lists only those that are cut or slow. */
+function links(bad) {
+  if (bad.length === 0) return h("p.empty", { key: "links" }, "All links between living nodes are up.");
+  return table("Links", ["Link", "State", numberColumn("Round trip")], bad.map((link) =>
+    h("tr", { key: link.nodes.join() }, cell(`Nodes ${link.nodes.join(" and ")}`),
+      cell(badge("degraded", link.state)),
+      numberCell(link.round_trip_ms == null ? NONE : `over ${latency(link.round_trip_ms)}`))));
+}
+
+// Recent events
+
+function drawEvents() {
+  const events = overview.data.events ?? [];
+  const backup = events.find((event) => event.kind === "backup");
+  const toggle = () => {
+    showsAllEvents = !showsAllEvents;
+    drawEvents();
+  };
+  render(byId("events"),
+    heading("Events", backup ? `last backup ${duration(nodeNow() - backup.unix_ms)} ago`
+      : "no backup since the nodes started"),
+    table("Events", ["Time", "Node", "Event"],
+      (showsAllEvents ? events : events.slice(0, FIRST_EVENTS)).map(eventRow)),
+    events.length > FIRST_EVENTS && button(
+      showsAllEvents ? "Show fewer events" : `Show all ${events.length} events`, toggle,
+      { class: "link more", "aria-expanded": String(showsAllEvents) }));
+}
+
+function eventRow({ unix_ms: time, node, text, trouble }) {
+  return h("tr", { key: `${time} ${node} ${text}` },
+    cell(clock(time), detail(`${duration(nodeNow() - time)} ago`)), cell(`Node ${node}`),
+    cell(badge(trouble ? "degraded" : "neutral", text)));
 }
 
 function nodeRow(node) {
@@ -143,9 +180,12 @@ function nodeState({ state, mode, status, last_seen_unix_ms: seen }) {
   return modeText ? badge("busy", modeText) : badge("healthy", "alive");
 }
 
-function memoryUse({ memory_bytes: used, memory_limit_bytes: limit }) {
+function memoryUse(node) {
+  const { memory_bytes: used, memory_limit_bytes: limit, data_limit_bytes: dataLimit } = node;
   if (used == null || !limit) return bytes(used);
-  return [bytes(used), muted(` of ${bytes(limit)}`), meter(used / limit)];
+  const share = dataLimit ? node.data_bytes / dataLimit : 0;
+  return [bytes(used), muted(` of ${bytes(limit)}`), meter(Math.max(share, used / limit)),
+    dataLimit != null && detail(`${bytes(node.data_bytes)} of data; writes stop at ${bytes(dataLimit)}`)];
 }
 
 function diskUse({ disk, disk_free_bytes: free, disk_size_bytes: size }) {
@@ -176,6 +216,7 @@ function draw() {
     drawVerdict();
     drawPlots();
     drawNodes();
+    drawEvents();
     drawGroups();
     drawPlans();
     queues.draw();

@@ -15,6 +15,7 @@ func say(json: JSON) { output((ProgressLine.eraser(STDOUT_FILENO) + json.text + 
 
 /// Prints a message on standard error.
 func complain(_ message: String) {
+    LogQueue.shared.flush()
     let line = ProgressLine.eraser(STDERR_FILENO) + "kraft-node: \(message.visible)\n"
     try? FileHandle.standardError.write(contentsOf: Data(line.utf8))
 }

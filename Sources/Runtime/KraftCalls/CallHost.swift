@@ -110,6 +110,18 @@ extension CallHost {
         return inspect { $0.peerStatus(now: now) }
     }
 
+    /// See `Engine.roundTime`.
+    package var roundTime: Nanoseconds { inspect { $0.roundTime } }
+
+    /// How old a lock, or an unfinished decision, gets before others than its coordinator take care of it.
+    var lockAge: Nanoseconds { LockLine.leastLockAge.extended(for: roundTime) }
+
+    /// See `Engine.intermediary`.
+    func intermediary(to node: NodeID) -> NodeID? {
+        let now = now
+        return inspect { $0.intermediary(to: node, now: now) }
+    }
+
     /// The birth of a brief session that begins now; nil if there can be none.
     var sessionBirth: GroupTime? {
         let now = now

@@ -14,6 +14,11 @@ extension KraftError {
             self.init(
                 .full, "the memory of node \(node) is full: delete data, or raise its limit",
                 group: group)
+        case .refused(.unavailable, let leader) where !leader.isNone:
+            self.init(
+                .unavailable,
+                "node \(leader) leads the group, but it has not served this in time" + reason,
+                group: group, leader: leader)
         case .refused(let refusal, let leader):
             self.init(
                 refusal.code, refusal.message + reason, group: group,
@@ -57,7 +62,7 @@ extension Completion.Refusal {
         case .conflict: "another membership change is in progress"
         case .badChange:
             "the change doesn't fit the group's members, or names a node that isn't in the cluster"
-        case .diskFull: "read-only: the leader's disk is full, and no other node can lead"
+        case .diskFull: "read-only: the disk is full on a node that the group needs"
         case .transferFailed: "leadership could not be handed over in time"
         }
     }
@@ -68,7 +73,8 @@ extension Completion.Outcome {
     package var mayBeHindered: Bool {
         switch self {
         case .refused(.unavailable, _), .refused(.divided, _), .refused(.conflict, _), .unknown,
-            .refused(.overloaded, _), .refused(.tooLarge, _), .refused(.malformed, _):
+            .refused(.overloaded, _), .refused(.tooLarge, _), .refused(.malformed, _),
+            .refused(.diskFull, _):
             true
         default: false
         }

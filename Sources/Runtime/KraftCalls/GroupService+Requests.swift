@@ -60,15 +60,29 @@ extension GroupService {
             }
             (call.attempt.work, call.attempt.consistency) = (.read, ReadConsistency(freshness))
             (call.attempt.payload, call.attempt.epoch) = (query, Epoch(epoch))
+            call.attempt.isRedirectable = host.format >= .withSteadyFaults
         case .makeRoom:
             gate.makeRoom(in: group.name)
             return call.succeeded(UnsafeRawBufferPointer(start: nil, count: 0), at: .zero)
         default:
             guard let change = SessionChange(work) else { throw .cannotServe }
             call.attempt.work = .other(work)
+            try checkReplica(for: call, group, replica)
             return changeSessions(change, call, GroupSlot(rawValue: group.slot))
         }
+        try checkReplica(for: call, group, replica)
         serve(call)
+    }
+
+    /// Nodes of earlier formats would fail a request that all replicas refuse during an election.
+    private func checkReplica(
+        for call: GroupCall, _ group: GroupContact, _ replica: ReplicaRole
+    ) throws(KraftError) {
+        guard replica != .leader, host.format >= .withSteadyFaults, let fault = fault(for: call)
+        else {
+            return
+        }
+        throw refusal(by: group, fault)
     }
 
     /// Programs outside the cluster decide by themselves what a command's key is, perhaps as an older version did.

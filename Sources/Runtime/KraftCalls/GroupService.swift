@@ -21,6 +21,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
     private(set) lazy var gate = LockGate(self)
     /// The groups whose leaders are being asked for a moment without locks.
     private var crowded = Set<GroupName>()
+    /// The replicas at which a read has waited too long, and until when others are asked instead.
+    @exclusivity(unchecked) private var stalled: [GroupSlot: Instant] = [:]
 
     init(_ host: any CallHost, node: NodeID, _ keyspaces: Keyspaces) {
         (self.host, self.node, self.keyspaces) = (host, node, keyspaces)
@@ -48,6 +50,32 @@ final class GroupService: LoopServer, @unchecked Sendable {
         if found.leader == node { return .leader }
         let slot = GroupSlot(rawValue: group.slot)
         return host.inspect { $0.holdsData(slot) } ? .follower : .witness
+    }
+
+    /// Why the replica that `replica(of:)` has just found can't serve a call soon; nil if it can.
+    func fault(for call: GroupCall) -> ReplicaFault? {
+        guard let group = call.attempt.contact else { return nil }
+        let (slot, now) = (GroupSlot(rawValue: group.slot), host.now)
+        guard case .read = call.attempt.work else {
+            let fault = host.inspect { $0.fault(of: slot, for: .linearizable, now: now) }
+            return fault == .cutOff ? fault : nil
+        }
+        guard call.attempt.consistency != .local else { return nil }
+        if !stalled.isEmpty, let end = stalled[slot] {
+            if now < end { return .behind }
+            stalled[slot] = nil
+        }
+        let freshness = call.attempt.consistency.freshness
+        return host.inspect { $0.fault(of: slot, for: freshness, now: now) }
+    }
+
+    /// Tells the caller to ask another replica.
+    func refusal(by group: GroupContact, _ fault: ReplicaFault) -> KraftError {
+        let (slot, now) = (GroupSlot(rawValue: group.slot), host.now)
+        let cause = host.inspect { $0.cause(of: .unknown, in: slot, now: now) }
+        let guess =
+            fault == .cutOff ? "knows no leader" : "is behind, or gets no answer from a leader"
+        return .replicaCannotServe(group.name, because: cause ?? "node \(node) \(guess)")
     }
 
     /// What the groups of a keyspace that are on this adapter say about their keys.
@@ -127,7 +155,35 @@ final class GroupService: LoopServer, @unchecked Sendable {
         host.refreshClock()
         host.read(
             slot, call.attempt.consistency.freshness, route: call.attempt.epoch,
-            token: token(for: call), deadline: call.attempt.deadline)
+            token: token(for: call), deadline: readDeadline(of: call, slot))
+    }
+
+    /// A follower may fall behind for any reason. So it leaves some of the time to another replica.
+    private func readDeadline(of call: GroupCall, _ slot: GroupSlot) -> Instant {
+        let (deadline, now) = (call.attempt.deadline, host.now)
+        guard call.attempt.isRedirectable else { return deadline }
+        let span: Nanoseconds? = host.inspect { engine in
+            guard engine.leader(of: slot).node != node else { return nil }
+            let least = Nanoseconds.milliseconds(250).extended(for: engine.roundTime)
+            return min(
+                engine.readStallTimeout, max(least, Nanoseconds((deadline - now).rawValue / 2)))
+        }
+        return span.map { min(deadline, now + $0) } ?? deadline
+    }
+
+    /// Returns whether a read has ended at its `readDeadline`. Then its caller is told to ask another replica.
+    private func redirects(_ call: GroupCall, after outcome: Completion.Outcome) -> Bool {
+        guard case .refused(.unavailable, let leader) = outcome, case .read = call.attempt.work,
+            call.attempt.isRedirectable, host.now < call.attempt.deadline,
+            let group = call.attempt.contact, replica(of: group) != .absent,
+            !host.inspect({ $0.refusesReadsAtOnce(GroupSlot(rawValue: group.slot)) })
+        else { return false }
+        if !leader.isNone, leader != node {
+            let span = host.inspect { $0.readStallTimeout }
+            stalled[GroupSlot(rawValue: group.slot)] = host.now + Nanoseconds(4 * span.rawValue)
+        }
+        call.refused(refusal(by: group, leader.isNone ? .cutOff : .behind))
+        return true
     }
 
     func changeSessions(_ change: SessionChange, _ call: GroupCall, _ slot: GroupSlot) {
@@ -280,7 +336,10 @@ final class GroupService: LoopServer, @unchecked Sendable {
         _ token: RequestToken, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
     ) {
         guard let call = take(token) else { return }
-        guard case .done(let index, _, _) = outcome else { return fail(call, outcome) }
+        guard case .done(let index, _, _) = outcome else {
+            if !redirects(call, after: outcome) { fail(call, outcome) }
+            return
+        }
         guard case .transact = call.attempt.work, let group = call.attempt.contact,
             let prefix = keyspace(of: group)?.transactionPrefix, !prefix.isEmpty
         else { return call.answered(reply, at: index) }

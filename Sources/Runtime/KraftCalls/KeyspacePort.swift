@@ -7,10 +7,12 @@
 ///
 /// In format 4, a command has the byte 6 and its brief form. If it succeeds, its answer has the byte 7, the number, the
 /// leader, the index and the reply.
+///
+/// In format 5, the byte 8 asks a node to relay a request. The number is followed by its receiver (4 bytes).
 final class KeyspacePort: LoopServer, @unchecked Sendable {
     private enum Mark: UInt8 {
         case request = 4
-        case answer, briefRequest, briefAnswer
+        case answer, briefRequest, briefAnswer, relayedRequest
     }
 
     private struct Asked {
@@ -24,8 +26,8 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
 
     /// The limit of requests that wait for other nodes. Further ones are `overloaded`.
     private static let askedLimit = 16_384
-    /// How long after a request's own deadline the answer may still arrive.
-    private static let patience = Nanoseconds.milliseconds(200)
+    /// How long after a request's own deadline the answer may still arrive, if links are quick.
+    private static let answerTimeout = Nanoseconds.milliseconds(200)
 
     let node: NodeID
     private let host: any CallHost
@@ -45,15 +47,22 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
     // MARK: Asking
 
     /// The answer is `notFound` if the node can't be reached. Then it has certainly not seen the request.
-    func ask(_ node: NodeID, _ request: KeyspaceRequest, then: @escaping (NodeAnswer) -> Void) {
+    ///
+    /// - Parameter mayRelay: Whether the request goes through a third node if the link is cut.
+    func ask(
+        _ node: NodeID, _ request: KeyspaceRequest, mayRelay: Bool = true,
+        then: @escaping (NodeAnswer) -> Void
+    ) {
         guard host.acceptsRequests else { return then(NodeAnswer(.notRunning())) }
         guard asked.count < KeyspacePort.askedLimit else {
             return then(NodeAnswer(KraftError(.overloaded, "other nodes are asked too much")))
         }
         let number = nextNumber
         nextNumber += 1
+        let roundTime = host.roundTime
         let deadline =
-            host.now + .milliseconds(request.timeoutMilliseconds) + KeyspacePort.patience
+            host.now + .milliseconds(request.timeoutMilliseconds) + KeyspacePort.answerTimeout
+            + roundTime
         asked[number] = Asked(
             node: node, group: request.group, deadline: deadline,
             isForwarded: node != self.node && host.adapterIndex == 0 && !request.isOfCluster,
@@ -67,7 +76,8 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
             } then: { [self] in
                 settle(number, $0)
             }
-        } else if !send(request, number, to: node) {
+        } else if !send(request, number, to: node), !(mayRelay && relay(request, number, to: node))
+        {
             settle(number, NodeAnswer(KraftError(.notFound, "node \(node) can't be reached")))
         }
     }
@@ -94,6 +104,15 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
             request.encode(into: &writer)
         }
         return host.sendToServer(of: node, writer.bytes)
+    }
+
+    private func relay(_ request: KeyspaceRequest, _ number: UInt64, to node: NodeID) -> Bool {
+        guard let intermediary = host.intermediary(to: node) else { return false }
+        asked[number]?.node = intermediary
+        var writer = head(.relayedRequest, number)
+        writer.write(node.rawValue)
+        request.encode(into: &writer)
+        return host.sendToServer(of: intermediary, writer.bytes)
     }
 
     private func head(_ mark: Mark, _ number: UInt64) -> ByteWriter {
@@ -136,6 +155,9 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
             switch mark {
             case Mark.request.rawValue:
                 serve(try? KeyspaceRequest(from: &reader), number, for: node)
+            case Mark.relayedRequest.rawValue:
+                guard let receiver = try? NodeID(reader.read(UInt32.self)) else { return }
+                serve(try? KeyspaceRequest(from: &reader), number, for: node, relayingTo: receiver)
             case Mark.briefRequest.rawValue:
                 serve(try? KeyspaceRequest(brief: &reader), number, for: node, isBrief: true)
             case Mark.briefAnswer.rawValue where asked[number]?.node == node:
@@ -167,7 +189,8 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
 
     /// - `request`: nil if a newer version has sent it.
     private func serve(
-        _ request: KeyspaceRequest?, _ number: UInt64, for node: NodeID, isBrief: Bool = false
+        _ request: KeyspaceRequest?, _ number: UInt64, for node: NodeID, isBrief: Bool = false,
+        relayingTo receiver: NodeID? = nil
     ) {
         func reply(_ answer: NodeAnswer) -> Bool {
             var brief: [UInt8]?
@@ -183,11 +206,13 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
             _ = reply(NodeAnswer(.cannotServe))
             return
         }
-        keyspaces.answer(request, on: host) { answer in
+        func finish(_ answer: NodeAnswer) {
             if reply(answer) { return }
             // A shorter one may fit. If there is no connection, the other node has noticed that.
             _ = reply(NodeAnswer(KraftError(.outcomeUnknown, "the answer is too long to be sent")))
         }
+        guard let receiver else { return keyspaces.answer(request, on: host, then: finish) }
+        ask(receiver, request, mayRelay: false, then: finish)
     }
 
     private func serveEarlier(_ request: KeyspaceRequest, _ number: UInt64, for node: NodeID) {

@@ -81,7 +81,7 @@ final class LockGate {
                 [weak self] in self?.tick()
             }
         }
-        var line = lines.removeValue(forKey: group) ?? LockLine()
+        var line = lines.removeValue(forKey: group) ?? LockLine(lockAge: service.host.lockAge)
         let turns =
             id.map { line.lock(keys, for: $0, number, at: now, until: end) }
             ?? line.pass(keys, number, at: now, until: end)

@@ -37,10 +37,13 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
             host.isFenced ? "the node has stopped serving" : "the node is shutting down")
     }
 
-    /// Those that this node hears, first those that report having groups. Further adapters of this node come last.
+    /// Those that this node hears, first those that report having groups. Then come those behind a
+    /// cut link. Further adapters of this node come last.
     var nodes: [NodeID] {
-        let peers = host.peers.filter { $0.isAlive && !$0.hasLeft }
+        let all = host.peers
+        let peers = all.filter { $0.isAlive && !$0.hasLeft }
         return (peers.filter { $0.groups > 0 } + peers.filter { $0.groups == 0 }).map(\.node)
+            + all.filter { !$0.isAlive && host.intermediary(to: $0.node) != nil }.map(\.node)
             + (host.hasAdapters ? [port.node] : [])
     }
 
@@ -61,6 +64,12 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
     }
 
     func replica(of group: GroupContact) -> ReplicaRole { service.replica(of: group) }
+
+    var roundTime: Nanoseconds? { host.roundTime }
+
+    func shouldRedirect(_ call: GroupCall) -> Bool {
+        service.fault(for: call) != nil && host.hasLivingPeer
+    }
 
     func serve(_ call: GroupCall) { service.serve(call) }
 

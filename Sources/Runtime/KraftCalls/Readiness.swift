@@ -7,6 +7,7 @@ package struct Readiness: Equatable, Sendable {
     package struct Observation {
         /// Whether the node is fenced, or isn't an accepted member of a cluster.
         package var isExcluded = false
+        package var isDiskStalled = false
         package var groups: [GroupStatus]
         package var peers: [PeerStatus]
         /// The groups that own keys, in all keyspaces.
@@ -25,6 +26,8 @@ package struct Readiness: Equatable, Sendable {
             for group in groups where !group.name.isInternal {
                 if group.state == .divided { return "group \(group.name) has a conflict" }
                 guard [.running, .unrestored, .halted].contains(group.state) else { continue }
+                // Nobody can lead in its place.
+                if isDiskStalled, group.role == .leader { return "this node's disk hangs" }
                 if group.leader.isNone || absent.contains(group.leader) {
                     return "group \(group.name) has no leader"
                 }

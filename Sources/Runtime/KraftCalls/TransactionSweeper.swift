@@ -4,8 +4,6 @@
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class TransactionSweeper: @unchecked Sendable {
     private static let intervalMilliseconds: UInt64 = 250
-    /// How old a lock, or an unfinished decision, gets before others than its coordinator take care of it.
-    private static let age = Duration(LockLine.lockAge)
     /// The limit of what one sweep takes care of in a group.
     private static let limit = 64
 
@@ -40,7 +38,7 @@ final class TransactionSweeper: @unchecked Sendable {
 
     private func sweep() {
         guard host.acceptsRequests else { return }
-        let hosted = keyspaces.hosts
+        let (hosted, age) = (keyspaces.hosts, Duration(host.lockAge))
         sweepCount += 1
         let isWhole = sweepCount.isMultiple(of: TransactionSweeper.wholePeriod)
         for (index, isUnswept) in host.isUnswept.enumerated() where isUnswept || isWhole {
@@ -55,14 +53,15 @@ final class TransactionSweeper: @unchecked Sendable {
             else { continue }
             let (time, start) = (host.time(of: slot), Int(host.randomNumber() >> 1))
             guard box.anyWorker != nil else {
-                let leftovers = Self.leftovers(in: box, keyspace, at: time, from: start)
+                let leftovers = Self.leftovers(
+                    in: box, keyspace, at: time, olderThan: age, from: start)
                 host.isUnswept[index] = leftovers != nil
                 for one in leftovers ?? [] { clean(one, name, keyspace.table) }
                 continue
             }
             if box.kind == .onDisk { continue }
             host.offload(for: box, deadline: .never) {
-                Self.leftovers(in: box, keyspace, at: time, from: start) ?? []
+                Self.leftovers(in: box, keyspace, at: time, olderThan: age, from: start) ?? []
             } then: { [self] result in
                 guard host.acceptsRequests, let leftovers = try? result.get() else { return }
                 for one in leftovers { clean(one, name, keyspace.table) }
@@ -74,7 +73,8 @@ final class TransactionSweeper: @unchecked Sendable {
     ///
     /// - Parameter start: A random number, so that no leftover is always beyond the limit.
     private static func leftovers(
-        in box: MachineBox, _ keyspace: HostedKeyspace, at time: GroupTime, from start: Int
+        in box: MachineBox, _ keyspace: HostedKeyspace, at time: GroupTime, olderThan age: Duration,
+        from start: Int
     ) -> [TransactionLeftover]? {
         var leftovers: [TransactionLeftover]?
         keyspace.withTransactions(in: box) { state in

@@ -58,7 +58,7 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
     private func look() {
         guard obstacleToCalls == nil, nextLook <= now else { return }
         nextLook = now + ClientNodes.lookInterval
-        let request = KeyspaceRequest(nil, .nodes, timeout: .seconds(1))
+        let request = KeyspaceRequest(nil, .nodes, timeout: max(.seconds(1), requestTimeout / 2))
         for address in Set(seeds).union(addresses.values).sorted() {
             link(to: address).ask(request) { [weak self] in self?.learn($0.content) }
         }

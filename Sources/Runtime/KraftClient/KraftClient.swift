@@ -84,7 +84,8 @@ public final class KraftClient: Sendable {
             for node in known {
                 do throws(KraftError) {
                     let request = KeyspaceRequest(
-                        group, .division, timeout: min(deadline.timeLeft, .seconds(1)))
+                        group, .division,
+                        timeout: min(deadline.timeLeft, max(.seconds(1), deadline.timeLeft / 2)))
                     let bytes = try await caller.ask(node, request).content.get(group)
                     let division = ByteReader.value(KeyDivision.self, of: bytes, as: .reply)
                     guard let division else {

@@ -41,6 +41,17 @@ extension KraftError {
             group: group)
     }
 
+    /// The request had no effect. Another replica may serve it, or this one later.
+    package static func replicaCannotServe(_ group: GroupName?, because reason: String)
+        -> KraftError
+    {
+        KraftError(.notFound, replicaPrefix + reason, group: group)
+    }
+
+    var isOfReplica: Bool { code == .notFound && message.hasPrefix(KraftError.replicaPrefix) }
+
+    private static let replicaPrefix = "the replica that was asked can't serve this now: "
+
     /// Whether sending the command again is useless.
     var isForgotten: Bool { message == KraftError.forgotten(nil).message }
 

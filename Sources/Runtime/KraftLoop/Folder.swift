@@ -80,6 +80,13 @@ package struct Folder: Sendable {
     /// The space that this user may still use; nil if unknown.
     package var freeSizeBytes: Int? { fileSystemBytes { ($0.f_bavail, $0.f_blocks) } }
 
+    /// The inodes that this user may still use; nil if unknown, or if their number isn't fixed.
+    package var freeFileCount: Int? {
+        var status = statvfs()
+        guard statvfs(path, &status) == 0, status.f_files > 0 else { return nil }
+        return Int(clamping: status.f_favail)
+    }
+
     private func fileSystemBytes(
         _ blocks: (statvfs) -> (count: fsblkcnt_t, all: fsblkcnt_t)
     ) -> Int? {

@@ -4,7 +4,13 @@ public struct DialFailure: Hashable, Sendable, CustomStringConvertible {
     /// What the network or the other side has said.
     public var reason: String
 
-    public var description: String { "\(address) can't be reached: \(reason)" }
+    public var description: String {
+        guard isRefusal else { return "\(address) can't be reached: \(reason)" }
+        return "\(address) answers, but the connection is refused: \(reason)"
+    }
+
+    /// A node has answered there.
+    var isRefusal = false
 }
 
 /// Remembers why dialling has failed, and limits how often that and other trouble with connections is logged.
@@ -16,7 +22,7 @@ struct Dials {
     private static let lineLimit = 256
 
     private var addresses: [ConnectionID: String] = [:]
-    private var reasons: [String: (text: String, at: Instant)] = [:]
+    private var reasons: [String: (text: String, isRefusal: Bool, at: Instant)] = [:]
     private var logged: (lines: Set<String>, until: Instant) = ([], .zero)
 
     mutating func began(_ connection: ConnectionID, to address: String) {
@@ -26,10 +32,12 @@ struct Dials {
     mutating func ended(_ connection: ConnectionID) { addresses[connection] = nil }
 
     /// Returns the address; nil if this node hasn't dialled the connection.
-    mutating func failed(_ connection: ConnectionID, _ reason: String, at now: Instant) -> String? {
+    mutating func failed(
+        _ connection: ConnectionID, _ reason: String, isRefusal: Bool = false, at now: Instant
+    ) -> String? {
         guard let address = addresses[connection] else { return nil }
         reasons = reasons.filter { now < $0.value.at + Dials.memory }
-        reasons[address] = (reason, now)
+        reasons[address] = (reason, isRefusal, now)
         return address
     }
 
@@ -38,7 +46,9 @@ struct Dials {
 
     func failures(at now: Instant) -> [DialFailure] {
         reasons.filter { now < $0.value.at + Dials.memory }.sorted { $0.key < $1.key }
-            .map { DialFailure(address: $0.key, reason: $0.value.text) }
+            .map {
+                DialFailure(address: $0.key, reason: $0.value.text, isRefusal: $0.value.isRefusal)
+            }
     }
 
     mutating func mayLog(_ line: String, at now: Instant) -> Bool {

@@ -8,6 +8,9 @@ final class EventHub: Sendable {
         var isClosed = false
     }
 
+    let recent = RecentEvents()
+    /// `Engine.roundTime` of the shared adapter in nanoseconds, at most a second old.
+    let roundTime = Atomic(UInt64(0))
     private let state = Mutex(State())
     private let count = Atomic(0)
 

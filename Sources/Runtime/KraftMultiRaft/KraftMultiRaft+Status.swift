@@ -82,6 +82,7 @@ extension NodeRuntime {
                 peers: driver.engine.peerStatus(now: driver.now),
                 groups: driver.groupStatuses, metrics: driver.nodeMetrics,
                 log: driver.engine.logStatus, disk: driver.engine.diskCondition,
+                diskSpace: driver.engine.diskSpace, fenceReason: driver.fenceReason,
                 memory: driver.memoryStatus,
                 format: driver.engine.format, lagging: driver.engine.nodes(lagging: .newest),
                 info: driver.engine.info)

@@ -45,6 +45,7 @@ public final class KraftMultiRaft: Service, Sendable {
     public init(_ configuration: KraftConfiguration) throws(KraftError) {
         try configuration.validate()
         var configuration = configuration
+        configuration.logger = configuration.logger.withoutWaiting
         if configuration.placement != .manual {
             let directory = MachineProvider { $0 == .directory ? Directory() : nil }
             configuration.machines = configuration.machines.map(directory.or) ?? directory

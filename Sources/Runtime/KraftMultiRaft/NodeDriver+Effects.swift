@@ -47,6 +47,7 @@ extension NodeDriver {
                 } else {
                     step(.segmentPrepared(number: number))
                 }
+                measureDisk()
             }
         }
         for number in effects.segmentRemovals { files.remove(number) }
@@ -124,11 +125,14 @@ extension NodeDriver {
 
     package func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
         if case .refused(.malformed, _) = outcome { return refusalReason }
-        if case .refused(let refusal, _) = outcome, refusal == .overloaded || refusal == .tooLarge {
-            return engine.slot(of: group).flatMap { engine.limit(behind: refusal, in: $0) }
-        }
-        if hindrance?.group != group {
-            hindrance = (group, engine.slot(of: group).flatMap { engine.hindrance(of: $0) })
+        var refusal: Completion.Refusal?
+        if case .refused(let given, _) = outcome { refusal = given }
+        if hindrance?.group != group || hindrance?.refusal != refusal {
+            let now = now
+            let reason = engine.slot(of: group).flatMap {
+                engine.cause(of: outcome, in: $0, now: now)
+            }
+            hindrance = (group, refusal, reason)
         }
         return hindrance?.reason
     }

@@ -3,6 +3,7 @@ import Logging
 extension NodeDriver {
     /// Reports an event to logs, metrics and subscribers.
     func report(_ notice: Notice) {
+        remember(notice)
         switch notice {
         case .leaderChanged(let slot, let leader, let term):
             reportLeader(slot, leader, term)
@@ -40,8 +41,9 @@ extension NodeDriver {
         case .diskFull(let isFull):
             logger.error(
                 isFull
-                    ? "the disk is full: others lead where they can, else groups are read-only"
-                    : "the disk has space again")
+                    ? "the disk is full: others lead where they can, else groups take no more data"
+                    : "the disk has space again",
+                metadata: engine.diskSpace.map { ["left": "\($0.summary)"] })
             publishOfNode(.diskFull(isFull))
         case .diskSlow(let isSlow):
             logger.warning(
@@ -73,10 +75,11 @@ extension NodeDriver {
             var metadata: Logger.Metadata = [
                 "peer": "\(peer)", "connection": "\(connection.rawValue)", "reason": "\(reason)",
             ]
-            let address = dials.failed(connection, reason, at: now)
+            let address = dials.failed(connection, reason, isRefusal: true, at: now)
             metadata["address"] = address.map { "\($0)" }
             let isDue = dials.mayLog("\(peer) \(address ?? "") \(reason)", at: now)
             logger.log(level: isDue ? .warning : .debug, "connection refused", metadata: metadata)
+            if isDue { remember(.refusal, "a connection was refused: \(reason)") }
             hub.publish(.connectionRefused(peer: peer, reason: words(reason)))
         case .foundingConflict(let node, let reason, let isOutvoted):
             logger.error(
@@ -103,7 +106,7 @@ extension NodeDriver {
             reportSnapshot(notice)
         case .memberDamaged, .replacementBegun, .replacementDone: reportRepair(notice)
         case .fenced(let reason):
-            isFenced = true
+            (isFenced, fenceReason) = (true, reason)
             logger.critical("node fenced", metadata: ["reason": "\(reason)"])
             hub.publish(.fenced(reason: words(reason)))
             // This turn's completions have been delivered. Calls that still wait for the disk would
@@ -175,6 +178,7 @@ extension NodeDriver {
         let now = now
         if meter.due == .never { meter.due = now + .seconds(1) }
         guard now >= meter.due else { return }
+        if adapter == nil { hub.roundTime.store(roundTime.rawValue, ordering: .relaxed) }
         watch(isRoutine: true)
         tellStory()
         meter.publish(

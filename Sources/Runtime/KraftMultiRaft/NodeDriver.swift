@@ -53,9 +53,11 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     @exclusivity(unchecked) var watching = Watching()
     var caches: CacheKeeper?
     var memory: MemoryWatch?
+    var diskWatch = DiskWatch()
     @exclusivity(unchecked) var memoryLooks = MemoryLooks()
     @exclusivity(unchecked) var folderCheck = FolderCheck()
     package var isFenced = false
+    var fenceReason: String?
     var shutdown = Shutdown.none
     var whenDown: @Sendable () -> Void = {}
     var meter: NodeMeter
@@ -65,7 +67,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// it may make requests, but they end no turn, so they can't re-enter `carryOutEffects`.
     @exclusivity(unchecked) var effects = Effects()
     /// Why a group whose requests just failed can't serve.
-    var hindrance: (group: GroupName, reason: String?)?
+    var hindrance: (group: GroupName, refusal: Completion.Refusal?, reason: String?)?
     /// Why a state machine has refused the command that is being completed, if it has said so.
     var refusalReason: String?
     private var inbound = SubmissionQueue.Batch()
@@ -104,6 +106,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         self.logger = logger
         self.whenFenced = whenFenced
         meter = NodeMeter(node: node, adapter: adapter ?? (place == nil ? nil : ""))
+        if adapter == nil { hub.recent.add(.node, "it has started") }
         files.whenShort = { error in
             guard let error else { return logger.notice("the log has file descriptors again") }
             logger.warning(
@@ -189,6 +192,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         guard latest >= nextWallReport else { return }
         nextWallReport = latest + 1_000_000_000
         checkFolderIfDue(at: now)
+        measureDisk()
         exchangeHoldings()
         let time = EventLoop.wallClockMilliseconds
         if time > 0 { step(.wallClock(GroupTime(milliseconds: time))) }

@@ -38,6 +38,10 @@ public struct NodeStatus: Sendable {
     public var log = LogStatus()
     /// The worst condition of all logs.
     public var disk = DiskCondition.sound
+    /// That of the disk with the least to spare; nil until it has been measured.
+    package var diskSpace: DiskSpace? = nil
+    /// Why the node is fenced.
+    package var fenceReason: String? = nil
     /// Nil if the node has no memory limit.
     public var memory: MemoryStatus? = nil
     /// The format that the cluster uses, as far as this node knows. It rises by itself when all nodes
@@ -62,6 +66,10 @@ public struct NodeStatus: Sendable {
         metrics += part.metrics
         log.segmentCount += part.log.segmentCount
         log.sizeBytes += part.log.sizeBytes
+        fenceReason = fenceReason ?? part.fenceReason
+        if part.diskSpace?.spareBytes ?? .max < diskSpace?.spareBytes ?? .max {
+            diskSpace = part.diskSpace
+        }
         if part.disk.severity > disk.severity { disk = part.disk }
     }
 }

@@ -127,7 +127,8 @@ final class ClusterHandler: Sendable {
         if !request.isForwarded, table.division != nil,
             !Set(table.claims.map(\.group)).isSubset(of: groups.map(\.name))
         {
-            await manager.learnFromOthers(table, timeout: min(request.timeout / 4, .seconds(1)))
+            await manager.learnFromOthers(
+                table, timeout: min(request.timeout / 4, manager.extended(.seconds(1))))
         }
         let (rates, sizes) = (await readRates(), await manager.stateSizes(of: groups.map(\.name)))
         var view = ShardingView(router: table.router, groups: [:], leader: manager.keyspaces.leader)

@@ -35,6 +35,7 @@ public final class KraftServer: Service, Sendable {
     let exposures = Mutex([String]())
     /// `/readyz` fails, because the server is about to stop.
     let isLeaving = Atomic(false)
+    private let servicePorts = Mutex([ServicePort.WindDown]())
     private let http: String
     private let services: [any KraftService]
     private let hasRun = Atomic(false)
@@ -123,8 +124,10 @@ public final class KraftServer: Service, Sendable {
         try? await Task.sleep(for: KraftServer.noticeTime)
         let end = ContinuousClock.now + KraftServer.lastRequestsTime
         await Backoff(every: .milliseconds(10)).poll(until: end) {
-            guard let port = relay.port else { return true }
-            return await kraft.onDriver { _ in port.windDown() } != true
+            let (port, others) = (relay.port, servicePorts.withLock { $0 })
+            return await kraft.onDriver { _ in
+                (others.map { $0.run() } + [port?.windDown() == true]).contains(true)
+            } != true
         }
     }
 
@@ -164,7 +167,8 @@ public final class KraftServer: Service, Sendable {
         }
     }
 
-    /// Opens another port on the node's loop, for a service's own protocol. It stays open until the node shuts down.
+    /// Opens another port on the node's loop, for a service's own protocol. It stays open until the server stops gracefully, or the
+    /// node shuts down.
     ///
     /// - `address`: `host:port`. Port 0 picks a free one.
     /// - `name`: stands for it in `KraftConfiguration.tlsOptional`, in metrics and in warnings.
@@ -175,12 +179,14 @@ public final class KraftServer: Service, Sendable {
         on address: String, named name: String,
         _ make: @escaping @Sendable (ServicePort) -> any PortHandler
     ) async throws(KraftError) -> String {
-        try await open(address, name) { [kraft] driver, address throws(LoopError) in
+        let opened = try await open(address, name) { [kraft] driver, address throws(LoopError) in
             let (gate, encryption) = (
                 kraft.configuration.gate, kraft.configuration.encryption(of: name)
             )
-            return ((), try ServicePort.open(driver, name, address, gate, encryption, make))
-        }.address
+            return try ServicePort.open(driver, name, address, gate, encryption, make)
+        }
+        servicePorts.withLock { $0.append(opened.port) }
+        return opened.address
     }
 
     /// Opens a port on the node's loop. Returns it with its address.

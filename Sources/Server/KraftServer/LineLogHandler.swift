@@ -5,6 +5,8 @@ import Logging
 
 /// Writes each log message as one line on standard error, whatever its texts contain.
 ///
+/// It never waits for the reader. While 1 MiB of lines is unwritten, further ones are dropped and counted.
+///
 /// ```swift
 /// import Logging
 ///
@@ -36,7 +38,11 @@ public struct LineLogHandler: LogHandler {
     }
 
     public func log(event: LogEvent) {
-        try? FileHandle.standardError.write(contentsOf: Data((line(event, at: Date()) + "\n").utf8))
+        let text = line(event, at: Date()) + "\n"
+        LogQueue.shared.add(byteCount: text.utf8.count + 256) { droppedCount in
+            let gap = droppedCount > 0 ? line(.dropped(droppedCount), at: Date()) + "\n" : ""
+            try? FileHandle.standardError.write(contentsOf: Data((gap + text).utf8))
+        }
     }
 
     func line(_ event: LogEvent, at date: Date) -> String {

@@ -18,7 +18,8 @@ extension Engine {
         "this node has lost its data, or runs on an older copy of it, and hasn't been let in again; "
         + shutOutRemedy
     package static let shutOutRemedy =
-        "beside a sound majority, wait for that, or let it leave and join with a new folder; "
+        "beside a sound majority, wait for that, or let it leave ('kraft-node member leave' on another node) "
+        + "and join with a new folder; "
         + "otherwise see 'kraft-node recover'"
 
     /// Which voters a group lacks for a majority; nil if it has one.
@@ -56,7 +57,7 @@ extension Engine {
         return reasons.joined(separator: ", ")
     }
 
-    private func names(_ nodes: [NodeID]) -> String {
+    func names(_ nodes: [NodeID]) -> String {
         "\(nodes.count == 1 ? "node" : "nodes") "
             + nodes.map(\.description).joined(separator: ", ")
     }

@@ -56,6 +56,9 @@ extension Engine {
         case .reach(let nodes):
             peers[place].report.reach = nodes
             peers[place].report.reachReceivedAt = now
+        case .disk(let report):
+            peers[place].report.disk = report
+            diskReportsChanged()
         case .server(let bytes): onServerMessage(place, bytes)
         case .compare(let wanted): onCompare(place, wanted)
         case .digest(let told): onDigest(place, told)
@@ -113,6 +116,12 @@ extension Engine {
             !groups[slot].raft.holdsEntries(of: append)
         {
             return decline(slot, append, from: Replica(peers[place].node, envelope.from))
+        }
+        // The leader sends them again when its answer is overdue.
+        if case .append(let append) = message, append.count > 0, hasFollowerBacklog(slot),
+            !groups[slot].raft.holdsEntries(of: append)
+        {
+            return
         }
         if case .timeoutNow(let order) = message, !isTicking(slot) {
             let leader = Replica(peers[place].node, envelope.from)

@@ -1,24 +1,90 @@
 import RaftCore
 
-/// A leader with a healthy disk may still be unable to commit: enough voters answer it, but some of
-/// their disks take no writes. It then hands over to a node that reaches enough others, if there is
-/// one.
+/// A leader hands over to a node that reaches more of the group than it does. There are two reasons for that:
 ///
-/// Each node tells the others which nodes it hears from, unless it hears from all of them. A leader
-/// therefore hands over only to a node that can commit. If there is none, it stays and keeps
-/// answering reads.
+/// - The link to a member is cut, and another member reaches them both.
+/// - Enough voters answer the leader, but some of their disks take no writes, so it can't commit.
+///
+/// While some node misses others, the nodes tell each other whom they hear. If no node is better off, the
+/// leader stays. A successor hears all that its predecessor did, so leadership can't move in a circle.
 extension Engine {
-    /// Checks from time to time, while nodes are away or burdened, whether this node can commit.
+    /// Runs about once a second.
     mutating func checkReach(now: Instant) {
         let writers = peers.indices.filter { isFitToLead($0) }
-        guard writers.count < peers.indices.count(where: { !roster[$0].hasLeft }) else { return }
+        let reach = writers.map { peers[$0].node }
+        let reporters = peers.indices.filter { hasFreshReach($0, now: now) }
+        for index in peers.indices where !peers[index].liveness.isAlive {
+            let since = peers[index].liveness.heardByOthersSince
+            let isHeard = reporters.contains { hears($0, index) }
+            peers[index].liveness.heardByOthersSince = isHeard ? min(since, now) : .never
+        }
+        let isNeeded = reporters.contains { index in
+            reach.contains { $0 != peers[index].node && !peers[index].report.reach.contains($0) }
+        }
+        guard isNeeded || writers.count < peers.indices.count(where: { !roster[$0].hasLeft }) else {
+            return
+        }
         sendReach(writers, now: now)
         // A burdened leader hands over anyway.
+        guard !disk.isBurdened else { return }
+        avoidCutLinks(reach, now: now)
+        avoidFullDisks(reach, now: now)
+    }
+
+    private func hasFreshReach(_ index: Int, now: Instant) -> Bool {
+        let received = peers[index].report.reachReceivedAt
+        let age = Nanoseconds(3 * configuration.timing.diskFullPause.rawValue)
+        return peers[index].liveness.isAlive && received > .zero && now < received + age
+    }
+
+    /// Whether a peer has heard another one well after this node last did.
+    private func hears(_ reporter: Int, _ index: Int) -> Bool {
+        let lost = (peers[index].liveness.lastHeard ?? .zero) + configuration.timing.electionTimeout
+        return peers[reporter].report.reachReceivedAt >= lost
+            && peers[reporter].report.reach.contains(peers[index].node)
+    }
+
+    /// Whether others hear a peer and this node doesn't, for longer than a node that has restarted may take
+    /// to connect to all.
+    func isLinkCut(to index: Int, now: Instant) -> Bool {
+        let (since, timing) = (peers[index].liveness.heardByOthersSince, configuration.timing)
+        let span = max(3 * timing.reconnectMaximum.rawValue, 2 * timing.electionTimeout.rawValue)
+        return since != .never && now >= since + Nanoseconds(span) && !roster[index].hasLeft
+    }
+
+    /// A connected node that hears one to which this node has no connection; nil if there is none.
+    package func intermediary(to node: NodeID, now: Instant) -> NodeID? {
+        guard formats.inUse >= .withSteadyFaults, let target = peers.place(of: node),
+            peers[target].liveness.heardByOthersSince != .never, !roster[target].hasLeft
+        else { return nil }
+        let index = peers.indices.first {
+            peers[$0].isReady && hasFreshReach($0, now: now) && hears($0, target)
+        }
+        return index.map { peers[$0].node }
+    }
+
+    private mutating func avoidCutLinks(_ reach: [NodeID], now: Instant) {
+        let cut = peers.indices.filter { isLinkCut(to: $0, now: now) }.map { peers[$0].node }
+        guard !cut.isEmpty else { return }
+        for slot in groups.indices where groups.isLive(slot) && groups[slot].raft.isLeader {
+            // All nodes talk to the leaders of Kraft's own groups.
+            let isOwn = groups[slot].name.string.hasPrefix("kraft.")
+            let members = isOwn ? reach + cut : groups[slot].raft.membership.members.map(\.node)
+            guard members.contains(where: cut.contains) else { continue }
+            shed(slot, now: now) { engine, index in
+                let heard = engine.peers[index].report.reach + [engine.peers[index].node]
+                return engine.hasFreshReach(index, now: now)
+                    && members.contains { cut.contains($0) && heard.contains($0) }
+                    && members.allSatisfy { !reach.contains($0) || heard.contains($0) }
+            }
+        }
+    }
+
+    private mutating func avoidFullDisks(_ reach: [NodeID], now: Instant) {
         let isAnotherBurdened = peers.indices.contains {
             peers[$0].liveness.isAlive && peers[$0].report.isBurdened
         }
-        guard !disk.isBurdened, isAnotherBurdened else { return }
-        let reach = writers.map { peers[$0].node }
+        guard isAnotherBurdened else { return }
         // The same broken link may also cut other nodes off. Ignore what they reported before they
         // could have noticed.
         var lastHeard = Instant.zero
@@ -28,15 +94,20 @@ extension Engine {
         let since = lastHeard + configuration.timing.electionTimeout
         for slot in groups.indices where groups.isLive(slot) && groups[slot].raft.isLeader {
             guard !groups[slot].canCommit(configuration.node, hearing: reach) else { continue }
-            let successor = successor(of: slot, now: now) { place in
-                let (peer, report) = (peers[place].node, peers[place].report)
-                return isFitToLead(place) && report.reachReceivedAt >= since
-                    && groups[slot].canCommit(peer, hearing: report.reach)
+            shed(slot, now: now) { engine, index in
+                let (peer, report) = (engine.peers[index].node, engine.peers[index].report)
+                return report.reachReceivedAt >= since
+                    && engine.groups[slot].canCommit(peer, hearing: report.reach)
             }
-            guard let successor else { continue }
-            rare.leadersShed += 1
-            startTransfer(slot, to: successor, now: now)
         }
+    }
+
+    /// Hands a group to a member with a healthy disk, if there is one that `isBetter` accepts.
+    mutating func shed(_ slot: Int, now: Instant, to isBetter: (borrowing Engine, Int) -> Bool) {
+        let successor = successor(of: slot, now: now) { isFitToLead($0) && isBetter(self, $0) }
+        guard let successor else { return }
+        rare.leadersShed += 1
+        startTransfer(slot, to: successor, now: now)
     }
 
     /// Names only the nodes that were heard from just now.

@@ -41,6 +41,8 @@ public struct Engine: ~Copyable {
     var memory = MemoryLevel()
     /// Whether the memory of this node or a peer may be short. Asked for each proposal.
     package internal(set) var isMemoryShort = false
+    /// Whether the disk of this node or a peer may have only its reserve left. Asked for each proposal.
+    var isSomeDiskFull = false
     var durability = DurabilityQueue()
     var declined = DeclinedAppends()
     var reclaim: Reclaim

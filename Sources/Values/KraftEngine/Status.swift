@@ -93,8 +93,8 @@ public enum DiskCondition: String, Sendable {
     case sound
     /// Several writes in a row were slow. Other nodes lead where they can.
     case slow
-    /// There is no space left. Others lead where they can. Where nobody can, the group is
-    /// read-only.
+    /// Only a reserve is left, or no space at all. Others lead where they can. A group that has no
+    /// majority without such nodes takes no more data.
     case full
     /// A write hangs. The node leads nothing.
     case stalled
@@ -169,6 +169,12 @@ public struct PeerStatus: Sendable {
     /// started.
     public var newestFormat: FormatVersion? = nil
     package var memory = MemoryLevel()
+    /// This node doesn't hear the peer, but others do.
+    package var isLinkCut = false
+    /// Only the reserve of its disk is left.
+    package var isDiskFull = false
+    /// Zero if it is below the beat interval.
+    package var roundTrip = Nanoseconds.zero
     /// How far its wall clock is ahead of this node's; nil if that isn't known.
     public var clockOffsetMilliseconds: Int64? = nil
 }

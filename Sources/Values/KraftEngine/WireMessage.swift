@@ -185,9 +185,10 @@ enum IncomingMessage {
     case damagedReplica(NodeMessage.UnknownReplica)
     /// The text that the sender wants its peers to know about it.
     case info(String)
-    /// The nodes that the sender hears from and whose disks take writes. Sent only if some are
-    /// missing.
+    /// The nodes that the sender hears from and whose disks take writes. Sent only while some
+    /// node misses others.
     case reach([NodeID])
+    case disk(DiskReport)
     /// For the server that runs beside this engine.
     case server(UnsafeRawBufferPointer)
     case compare(NodeMessage.Compare)
@@ -230,7 +231,7 @@ enum MessageTag: UInt8 {
     case unknownReplica, invitation, roster, change, changeReply, inquiry, info, replicaBegun
     case snapshot = 30
     case fetch, fetchEnd, chunk, damagedReplica, reach, server, compare, digest, folders
-    case formats, durable
+    case formats, durable, disk
 
     static let replicaIDs: UInt8 = 0x80
 
@@ -408,6 +409,9 @@ enum WireMessage {
             let folder = FormatVersion(try reader.read())
             return .formats(.init(folder: folder, inUse: FormatVersion(try reader.read())))
         case .durable: return .durable(try reader.readNumber())
+        case .disk:
+            let milliseconds = try reader.read(UInt16.self)
+            return .disk(DiskReport(writeMilliseconds: milliseconds, isFull: try reader.readFlag()))
         case .info: return .info(try reader.readString(limit: Hello.infoLimit))
         case .reach:
             var nodes: [NodeID] = []

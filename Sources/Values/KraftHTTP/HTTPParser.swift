@@ -63,8 +63,23 @@ struct HTTPParser: ~Copyable {
     mutating func parse(_ bytes: inout UnsafeRawBufferPointer) -> Event {
         while true {
             guard let event = step(&bytes) else { continue }
-            if event == .failed { state = .failed }
+            if event == .failed {
+                noteExceededLimit()
+                state = .failed
+            }
             return event
+        }
+    }
+
+    /// After `failed`: the limit that a head has exceeded, in words; nil if the bytes are malformed.
+    private(set) var exceededLimit: String?
+
+    private mutating func noteExceededLimit() {
+        guard state == .firstLine || state == .field else { return }
+        if lines.budgetBytes < 2 {
+            exceededLimit = "its line and headers are over \(HTTPParser.headSizeLimitBytes) bytes"
+        } else if head.fieldCount >= HTTPHeadParser.fieldCountLimit {
+            exceededLimit = "it has over \(HTTPHeadParser.fieldCountLimit) headers"
         }
     }
 

@@ -52,6 +52,8 @@ public struct HTTPServerStream: ~Copyable {
     public var head: HTTPHead { _read { yield parser.head } }
     /// The body of the current request. Complete after the event `request`.
     public var body: [UInt8] { _read { yield parser.body } }
+    /// After `malformed`: the limit that the head has exceeded, in words; nil if there is none.
+    package var exceededLimit: String? { parser.exceededLimit }
 
     /// Received bytes that haven't been parsed yet.
     public var waitingByteCount: Int { input.count - inputStart }

@@ -44,6 +44,12 @@ public struct PeerLease: Sendable {
         supportedUntil = max(supportedUntil, start + duration)
     }
 
+    /// When a beat was sent, or else the oldest one that is remembered. Nil if there was no such beat.
+    package func latestSending(of echo: UInt64) -> Instant? {
+        guard echo > 0, echo <= sent else { return nil }
+        return sending(of: max(echo, numbers.remembered.lowerBound))
+    }
+
     /// There is a new connection, and no beat has arrived on it yet.
     public mutating func connected() { received = 0 }
 

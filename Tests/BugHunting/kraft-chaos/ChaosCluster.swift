@@ -14,6 +14,7 @@ final class ChaosCluster: Sendable {
     let nodes: LocalCluster
     /// Of the nodes that don't run the `kraft-node` that was built with this tool.
     private let programs = Mutex<[Int: String]>([:])
+    private let environments = Mutex<[Int: [String: String]]>([:])
     private let roster: Mutex<Roster>
 
     private struct Roster {
@@ -63,6 +64,11 @@ final class ChaosCluster: Sendable {
     /// Sets the `kraft-node` with which a node is started from now on.
     func use(_ program: String, on node: Int) { programs.withLock { $0[node] = program } }
 
+    /// For the node's later starts.
+    func set(_ environment: [String: String], asEnvironmentOf node: Int) {
+        environments.withLock { $0[node] = environment }
+    }
+
     private func launch(_ node: Int) throws {
         let entry =
             roster.withLock { $0.joined.contains(node) }
@@ -71,7 +77,9 @@ final class ChaosCluster: Sendable {
                 peer == node
                     ? nodes.peerAddress(node) : "127.0.0.1:\(network.port(from: node, to: peer))"
             }
-        try nodes.launch(node, arguments: nodes.base(node) + entry, program: program(of: node))
+        try nodes.launch(
+            node, arguments: nodes.base(node) + entry, program: program(of: node),
+            environment: environments.withLock { $0[node] ?? [:] })
     }
 
     func waitUntilReady() async throws {

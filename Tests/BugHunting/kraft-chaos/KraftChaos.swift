@@ -51,6 +51,11 @@ struct KraftChaos: AsyncParsableCommand {
             "Instead, begin with this kraft-node, and upgrade the cluster node by node.",
             valueName: "path"))
     var upgradeFrom: String?
+    @Option(
+        help: ArgumentHelp(
+            "Instead, let faults last, and count the requests that fail. Takes the compiled preload.c.",
+            valueName: "library"))
+    var steady: String?
     @Option(help: "With --splits: how many splits, and how many merges.") var changes = 100
     @Option(help: "With --splits or --placement: writes per second that the clients aim at.")
     var rate = 5_500
@@ -69,9 +74,11 @@ struct KraftChaos: AsyncParsableCommand {
             (1...86_400).contains(seconds), (0...10_000).contains(leaseMs),
             (1...10_000).contains(changes), (1...1_000_000).contains(rate)
         else { throw ValidationError("a number is out of bounds") }
-        if [splits, disks, placement, bank, upgradeFrom != nil].count(where: { $0 }) > 1 {
+        if [splits, disks, placement, bank, upgradeFrom != nil, steady != nil].count(where: { $0 })
+            > 1
+        {
             throw ValidationError(
-                "only one of --splits, --disks, --placement, --bank and --upgrade-from")
+                "only one of --splits, --disks, --placement, --bank, --steady and --upgrade-from")
         }
         if let upgradeFrom, !FileManager.default.isExecutableFile(atPath: upgradeFrom) {
             throw ValidationError("--upgrade-from: '\(upgradeFrom)' is not an executable file")
@@ -91,6 +98,12 @@ struct KraftChaos: AsyncParsableCommand {
     }
 
     private func test() async throws {
+        if let steady {
+            guard try await SteadyRun(faultLibrary: URL(fileURLWithPath: steady).path).run() else {
+                throw ExitCode(1)
+            }
+            return
+        }
         let started = ContinuousClock.now
         let load = splits || placement ? "\(rate) writes/s wanted" : "\(clients) clients"
         say(

@@ -13,6 +13,7 @@ enum SeedKind: String, CaseIterable {
     case machines = "--machines"
     case programs = "--programs"
     case store = "--store"
+    case steady = "--steady"
 
     /// After so many failures it stops.
     private static let failureLimit = 5
@@ -30,6 +31,7 @@ enum SeedKind: String, CaseIterable {
         case .machines: .ofMachines(seed: seed, log: log)
         case .programs: .ofPrograms(seed: seed, log: log)
         case .store: .ofStore(seed: seed, log: log)
+        case .steady: .ofSteadyFaults(seed: seed, log: log)
         }
     }
 

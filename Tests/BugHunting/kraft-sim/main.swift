@@ -28,6 +28,8 @@ let usage = """
                                    the same for a user's program, with automatic placement
       kraft-sim --store FROM [COUNT]
                                    the same for the store's bulk calls and eviction
+      kraft-sim --steady FROM [COUNT]
+                                   the same for faults that last, under which no request may fail
       kraft-sim --swarm FROM [COUNT]
                                    the same for the seeds of the first line
       kraft-sim --all M [FROM]     new seeds of all kinds for M minutes, and their simulated time
@@ -75,7 +77,7 @@ case "--all":
     guard let minutes = numbers.first else { fail() }
     exit(SeedKind.runAll(from: numbers.dropFirst().first ?? newSeed, minutes: minutes))
 case "--swarm", "--keyspace", "--plans", "--transactions", "--queues", "--machines", "--programs",
-    "--store":
+    "--store", "--steady":
     guard let first = numbers.first, let kind = SeedKind(rawValue: command ?? "") else { fail() }
     exit(numbers.count == 1 ? kind.show(first) : kind.run(from: first, count: numbers[1]))
 case "--hash":

@@ -232,7 +232,8 @@ enum WireSamples {
                 if let record { out.write(raw: record.encoded) }
             },
             message(.info) { $0.writeString("http=127.0.0.1:1") },
-            reach([2, 3]), message(.server) { $0.writeBlob([1, 2, 3]) },
+            reach([2, 3]), disk(DiskReport(writeMilliseconds: 420, isFull: true)),
+            message(.server) { $0.writeBlob([1, 2, 3]) },
             message(.replicaBegun) { out in
                 out.write(group.rawValue)
                 out.write(position: .init(index: LogIndex(8), term: Term(2)))
@@ -282,6 +283,13 @@ enum WireSamples {
         message(.compare) { out in
             for number in [m.group.rawValue, m.index.rawValue] { out.write(number) }
             out.writeString(m.machine)
+        }
+    }
+
+    private static func disk(_ report: DiskReport) -> [UInt8] {
+        message(.disk) { out in
+            out.write(report.writeMilliseconds)
+            out.write(UInt8(report.isFull ? 1 : 0))
         }
     }
 
@@ -375,6 +383,7 @@ enum WireSamples {
             }
         case .info(let info): message(.info) { $0.writeString(info) }
         case .reach(let nodes): reach(nodes)
+        case .disk(let report): disk(report)
         case .server(let bytes): message(.server) { $0.writeBlob(bytes) }
         case .compare(let m): compare(m)
         case .digest(let m):

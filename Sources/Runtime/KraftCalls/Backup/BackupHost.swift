@@ -16,6 +16,8 @@ package protocol BackupHost: Sendable {
     /// Whether the groups that the node leads have applied all that they have accepted.
     func isAtRest() async -> Bool
     func endPause() async
+    /// For the operator: a backup has read all groups that this node leads.
+    func noteBackup(groupCount: Int)
     /// Returns when a linearizable read of the group could be answered here.
     func barrier(_ group: GroupName, deadline: ContinuousClock.Instant) async throws(KraftError)
     /// Throws `unavailable` if the group has changed since its mark.

@@ -47,7 +47,8 @@ package final class BackupService: Sendable {
         case .read(let cut, let group, let offset):
             return try await frozen.read(try member(group), of: cut, at: offset)
         case .end(let cut):
-            frozen.remove(cut)
+            let count = frozen.remove(cut)
+            if count > 0 { host.noteBackup(groupCount: count) }
             await host.endPause()
         case .close(let group, let backup, let attempt):
             let plan = RestorePlan(backup: backup, attempt: attempt)

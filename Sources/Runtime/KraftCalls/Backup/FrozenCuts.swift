@@ -10,6 +10,8 @@ final class FrozenCuts: Sendable {
     private struct Kept {
         /// A group is taken out while it is being read.
         var groups: [GroupName: (group: FrozenGroup, offset: Int)] = [:]
+        /// How many groups it has, and how many of them have been read to their end.
+        var counts = (all: 0, read: 0)
         var lastUse = Environment.now
         var expiry: Task<Void, Never>?
     }
@@ -21,6 +23,7 @@ final class FrozenCuts: Sendable {
             guard cuts.count < FrozenCuts.countLimit, cuts[cut] == nil else { return false }
             var kept = Kept()
             for (name, group) in groups { kept.groups[name] = (group, 0) }
+            kept.counts.all = groups.count
             kept.expiry = Environment.spawn { [weak self] in
                 while let end = self?.expire(cut) {
                     guard (try? await Environment.sleep(until: end)) != nil else { return }
@@ -44,7 +47,13 @@ final class FrozenCuts: Sendable {
         return nil
     }
 
-    func remove(_ cut: UInt64) { cuts.withLock { $0.removeValue(forKey: cut) }?.expiry?.cancel() }
+    /// Returns how many groups the cut had if all of them were read, and otherwise 0.
+    @discardableResult
+    func remove(_ cut: UInt64) -> Int {
+        guard let kept = cuts.withLock({ $0.removeValue(forKey: cut) }) else { return 0 }
+        kept.expiry?.cancel()
+        return kept.counts.read == kept.counts.all ? kept.counts.all : 0
+    }
 
     /// The next chunk of a group. Each can be read once.
     func read(_ name: GroupName, of cut: UInt64, at offset: Int) async throws(KraftError) -> [UInt8]
@@ -65,7 +74,10 @@ final class FrozenCuts: Sendable {
         }.get()
         cuts.withLock { cuts in
             cuts[cut]?.lastUse = Environment.now
-            guard chunk.count == FrozenGroup.chunkSizeBytes else { return }
+            guard chunk.count == FrozenGroup.chunkSizeBytes else {
+                cuts[cut]?.counts.read += 1
+                return
+            }
             cuts[cut]?.groups[name] = (rest, offset + chunk.count)
         }
         return chunk

@@ -19,6 +19,9 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// Why no further attempt can succeed; nil while some may.
     var obstacleToCalls: KraftError? { get }
 
+    /// How long a group may take to commit, if the network measures that. Otherwise the caller does.
+    var roundTime: Nanoseconds? { get }
+
     // MARK: Other nodes
 
     /// The other nodes that may have groups, the likeliest first.
@@ -38,6 +41,9 @@ package protocol CallNetwork: AnyObject, Sendable {
     // MARK: This node
 
     func replica(of group: GroupContact) -> ReplicaRole
+
+    /// Whether another replica would serve a call better than the one that `replica(of:)` has just found.
+    func shouldRedirect(_ call: GroupCall) -> Bool
 
     /// Makes a call's attempt on the replica that `replica(of:)` has just found.
     func serve(_ call: GroupCall)
@@ -83,6 +89,8 @@ extension CallNetwork {
     package func leader(of group: GroupContact) -> NodeID? { nil }
     package func line(of group: GroupContact) -> NodeID? { nil }
     package func replica(of group: GroupContact) -> ReplicaRole { .absent }
+    package var roundTime: Nanoseconds? { nil }
+    package func shouldRedirect(_ call: GroupCall) -> Bool { false }
     package func serve(_ call: GroupCall) { preconditionFailure("there is no replica here") }
     package func claims(in table: KeyspaceTable) -> [Claim] { [] }
     package func sessionStart(in group: GroupContact) -> SessionStart { .unknown }

@@ -1,7 +1,7 @@
 /// What a call may need before its attempt: a group that keeps track of its keys, a session, newer routing.
 extension Caller {
     /// How long other nodes may take to say which keys their groups own.
-    private static let claimsPatience = Duration.milliseconds(500)
+    private static let claimsTimeout = Nanoseconds.milliseconds(500)
     /// The groups on this node are asked at most this often, because all of them are.
     private static let lookInterval = Nanoseconds.milliseconds(1)
 
@@ -120,7 +120,7 @@ extension Caller {
             for then in waiting { then() }
         }
         let request = KeyspaceRequest(
-            lane.table.firstGroups[0], .claims, timeout: Caller.claimsPatience)
+            lane.table.firstGroups[0], .claims, timeout: Duration(extended(Caller.claimsTimeout)))
         for node in nodes {
             network.ask(node, request) { answer in
                 if case .done(let bytes) = answer.content {

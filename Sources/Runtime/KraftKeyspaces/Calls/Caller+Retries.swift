@@ -35,6 +35,12 @@ extension Caller {
         guard network.now < call.progress.deadline else {
             return giveUp(call, KraftError(.unavailable, error.message, group: contact.name))
         }
+        if error.isOfReplica {
+            retryState(of: call).refusal = error
+            if case .read = call.attempt.work, call.attempt.node.isNone {
+                return redirect(call, contact)
+            }
+        }
         askNext(call, contact, after: error)
     }
 
@@ -72,7 +78,11 @@ extension Caller {
             }
             return attempt(call)
         case .sessionExpired where wasPooled: return pause(call, or: failure)
-        case .unavailable, .overloaded: if call.isPatient { return pause(call, or: error) }
+        case .unavailable, .overloaded:
+            // A replica that refuses at once would have let the call wait for a leader.
+            if call.isPatient || call.progress.retryState?.refusal?.message == error.message {
+                return pause(call, or: error)
+            }
         case .full: if network.evicts { return pause(call, or: error) }
         default: break
         }

@@ -21,7 +21,15 @@ package final class Caller: @unchecked Sendable {
     private var strangers: [GroupName: GroupContact] = [:]
     var transactions = TransactionsUnderWay()
 
+    /// How long other nodes have taken to answer commands.
+    private var answerTime = SmoothedTime()
+
     package init(_ network: any CallNetwork) { self.network = network }
+
+    /// Extends a timeout by what slow links and disks need.
+    package func extended(_ timeout: Nanoseconds) -> Nanoseconds {
+        timeout.extended(for: network.roundTime ?? answerTime.value)
+    }
 
     func lane(of table: KeyspaceTable) -> Lane {
         if let known = lanes.first(where: { $0.table === table }) {
@@ -110,7 +118,9 @@ package final class Caller: @unchecked Sendable {
         }
         guard let contact = call.attempt.contact else { preconditionFailure("a call has a group") }
         if let obstacle = obstacle(to: call) { return giveUp(call, obstacle) }
-        call.progress.retryState?.others = nil
+        if let retryState = call.progress.retryState {
+            (retryState.others, retryState.fallsBack, retryState.refusal) = (nil, false, nil)
+        }
         if case .other = call.attempt.work { return ask(.none, call) }
         guard call.attempt.epoch > Epoch(0) else {
             return recover(call, from: KeyspaceTable.onTheirWay(contact.name))
@@ -127,12 +137,33 @@ package final class Caller: @unchecked Sendable {
             guard enterSession(call, contact) else { return }
         }
         guard canServe(call, replica) else { return askNext(call, contact) }
-        guard replica != .leader, waitsInLine(call, contact), let leader = network.line(of: contact)
-        else { return serve(call) }
+        guard replica != .leader else { return serve(call) }
+        if !call.staysHere, network.shouldRedirect(call) { return redirect(call, contact) }
+        guard waitsInLine(call, contact), let leader = network.line(of: contact) else {
+            return serve(call)
+        }
         ask(leader, call, mayServe: true)
     }
 
-    private func serve(_ call: GroupCall) {
+    /// Asks other nodes, because the replica here can't serve the call soon.
+    func redirect(_ call: GroupCall, _ contact: GroupContact) {
+        let retryState = retryState(of: call)
+        (retryState.fallsBack, retryState.others) = (true, nil)
+        askNext(call, contact)
+    }
+
+    /// Serves a redirected call here after all. False if it wasn't redirected, or the replica is gone.
+    private func fallBack(_ call: GroupCall, _ contact: GroupContact, isFinal: Bool) -> Bool {
+        guard call.progress.retryState?.fallsBack == true,
+            canServe(call, network.replica(of: contact))
+        else { return false }
+        call.progress.retryState?.fallsBack = false
+        serve(call, isFinal: isFinal)
+        return true
+    }
+
+    private func serve(_ call: GroupCall, isFinal: Bool = false) {
+        call.attempt.isRedirectable = !isFinal && !call.staysHere
         call.progress.isInFlight = true
         (call.attempt.node, call.attempt.deadline) = (.none, call.progress.deadline)
         network.serve(call)
@@ -141,7 +172,10 @@ package final class Caller: @unchecked Sendable {
     /// The replica here would put the command into the leader's log at once.
     private func waitsInLine(_ call: GroupCall, _ contact: GroupContact) -> Bool {
         switch call.attempt.work {
-        case .write: guard contact.isContended(at: network.now) else { return false }
+        case .write:
+            guard contact.isContended(at: network.now, within: extended(.seconds(1))) else {
+                return false
+            }
         case .transact: guard call.progress.waitsInLine else { return false }
         case .read, .other: return false
         }
@@ -195,6 +229,11 @@ package final class Caller: @unchecked Sendable {
             retryState.others = (nodes[start...] + nodes[..<start]).filter { $0 != asked }[...]
         }
         if let next = retryState.others?.popFirst() { return ask(next, call) }
+        if fallBack(call, contact, isFinal: false) { return }
+        if let refusal = retryState.refusal {
+            return retry(
+                call, after: KraftError(.unavailable, refusal.message, group: contact.name))
+        }
         if contact.table == nil, let refusal { return giveUp(call, refusal) }
         // A group that was merged away can't say so.
         if let table = contact.table { refresh(lane(of: table)) }
@@ -211,18 +250,22 @@ package final class Caller: @unchecked Sendable {
         var time = Duration(call.progress.deadline - network.now)
         // A node that has lost the others keeps requests until their time is up.
         if call.progress.isRepeated, call.attempt.tag != nil || !call.attempt.hasEffect {
-            time = min(time, max(.seconds(1), time / 4))
+            time = min(time, max(Duration(extended(.seconds(1))), time / 4))
         }
         let request: KeyspaceRequest
         do throws(KraftError) {
             request = KeyspaceRequest(contact.name, try call.encodedWork(), timeout: time)
         } catch {
-            return giveUp(call, error)
+            // Only this node can answer a query that has no encoding.
+            if !fallBack(call, contact, isFinal: true) { giveUp(call, error) }
+            return
         }
+        let start = network.now
         (call.attempt.node, call.progress.isInFlight) = (node, true)
         network.ask(node, request) { [self] answer in
             do throws(KraftError) {
                 let reply = try answer.content.get(contact.name)
+                if call.attempt.hasEffect { answerTime.add(network.now - start) }
                 // Any node that has the group would do, but the leader needs nobody else.
                 if !node.isNone { contact.wasServed(by: answer.leader ?? node) }
                 reply.withUnsafeBytes { take($0, at: answer.index, for: call) }

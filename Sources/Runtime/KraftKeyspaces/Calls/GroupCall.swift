@@ -81,6 +81,8 @@ package struct Attempt {
     package var lastLock = LogIndex(.max)
     /// Whether a query may still wait for the state to change.
     package var mayWait = true
+    /// Whether the caller asks another replica if a follower can't answer a query soon.
+    package var isRedirectable = false
     /// `none` for this node.
     package var node = NodeID.none
 
@@ -124,6 +126,10 @@ final class RetryState {
     var doubt: SessionRetries?
     /// The nodes to ask if the present one doesn't have the group. Nil until they are needed.
     var others: ArraySlice<NodeID>?
+    /// The replica here takes the call if none of them does.
+    var fallsBack = false
+    /// The latest refusal by a replica that may serve the call later.
+    var refusal: KraftError?
 }
 
 /// A call that ends with a closure.

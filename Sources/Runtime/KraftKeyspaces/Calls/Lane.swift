@@ -39,8 +39,8 @@ package final class GroupContact {
     func noteLock(at now: Instant) { lastLockMet = now }
 
     /// Whether writes may well meet locks. Keys for which transactions wait in line are never free in between.
-    func isContended(at now: Instant) -> Bool {
-        lastLockMet.map { now < $0 + .seconds(1) } ?? false
+    func isContended(at now: Instant, within span: @autoclosure () -> Nanoseconds) -> Bool {
+        lastLockMet.map { now < $0 + span() } ?? false
     }
 
     /// Zero as long as that isn't known: the first attempt at a transaction finds out.

@@ -40,6 +40,9 @@ public final class LoopKeyspace: Sendable {
         }
     }
 
+    /// Extends a timeout by what slow links and disks need. Only on the loop.
+    package func extended(_ timeout: Nanoseconds) -> Nanoseconds { caller.extended(timeout) }
+
     /// Whether this node has the data of a group.
     public func holds(_ group: GroupName) -> Bool {
         let replica = caller.network.replica(of: caller.lane(of: table).contact(group))

@@ -28,7 +28,7 @@ struct FirstAttempts {
 
 extension Caller {
     /// For commands that nobody waits for.
-    static let endTimeout = Nanoseconds.seconds(2)
+    var endTimeout: Nanoseconds { extended(.seconds(2)) }
     /// Before a command is sent again that a group couldn't take.
     private static let retryPause = Duration.milliseconds(10)
     private static let settlePause = Duration.milliseconds(20)
@@ -63,7 +63,7 @@ extension Caller {
     /// Sends a command to a group, and says what became of it, never before this call returns.
     func send(
         _ command: TransactionCommand, in session: GroupCall.Session = .none, to route: Route,
-        of span: KeyspaceSpan, timeout: Nanoseconds = Caller.endTimeout, isRepeated: Bool = false,
+        of span: KeyspaceSpan, timeout: Nanoseconds? = nil, isRepeated: Bool = false,
         waitsInLine: Bool = false, then: @escaping (TransactionCoordinator.Answer) -> Void
     ) {
         var isStarting = true
@@ -80,7 +80,8 @@ extension Caller {
         (call.attempt.work, call.attempt.payload) = (.transact, writer.bytes)
         (call.waitsForLocks, call.progress.waitsInLine) = (false, waitsInLine)
         start(
-            call, to: .route(route), in: lane.table, session: session, timeout: timeout,
+            call, to: .route(route), in: lane.table, session: session,
+            timeout: timeout ?? endTimeout,
             isRepeated: isRepeated)
     }
 

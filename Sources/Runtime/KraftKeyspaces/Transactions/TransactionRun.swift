@@ -1,7 +1,7 @@
 /// One transaction under way: carries out the orders of its `TransactionCoordinator`. Loop-confined, and kept alive by
 /// the calls and pauses that it waits for.
 final class TransactionRun {
-    /// A vote or decision that takes longer is of no use: others undo the attempt.
+    /// The least time for a vote or decision, if links and disks are quick. After that the attempt begins anew.
     private static let voteTimeout = Nanoseconds.seconds(1)
 
     private let caller: Caller
@@ -71,7 +71,8 @@ final class TransactionRun {
             let id = TransactionID(process: network.randomNumber(), number: network.randomNumber())
             return birth.map(id.inLine) ?? id
         }
-        carryOut(coordinator.begin(id(), at: time, span))
+        carryOut(
+            coordinator.begin(id(), at: time, span, extraTime: Duration(caller.extended(.zero))))
     }
 
     private func carryOut(_ orders: [TransactionCoordinator.Order]) {
@@ -115,9 +116,16 @@ final class TransactionRun {
         let rest = deadline - caller.network.now
         return switch command {
         case .atomic, .refuse: rest
-        case .prepare, .enlist, .decide, .conclude: min(rest, TransactionRun.voteTimeout)
-        case .finish, .settle, .seal: Caller.endTimeout
+        case .prepare, .enlist, .decide, .conclude: min(rest, voteTimeout)
+        case .finish, .settle, .seal: caller.endTimeout
         }
+    }
+
+    /// A client doesn't know how slow its links are before its first answer, so its own timeout counts too.
+    private var voteTimeout: Nanoseconds {
+        let least = caller.extended(TransactionRun.voteTimeout)
+        guard caller.network.roundTime == nil else { return least }
+        return max(least, Nanoseconds(Duration(deadline - caller.network.now) / 2))
     }
 
     private func take(_ answer: TransactionCoordinator.Answer, for number: Int) {

@@ -95,6 +95,11 @@ private struct NodeBackupHost: BackupHost {
         return answers?.contains(false) != true
     }
 
+    func noteBackup(groupCount: Int) {
+        let groups: String = groupCount == 1 ? "1 group" : "\(groupCount) groups"
+        node.shared.driver.hub.recent.add(.backup, "a backup has read \(groups) from it")
+    }
+
     func endPause() async {
         _ = await node.all { driver in
             driver.noteNews()

@@ -225,7 +225,7 @@ extension KraftCluster {
 
     /// Waits up to two seconds until no node has a group any more that the directory has removed.
     package func awaitRemoval(of name: GroupName, until deadline: ContinuousClock.Instant) async {
-        let end = min(deadline - KraftCluster.pause, .now + .seconds(2))
+        let end = min(deadline - KraftCluster.pause, .now + kraft.extended(.seconds(2)))
         await KraftCluster.backoff.poll(until: end) { await !exists(name, end) }
     }
 

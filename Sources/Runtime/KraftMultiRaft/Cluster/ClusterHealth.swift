@@ -42,27 +42,51 @@ public struct ClusterHealth: Hashable, Sendable {
     ) {
         isReady = Readiness.Observation(status).fault == nil
         let absent = Set(status.peers.filter { !$0.isAlive && !$0.hasLeft }.map(\.node))
-        if status.isFenced { worsen(to: .critical, "this node's disk failed; it is fenced") }
+        if status.isFenced {
+            let cause = status.fenceReason.map { ": \($0)" } ?? ""
+            worsen(to: .critical, "this node's disk failed; it is fenced" + cause)
+        }
+        let left = status.diskSpace.map { " (\($0.summary))" } ?? ""
         switch status.disk {
+        case .sound where status.diskSpace?.isLow == true:
+            worsen(
+                to: .degraded, "this node's disk is nearly full\(left); delete data or make space")
         case .sound, .failed: break
         case .full:
-            worsen(to: .degraded, "this node's disk is full; groups that it leads are read-only")
+            worsen(
+                to: .degraded,
+                "this node's disk is full\(left); groups that need it take no more data")
         case .slow: worsen(to: .degraded, "this node's disk is slow; others lead where they can")
         case .stalled: worsen(to: .degraded, "this node's disk hangs; it leads nothing")
         }
         if let memory = status.memory { judge(memory.level, of: "this node") }
         for peer in status.peers where peer.isAlive { judge(peer.memory, of: "node \(peer.node)") }
+        for peer in status.peers where peer.isAlive && peer.isDiskFull {
+            worsen(to: .degraded, "the disk of node \(peer.node) is full")
+        }
         if let conflict = status.foundingConflict {
             worsen(to: conflict.isOutvoted ? .critical : .degraded, "conflict: \(conflict)")
         }
         if status.hasLeft { worsen(to: .critical, "this node has left the cluster") }
         if status.isShutOut { worsen(to: .critical, Engine.shutOutReason) }
-        if status.awaitsInitialization { worsen(to: .critical, ClusterHealth.unfoundedReason) }
+        if status.awaitsInitialization, !status.isShutOut {
+            worsen(to: .critical, ClusterHealth.unfoundedReason)
+        }
         if status.isJoining { worsen(to: .critical, "no cluster has let this node in yet") }
         judgeProtection(status)
-        for node in absent.sorted() { worsen(to: .degraded, "nothing is heard from node \(node)") }
+        for peer in status.peers.sorted(by: { $0.node < $1.node }) where absent.contains(peer.node)
+        {
+            worsen(
+                to: .degraded,
+                peer.isLinkCut
+                    ? "the link between nodes \(status.node) and \(peer.node) is cut; others hear both"
+                    : "nothing is heard from node \(peer.node)")
+        }
         if verdict != .healthy { reasons += status.neededDialFailures.map(\.description) }
-        for group in status.groups where !group.name.isInternal { count(group, absent: absent) }
+        var named = absent
+        for group in status.groups where !group.name.isInternal {
+            count(group, absent: absent, named: &named)
+        }
         // They were found a moment ago. Since then this node may have stopped leading.
         let led = Set(status.groups.filter { $0.role == .leader }.map(\.name))
         let shortages = shortages.filter { !$0.group.isInternal && led.contains($0.group) }
@@ -99,7 +123,9 @@ public struct ClusterHealth: Hashable, Sendable {
         }
     }
 
-    private mutating func count(_ group: GroupStatus, absent: Set<NodeID>) {
+    /// - `named`: the nodes that some reason calls unreachable. One reason is enough for all groups.
+    private mutating func count(_ group: GroupStatus, absent: Set<NodeID>, named: inout Set<NodeID>)
+    {
         total += 1
         let isStateMissing = group.state == .unrestored || group.state == .halted
         if isStateMissing {
@@ -131,6 +157,14 @@ public struct ClusterHealth: Hashable, Sendable {
         } else if let reason = ClusterHealth.lag(of: group) {
             lagging += 1
             worsen(to: .degraded, reason)
+        } else if group.role == .leader,
+            group.replicas.contains(where: { $0.state == "unreachable" })
+        {
+            lagging += 1
+            for replica in group.replicas
+            where replica.state == "unreachable" && named.insert(replica.node).inserted {
+                worsen(to: .degraded, "node \(replica.node) can't be reached")
+            }
         } else {
             healthy += 1
         }
@@ -180,10 +214,7 @@ public struct ClusterHealth: Hashable, Sendable {
             if replica.state == "damaged" {
                 return "group \(group.name): the replica of node \(replica.node) is damaged"
             }
-            if replica.state == "unreachable" {
-                return "group \(group.name): node \(replica.node) can't be reached"
-            }
-            if isFar(replica.matchIndex, behind: group.lastIndex) {
+            if replica.state != "unreachable", isFar(replica.matchIndex, behind: group.lastIndex) {
                 return "group \(group.name): node \(replica.node) is far behind"
             }
         }
@@ -219,6 +250,8 @@ extension KraftCluster {
 extension Readiness.Observation {
     package init(_ status: NodeStatus) {
         self.init(groups: status.groups, peers: status.peers)
+        // Another adapter's disk may be the one that hangs.
+        isDiskStalled = status.disk == .stalled && status.adapters.isEmpty
         isExcluded =
             status.isFenced || status.hasLeft || status.isShutOut || status.awaitsInitialization
             || status.isJoining || status.foundingConflict?.isOutvoted == true

@@ -77,8 +77,8 @@ public struct ClusterPlan: Sendable {
         return try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Status> in
             do throws(KraftError) {
-                let status = try await status(
-                    timeout: min(.seconds(1), deadline?.timeLeft ?? .seconds(1)))
+                let limit = cluster.kraft.extended(.seconds(1))
+                let status = try await status(timeout: min(limit, deadline?.timeLeft ?? limit))
                 if status != last { changed(status) }
                 guard status.state == .running else { return .done(status) }
                 last = status

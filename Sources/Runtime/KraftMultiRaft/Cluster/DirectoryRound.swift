@@ -9,7 +9,7 @@ struct DirectoryRound {
 
     private let kraft: KraftMultiRaft
     private var cluster: KraftCluster { kraft.cluster }
-    private var deadline: ContinuousClock.Instant { .now + DirectoryRound.timeout }
+    private var deadline: ContinuousClock.Instant { .now + kraft.extended(DirectoryRound.timeout) }
 
     init(_ kraft: KraftMultiRaft) { self.kraft = kraft }
 
@@ -48,6 +48,7 @@ struct DirectoryRound {
             hasRoom: status.disk == .sound && !status.isFenced,
             peers: status.peers, groups: status.groups)
         node.spareMemoryBytes = status.memory?.spareBytes
+        node.spareDiskBytes = status.diskSpace.map { (Int64($0.spareBytes) >> 20) << 20 }
         for (id, info) in status.peers.map({ ($0.node, $0.info) }) + [(status.node, status.info)] {
             let datacenter = info.part("datacenter")
             node.contacts[id] = .init(
@@ -113,6 +114,7 @@ struct DirectoryRound {
             }
         case .leaders(let leaders): kraft.keyspaces.learn(leaders)
         case .log(let reason):
+            kraft.hub.recent.add(.plan, "\(reason)")
             kraft.configuration.logger.info(
                 "the cluster is rearranged", metadata: ["action": "\(reason)"])
         }

@@ -65,7 +65,7 @@ struct HolderCalls {
         try kraft.checkUnreserved(child, besides: parent)
         // It may have been removed a moment ago.
         if kraft.agent.table.group(child) != nil {
-            await kraft.agent.catchUp(until: min(deadline, .now + .seconds(1)))
+            await kraft.agent.catchUp(until: min(deadline, .now + kraft.extended(.seconds(1))))
         }
         let table = kraft.agent.table
         guard table.group(child) == nil else {

@@ -17,16 +17,17 @@ package struct NodeBulletin: Codable, Sendable {
     package var disk: String
     package var memoryBytes: Int?
     package var memoryLimitBytes: Int?
+    package var dataBytes: Int?
+    package var dataLimitBytes: Int?
     package var diskFreeBytes: Int?
     package var diskSizeBytes: Int?
     package var certificateEndUnixSeconds: Int?
     package var history: [History.Sample] = []
+    package var events: [RecentEvents.Event]?
 }
 
-/// These ask all living nodes, and need no quorum. Nodes that don't answer within a second are left out.
+/// These ask all living nodes, and need no quorum. Nodes that don't answer within a second, or a few rounds of slow links, are left out.
 extension KraftCluster {
-    private static let bulletinTimeout = Duration.milliseconds(800)
-
     /// Whether the whole cluster is healthy, and if not, why.
     public func explain() async throws(KraftError) -> Explanation {
         try await diagnosis(of: .notable).ofCluster
@@ -85,7 +86,7 @@ extension KraftCluster {
     /// This node's comes first. It has all its groups, in case their leaders don't answer.
     package func bulletins(_ scope: NodeBulletin.Scope) async throws(KraftError) -> [NodeBulletin] {
         _ = try await kraft.started()
-        let deadline = ContinuousClock.now + KraftCluster.bulletinTimeout
+        let deadline = ContinuousClock.now + kraft.extended(.milliseconds(800))
         let others = await currentNodes().mapAtOnce { node in
             let answer = try? await attempt(.bulletin(scope), .node(node), deadline) as NodeBulletin
             return answer.map { (bulletin: $0, arrival: ContinuousClock.now) }
@@ -136,7 +137,11 @@ extension KraftCluster {
         for fault in configuration.gate?.tokens?.faults ?? [] {
             whole.condition.troubles.append(.init(.tokens, "has trouble with tokens: \(fault)"))
         }
-        if await kraft.awaitsInitialization {
+        // A node that the others remember has lost its folder. Its cluster has been founded.
+        let isShutOut = whole.condition.troubles.contains {
+            $0.code == Explanation.Code.shutOut.rawValue
+        }
+        if !isShutOut, await kraft.awaitsInitialization {
             whole.condition.troubles.append(
                 .init(.notFounded, "waits for its cluster to be founded"))
         }
@@ -187,8 +192,10 @@ extension NodeDriver {
         }
         return NodeBulletin(
             condition: condition, disk: engine.diskCondition.rawValue,
-            memoryLimitBytes: memory?.limitBytes,
-            history: scope == .node ? watching.history.samples : [])
+            memoryLimitBytes: memory?.limitBytes, dataBytes: memory?.dataBytes,
+            dataLimitBytes: memory?.dataLimitBytes,
+            history: scope == .node ? watching.history.samples : [],
+            events: scope == .node ? hub.recent.all : nil)
     }
 
     /// A clause that says what fills the node.

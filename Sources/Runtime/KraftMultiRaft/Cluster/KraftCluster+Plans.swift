@@ -65,7 +65,7 @@ extension KraftCluster {
     package func knownPlans(
         timeout: Duration?
     ) async -> (plans: [ClusterPlan.Status], failure: KraftError?) {
-        let time = min(deadline(timeout).timeLeft, KraftCluster.othersTimeout)
+        let time = min(deadline(timeout).timeLeft, kraft.extended(KraftCluster.othersTimeout))
         let deadline = ContinuousClock.now + time
         let lists = await ([kraft.node] + currentNodes()).mapAtOnce { node in
             (try? await attempt(.plans, .node(node), deadline)) ?? [ClusterPlan.Status]()
@@ -104,7 +104,8 @@ extension KraftCluster {
         let work = await kraft.running?.all { $0.groupWork(splits: ownSplits) } ?? []
         let here = Dictionary(work.flatMap(\.groups).map { ($0.name, $0) }) { first, _ in first }
         let splits = ownSplits + work.flatMap(\.splits)
-        let directory = DirectoryCalls(cluster: self, deadline: .now + .milliseconds(500))
+        let directory = DirectoryCalls(
+            cluster: self, deadline: .now + kraft.extended(.milliseconds(500)))
         var plans = await directory.plans()
         plans += work.flatMap(\.changes).compactMap { status(of: $0) }
         plans += kraft.ownPlans.handOvers.map { status(of: $0.id, $0.move) }.recent
@@ -200,7 +201,7 @@ extension KraftCluster {
     ) async {
         guard await hasDirectory() else { return }
         // Whoever asked must still get an answer, and placement waits only a few seconds for this.
-        let end = min(deadline - KraftCluster.pause, .now + .seconds(2))
+        let end = min(deadline - KraftCluster.pause, .now + kraft.extended(.seconds(2)))
         await KraftCluster.backoff.poll(until: end) {
             do throws(KraftError) {
                 if let count {

@@ -19,7 +19,7 @@ public final class OnDemandKeyspace<Schema: KeyspaceSchema>: Sendable {
         guard current == nil, await !kraft.cluster.hasDirectory(), await kraft.founders().isEmpty,
             let group = kraft.keyspaces.table(named: keyspace.name)?.firstGroups.first
         else { return current }
-        let request = KeyspaceRequest(group, .hasBegun, timeout: .seconds(1))
+        let request = KeyspaceRequest(group, .hasBegun, timeout: kraft.extended(.seconds(1)))
         for case .done([1]) in await kraft.livingPeers().mapAtOnce({ [kraft] in
             await kraft.ask($0, request)
         }) { dormancy.noteReplica() }
@@ -111,7 +111,7 @@ extension KraftMultiRaft {
         -> String?
     {
         let request = KeyspaceRequest(
-            table.firstGroups[0], .begin, timeout: min(deadline.timeLeft, .seconds(1)))
+            table.firstGroups[0], .begin, timeout: min(deadline.timeLeft, extended(.seconds(1))))
         let nodes = await [node] + livingPeers()
         let answers = await nodes.mapAtOnce { await self.ask($0, request) }
         guard !answers.contains(where: { if case .done([]) = $0 { true } else { false } }) else {

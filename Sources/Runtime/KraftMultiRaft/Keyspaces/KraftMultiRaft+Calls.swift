@@ -32,6 +32,12 @@ extension KraftMultiRaft {
 
     // MARK: Other nodes
 
+    /// Extends a timeout by what slow links and disks need.
+    package func extended(_ timeout: Duration) -> Duration {
+        Duration(
+            Nanoseconds(timeout).extended(for: Nanoseconds(hub.roundTime.load(ordering: .relaxed))))
+    }
+
     /// The other nodes that this one hears.
     func livingPeers() async -> [NodeID] {
         await peers().filter { $0.isAlive && !$0.hasLeft }.map(\.node)
@@ -66,7 +72,7 @@ extension KraftMultiRaft {
 
     /// The nodes that clients can reach, encoded.
     func clientNodes() async -> [UInt8] {
-        let request = KeyspaceRequest(nil, .clientAddress, timeout: .milliseconds(300))
+        let request = KeyspaceRequest(nil, .clientAddress, timeout: extended(.milliseconds(300)))
         let nodes = await (livingPeers() + [node]).mapAtOnce { node -> ClientAddress? in
             guard case .done(let utf8) = await self.ask(node, request), !utf8.isEmpty else {
                 return nil

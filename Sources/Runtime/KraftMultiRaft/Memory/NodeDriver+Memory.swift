@@ -52,6 +52,9 @@ extension NodeDriver {
         // A cache is full for moments whenever clients write faster than it evicts.
         guard place == 0, !status.evicts, status.isFull != memoryLooks.wasFull else { return }
         memoryLooks.wasFull = status.isFull
+        remember(
+            .node, status.isFull ? "its memory is full" : "it has memory again",
+            isTrouble: status.isFull)
         logger.log(
             level: status.isFull ? .warning : .notice,
             status.isFull

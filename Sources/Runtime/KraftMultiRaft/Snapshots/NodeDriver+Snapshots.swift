@@ -25,6 +25,7 @@ extension NodeDriver {
     func captured(
         _ name: SnapshotName, _ result: Result<UInt64, FileSnapshots.Failure>
     ) {
+        defer { measureDisk() }
         switch result {
         case .success(let byteCount):
             step(.snapshotCaptured(name, byteCount: byteCount))

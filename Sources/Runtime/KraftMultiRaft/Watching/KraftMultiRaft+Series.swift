@@ -18,6 +18,9 @@ extension KraftMultiRaft {
             }
         let plainSeries: [MetricFamily] = [
             .init(
+                "kraft_log_lines_dropped_total", "Log lines that nobody read in time.",
+                LogQueue.shared.droppedCount),
+            .init(
                 "kraft_plain_connections_total",
                 "Connections that came without TLS to a port where it is optional.", by: "port",
                 plain.map { (key: $0.port, value: Double($0.counts.total)) }),

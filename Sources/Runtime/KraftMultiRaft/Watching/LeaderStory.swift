@@ -16,6 +16,7 @@ struct LeaderStory {
     }
 
     private var singles: [Line] = []
+    private var wins: (count: Int, cause: String)?
     private var kinds: [Kind: (count: Int, example: GroupName)] = [:]
 
     mutating func add(_ group: GroupName, term: Term, leader: NodeID, former: NodeID, cause: String)
@@ -27,6 +28,18 @@ struct LeaderStory {
         ]
         if !former.isNone { metadata["former"] = "\(former)" }
         singles.append(Line(message: "leader changed", metadata: metadata))
+    }
+
+    /// This node has become the leader of a group.
+    mutating func countWin(because cause: String) {
+        wins = ((wins?.count ?? 0) + 1, wins?.cause ?? cause)
+    }
+
+    /// What this node has won, in a sentence. Other nodes tell their own.
+    var summary: String? {
+        wins.map {
+            "it leads \($0.count) more group\($0.count == 1 ? "" : "s"), because \($0.cause)"
+        }
     }
 
     mutating func take() -> [Line] {

@@ -15,6 +15,8 @@ struct Watching {
     var forwarded: (count: UInt64, errors: UInt64) = (0, 0)
     /// The groups without a quorum, as last logged; and whether that may have changed.
     var quorum = (lostCount: 0, isStale: false)
+    /// How many failed requests the recent events have counted, and when they may count more.
+    var failures = (total: UInt64(0), next: Instant.zero)
     /// The peers that were heard since the start.
     var heard: Set<NodeID> = []
 }
@@ -61,6 +63,8 @@ extension NodeDriver {
     // MARK: The log
 
     func tellStory() {
+        if let summary = watching.story.summary { remember(.leaders, summary, isTrouble: false) }
+        rememberFailures()
         for line in watching.story.take() {
             logger.info("\(line.message)", metadata: line.metadata)
         }
@@ -72,8 +76,12 @@ extension NodeDriver {
         defer { watching.quorum = (lost.count, !lost.isEmpty) }
         guard lost.count != watching.quorum.lostCount else { return }
         guard let example = lost.first else {
+            remember(.leaders, "all its groups have a quorum again", isTrouble: false)
             return logger.notice("all groups have a quorum again")
         }
+        remember(
+            .leaders,
+            "groups without a quorum: \(lost.count); \(engine.wantOfVoters(in: example) ?? "")")
         logger.error(
             "groups have lost their quorum",
             metadata: [
@@ -102,6 +110,7 @@ extension NodeDriver {
             case .choice: "node \(lost.node) gave it up"
             }
         watching.story.add(group.name, term: term, leader: leader, former: lost.node, cause: cause)
+        if leader == meter.node { watching.story.countWin(because: cause) }
     }
 
     private func causeOfLoss(of leader: NodeID, in slot: GroupSlot) -> DrivenGroup.Loss {

@@ -58,7 +58,7 @@ final class Relay: Sendable {
         _ path: String, _ parameters: QueryParameters = QueryParameters(), timeout: Duration
     ) async -> [HTTPAnswer] {
         let request = ServerRequest(method: "GET", path: path, parameters: parameters)
-        let patience = min(timeout / 2, .seconds(1))
+        let patience = min(timeout / 2, manager.extended(.seconds(1)))
         let nodes = PassingOn.everybody(await manager.peers())
         guard reserve(nodes.count) else { return [] }
         defer { release(nodes.count) }
@@ -98,7 +98,7 @@ final class Relay: Sendable {
             return .notSent(reason: "the request can't be forwarded")
         }
         // The other node answers by the deadline. Allow some more time for the response to arrive.
-        let patience = timeout + .milliseconds(200)
+        let patience = timeout + manager.extended(.milliseconds(200))
         return await withCheckedContinuation { continuation in
             let isTaken = port.loop.execute {
                 port.peers.ask(node, bytes, timeout: patience) {

@@ -38,6 +38,8 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// Received bytes are being handled, so an answer needn't set that in motion.
     private var isAdvancing = false
     private var reservedBytes = 0
+    /// The part of `port.answers` that is this client's.
+    @exclusivity(unchecked) private var unreadBytes = 0
     /// The body of a request that is passed to its task while it arrives.
     private var parts: PartQueue?
     private var hasRoomForParts = true
@@ -113,6 +115,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     func wrote(_ connection: TCPConnection, _ owner: AnyObject) {
         lastActive = port.loop.now
+        countOutput()
         if queuedBytes < HTTPConnection.outputLimitBytes / 2, let then = whenDrained {
             whenDrained = nil
             then(true)
@@ -149,7 +152,8 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
                     // The task that reads the parts sends the answer.
                     parts.finish(.init("the body isn't valid HTTP/1.1"))
                 } else {
-                    refuse(.badRequest("request: not valid HTTP/1.1"))
+                    refuse(
+                        .badRequest("request: " + (stream.exceededLimit ?? "not valid HTTP/1.1")))
                 }
             }
         }
@@ -209,7 +213,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         do throws(HTTPFault) {
             guard let request = try admit(pausedSince: pausedSince) else { return }
             let route = request.route
-            if port.isStopping, !route.options.contains(.whileStopping) {
+            if port.refusesRequests, !route.options.contains(.whileStopping) {
                 throw HTTPFault(.unavailable, "the node is shutting down")
             }
             switch client {
@@ -282,7 +286,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         var whole = ServerRequest(stream.head, current, body: stream.body)
         let elapsed = Duration.nanoseconds(port.loop.now - min(port.loop.now, receivingSince))
         whole.deadline += max(.zero, timeout - elapsed)
-        (whole.parts, whole.identity) = (parts, visitor.identity)
+        (whole.parts, whole.identity, whole.memory) = (parts, visitor.identity, port.answers)
         if case .socket(let socket) = client { whole.isEncrypted = socket.isEncrypted }
         return whole
     }
@@ -305,7 +309,42 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         originFields.isEmpty ? port.commonFields : port.commonFields + originFields
     }
 
+    private func countOutput() {
+        let bytes = isClosed ? 0 : max(0, queuedBytes - AnswerMemory.freeBytes)
+        guard bytes != unreadBytes else { return }
+        port.answers.changeUnread(by: bytes - unreadBytes)
+        unreadBytes = bytes
+    }
+
+    /// Drops a long answer to a `GET` while there is no memory for it, and handles the request again later.
+    @inline(__always)
+    private func postpones(answerOf byteCount: Int) -> Bool {
+        guard byteCount > AnswerMemory.freeBytes, port.answers.isFull, case .socket = client,
+            !isClosed,
+            !port.isStopping, request?.route.method == "GET"
+        else { return false }
+        awaitMemory()
+        return true
+    }
+
+    private func awaitMemory() {
+        port.delays.add(5) { [self] in
+            guard !isClosed else { return release() }
+            if !port.answers.isFull {
+                complete()
+            } else if Duration.nanoseconds(port.loop.now - receivingSince) < timeout,
+                !port.isStopping
+            {
+                return awaitMemory()
+            } else {
+                refuse(HTTPFault(thrown: port.answers.refusal))
+            }
+            goOn()
+        }
+    }
+
     func answer(_ answer: HTTPAnswer) {
+        guard !postpones(answerOf: answer.body.count) else { return }
         audit(status: answer.status)
         guard !isClosed else { return release() }
         write(answer)
@@ -313,6 +352,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     }
 
     func answer(body: [UInt8], headers: (LoopRequest.Headers) -> Void) {
+        guard !postpones(answerOf: body.count) else { return }
         audit(status: 200)
         guard !isClosed else { return release() }
         beginAnswer(200, request?.route)
@@ -353,6 +393,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     func ended(_ answer: HTTPAnswer) {
         (parts, waitingTask) = (nil, nil)
+        guard !postpones(answerOf: answer.body.count) else { return }
         audit(status: answer.status)
         guard !isClosed else { return release() }
         hasRoomForParts = true
@@ -407,6 +448,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     private func endAnswer() {
         if port.isStopping { stream.endSoon() }
         stream.endAnswer()
+        if stream.output.count > AnswerMemory.freeBytes { countOutput() }
         release()
         port.touch(self)
     }
@@ -432,6 +474,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
                 stream.output.withUnsafeBytes { socket.send($0) }
                 stream.output.removeAll(keepingCapacity: stream.output.capacity <= 16 << 10)
             }
+            countOutput()
             // `wrote` isn't called for bytes that the kernel accepts immediately.
             if isHeld, queuedBytes < limit(HTTPConnection.outputLimitBytes) { advance() }
             let isOver = hasInputEnded && !stream.isAnswering && parts == nil && !isHeld
@@ -450,6 +493,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     func close(atOnce: Bool = false) {
         guard !isClosed else { return }
         isClosed = true
+        countOutput()
         endWait()
         if case .socket(let socket) = client {
             if atOnce { socket.closeNow() } else { socket.close() }
@@ -504,6 +548,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         }
         let idle = now - min(now, lastActive)
         let limit = isStranger ? AccessGate.strangerLimitNanoseconds : HTTPPort.idleLimitNanoseconds
+        if unreadBytes > 0, port.answers.isFull, idle > HTTPPort.crowdedLimitNanoseconds {
+            return true
+        }
         if queuedBytes > 0 { return idle > limit }
         if isBusy {
             // A task that reads the body while it arrives may wait for the client.

@@ -10,6 +10,8 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     /// How long a connection may be idle, take to send a request, or leave its answers unread. Then
     /// it is closed.
     static let idleLimitNanoseconds: UInt64 = 75_000_000_000
+    /// How long a long answer may stay unread while others wait for its memory.
+    static let crowdedLimitNanoseconds: UInt64 = 5_000_000_000
     /// While the port is full, connections that are idle for longer than this make room for new ones.
     private static let idleLimitWhenFullNanoseconds: UInt64 = 1_000_000_000
     /// The same for those that have never sent anything. With TLS they get the longer time, for the handshake.
@@ -42,6 +44,8 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
 
     var budget: BodyBudget
     private(set) var isStopping = false
+    private(set) var refusesRequests = false
+    let answers: AnswerMemory
     let peers: PeerRequests
 
     /// Throws if it can't listen on the address.
@@ -52,6 +56,8 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         (self.driver, loop, self.whenEnded) = (driver, driver.loop, whenEnded)
         (dispatcher, table, book) = (server.dispatcher, server.dispatcher.table, server.book)
         budget = BodyBudget(limitBytes: driver.bufferLimit(upTo: KraftServer.bodyBudgetBytes))
+        answers = AnswerMemory(
+            limitBytes: driver.bufferLimit(upTo: 4 * KraftServer.bodyBudgetBytes))
         meters = table.services.map(driver.requestMeter)
         hasTLS = server.kraft.configuration.tls != nil
         fields = AnswerFields(node: server.kraft.node)
@@ -194,10 +200,11 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
 
     // MARK: The end
 
-    /// Refuses further requests, and ends those that only wait. Returns whether any are still under way.
+    /// Accepts no more connections, lets each make one more request, and ends those that only wait. Returns whether any are still under way.
     @discardableResult
     func windDown() -> Bool {
         isStopping = true
+        listener?.close()
         for connection in connections { connection?.endWait() }
         return connections.contains { $0?.isUnderWay == true }
     }
@@ -205,7 +212,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     /// Accepts no more connections, and closes the others after their current request.
     func stop() {
         windDown()
-        listener?.close()
+        refusesRequests = true
         for connection in connections where connection?.isOwing == false { connection?.close() }
     }
 

@@ -9,7 +9,7 @@ public protocol PortHandler: AnyObject {
     func turnEnds()
     /// Called every five seconds after a connection was accepted, until it returns false. For clients that are stuck.
     func sweep() -> Bool
-    /// The node has shut down, and no more connections are accepted.
+    /// The node is about to shut down, or has. No more connections are accepted. Called once.
     func stop()
     /// Whether answers are still unsent. After `stop`, the node waits up to a second for them.
     var isOwing: Bool { get }
@@ -55,6 +55,7 @@ public final class ServicePort {
     private let meter: RequestMeter
     private var listener: TCPListener?
     private var sweeper: LoopTimer?
+    private var isStopped = false
 
     /// If there is one, the handler must ask it about each request.
     public let gate: AccessGate?
@@ -90,11 +91,11 @@ public final class ServicePort {
         delays.add(milliseconds, then: then)
     }
 
-    /// Returns the number of the port.
+    /// Returns the number of the port, and a function that stops it and says whether answers are still unsent.
     static func open(
         _ driver: NodeDriver, _ name: String, _ address: NetworkAddress, _ gate: AccessGate?,
         _ encryption: Encryption?, _ make: (ServicePort) -> any PortHandler
-    ) throws(LoopError) -> UInt16 {
+    ) throws(LoopError) -> (windDown: WindDown, number: UInt16) {
         let port = ServicePort(driver, name, gate)
         let server = Server(port, make(port))
         var limits = TCPListener.Limits()
@@ -105,7 +106,16 @@ public final class ServicePort {
             server.accept($0)
         }
         _ = driver.add(server)
-        return port.listener?.bound.port ?? 0
+        let windDown = WindDown { [weak server] in
+            server?.stop()
+            return server?.handler.isOwing == true
+        }
+        return (windDown, port.listener?.bound.port ?? 0)
+    }
+
+    /// `@unchecked Sendable`: it is only called on the loop.
+    struct WindDown: @unchecked Sendable {
+        let run: () -> Bool
     }
 
     private final class Server: LoopServer {
@@ -134,10 +144,16 @@ public final class ServicePort {
         func turnEnds() { handler.turnEnds() }
         func abandoned() { handler.turnEnds() }
 
-        func end(then: @escaping () -> Void) {
+        func stop() {
+            guard !port.isStopped else { return }
+            port.isStopped = true
             port.listener?.close()
-            port.sweeper.take()?.stop()
             handler.stop()
+        }
+
+        func end(then: @escaping () -> Void) {
+            port.sweeper.take()?.stop()
+            stop()
             handler.turnEnds()
             guard handler.isOwing else { return then() }
             let limit = port.now + endPatienceNanoseconds

@@ -6,6 +6,8 @@ import KraftMultiRaft
 public struct ServerRequest: Sendable {
     /// `GET` also for `HEAD`.
     public var method: String
+    /// Nil unless the request has come through a port.
+    package var memory: AnswerMemory?
     /// Still percent-encoded, without the query.
     public var path: String
     public var parameters: QueryParameters

@@ -38,12 +38,17 @@ actor Overview {
         }
     }
 
+    private static let slowLinkMilliseconds: UInt64 = 50
+    private static let linkLimit = 100
+
     private let kraft: KraftMultiRaft
     private let book: AddressBook
     private var look: (value: Look, at: ContinuousClock.Instant)?
     private var document: (json: JSON, at: ContinuousClock.Instant)?
     private var groupsDocument: JSON?
     private var history = ClusterHistory()
+    /// What nodes have told, also those that have restarted since or are away. The newest first.
+    private var events: [(node: NodeID, event: RecentEvents.Event)] = []
     private var refresh: Task<JSON, any Error>?
 
     init(_ server: KraftServer) { (kraft, book) = (server.kraft, server.book) }
@@ -115,6 +120,8 @@ actor Overview {
             "groups": .object([.init(name: "total", value: .whole(total))] + counts),
             "groups_unix_ms": .unsigned(look.unixMilliseconds),
             "nodes": .array(await nodes(bulletins, look, now)),
+            "links": .array(Overview.links(bulletins)),
+            "events": .array(rememberEvents(bulletins)),
             "history": .array(Overview.merged(history.samples, now: now)),
         ]
     }
@@ -178,12 +185,63 @@ actor Overview {
                 "replicas": .whole(loads[node]?.replicas ?? 0), "last_seen_unix_ms": .whole(seen),
                 "memory_bytes": .whole(own?.memoryBytes),
                 "memory_limit_bytes": .whole(own?.memoryLimitBytes),
+                "data_bytes": .whole(own?.dataBytes),
+                "data_limit_bytes": .whole(own?.dataLimitBytes),
                 "disk": .text(own?.disk), "disk_free_bytes": .whole(own?.diskFreeBytes),
                 "disk_size_bytes": .whole(own?.diskSizeBytes),
                 "certificate_expiry_unix_ms": .whole(
                     own?.certificateEndUnixSeconds.map { $0 * 1_000 }),
             ]
         }
+    }
+
+    private func rememberEvents(_ bulletins: [NodeBulletin]) -> [JSON] {
+        var all = events
+        for bulletin in bulletins {
+            let node = bulletin.condition.node
+            let known = events.filter { $0.node == node }.map(\.event)
+            all += (bulletin.events ?? []).reversed().filter { !known.contains($0) }.map {
+                (node, $0)
+            }
+        }
+        var counts: [String: Int] = [:]
+        events = all.sorted { $0.event.unixMilliseconds > $1.event.unixMilliseconds }.filter {
+            counts[$0.event.kind, default: 0] += 1
+            return counts[$0.event.kind, default: 0] <= 2 * RecentEvents.limitOfKind
+        }
+        return events.map { node, event in
+            [
+                "unix_ms": .unsigned(event.unixMilliseconds), "node": .node(node),
+                "kind": .string(event.kind),
+                "text": .string(event.text), "trouble": .bool(event.isTrouble),
+            ]
+        }
+    }
+
+    /// The links between nodes that have answered, if they are cut or slow. All others are up.
+    static func links(_ bulletins: [NodeBulletin]) -> [JSON] {
+        let answered = Set(bulletins.map(\.condition.node))
+        var worst: [[NodeID]: (isCut: Bool, roundTrip: UInt64)] = [:]
+        let heard = Set(bulletins.flatMap { $0.condition.peers.filter(\.isAlive).map(\.node) })
+        for condition in bulletins.map(\.condition) {
+            // A node that nobody hears is down, which says nothing about its links.
+            for peer in condition.peers
+            where !peer.hasLeft && (answered.contains(peer.node) || heard.contains(peer.node)) {
+                let roundTrip = peer.isAlive ? peer.roundTrip ?? 0 : 0
+                guard !peer.isAlive || roundTrip >= Overview.slowLinkMilliseconds else { continue }
+                let pair = [condition.node, peer.node].sorted()
+                let known = worst[pair] ?? (false, 0)
+                worst[pair] = (known.isCut || !peer.isAlive, max(known.roundTrip, roundTrip))
+            }
+        }
+        return worst.sorted { $0.key.lexicographicallyPrecedes($1.key) }.prefix(Overview.linkLimit)
+            .map {
+                [
+                    "nodes": .array($0.key.map(JSON.node)),
+                    "state": .string($0.value.isCut ? "cut" : "slow"),
+                    "round_trip_ms": $0.value.isCut ? .null : .unsigned($0.value.roundTrip),
+                ]
+            }
     }
 
     /// Sums of the counts, and the times of the slowest node.

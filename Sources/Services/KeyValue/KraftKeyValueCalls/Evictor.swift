@@ -71,7 +71,8 @@ package final class Evictor: @unchecked Sendable {
                 count(reply.prefix(4).reversed().reduce(0) { $0 << 8 | Int($1) })
                 end()
             }
-            keyspace.propose(command, to: route, in: .none, timeout: .seconds(2), call)
+            keyspace.propose(
+                command, to: route, in: .none, timeout: keyspace.extended(.seconds(2)), call)
         }
     }
 
@@ -79,7 +80,7 @@ package final class Evictor: @unchecked Sendable {
         let call = Call(query, then)
         call.needsLeader = true
         // It may be stale: a victim stays if it has changed.
-        keyspace.read(route, .bounded(.seconds(10)), timeout: .seconds(1), call)
+        keyspace.read(route, .bounded(.seconds(10)), timeout: keyspace.extended(.seconds(1)), call)
     }
 
     /// Its reply is empty if it fails.

@@ -37,7 +37,11 @@ struct KeyRoutes: Sendable {
         } + [
             KeyAction.strayRoute,
             HTTPRoute("GET", "/v1/kv", needs: KeyRoutes.scan, parameters: ScanRequest.parameters) {
-                try await ScanRequest($0.parameters).carryOut(in: store.get(), until: $0.deadline)
+                request in
+                let scan = try ScanRequest(request.parameters)
+                return try await request.reserving(scan.memoryBytes) {
+                    try await scan.carryOut(in: store.get(), until: request.deadline)
+                }
             },
             // Text in JSON is longer than what it stands for.
             HTTPRoute(

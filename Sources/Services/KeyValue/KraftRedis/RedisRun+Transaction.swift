@@ -102,8 +102,8 @@ extension RedisRun {
     mutating func finish(_ command: RedisCommand, _ places: [Int], _ out: inout RedisWriter) {
         defer { removeAll() }
         if let error = calls.lazy.compactMap(\.error).first { return out.error(error) }
-        var answers = RedisWriter()
-        answers.version = out.version
+        let start = out.bytes.count
+        if command == .mget { out.array(places.count) }
         var count: Int64 = 0
         var isWhole = true
         for place in places {
@@ -112,16 +112,16 @@ extension RedisRun {
                 let reply = try EditReply(from: &reader)
                 if reply == .omitted { isWhole = false }
                 if reply != .none { count += 1 }
-                if command == .mget { answers.write(reply, isNumber: false) }
+                if command == .mget { out.write(reply, isNumber: false) }
             }
-            guard isRead else { return out.error(RedisProblem.malformedReply.text) }
+            guard isRead, isWhole else {
+                out.bytes.removeSubrange(start...)
+                return out.error((isRead ? RedisProblem.tooLongValues : .malformedReply).text)
+            }
         }
-        guard isWhole else { return out.error(RedisProblem.tooLongValues.text) }
         guard command == .mget else { return out.number(count) }
         counts.hits += Int(count)
         counts.misses += places.count - Int(count)
-        out.array(places.count)
-        out.bytes.append(contentsOf: answers.bytes)
     }
 
     /// Returns the version of each watched key, and empties the run.

@@ -147,6 +147,8 @@ public struct RedisRun: Sendable {
     var information = ""
     public private(set) var kind: Kind?
     public internal(set) var calls: [Call] = []
+    /// Below `replyLimitBytes` on a node with little memory.
+    var answerLimitBytes = RedisRun.replyLimitBytes
     private var items: [Item] = []
     private var texts = RedisWriter()
     private var sizeBytes = 0
@@ -345,10 +347,18 @@ public struct RedisRun: Sendable {
     public mutating func answer(
         call place: Int, from store: borrowing KeyValueStore, at now: GroupTime
     ) -> Bool {
-        let limit = RedisRun.replyLimitBytes - replySizeBytes
+        answer(call: place, from: store, at: now, roomBytes: .max) ?? false
+    }
+
+    /// The same, but nil and without effect if the replies need more than `roomBytes`.
+    mutating func answer(
+        call place: Int, from store: borrowing KeyValueStore, at now: GroupTime, roomBytes: Int
+    ) -> Bool? {
+        let limit = answerLimitBytes - replySizeBytes
         let replies = calls[place].payload.withUnsafeBytes {
-            Call.replies(to: $0, from: store, at: now, limit: limit)
+            Call.replies(to: $0, from: store, at: now, limit: min(limit, roomBytes))
         }
+        guard replies.count < roomBytes else { return nil }
         if replies.count > limit { mayOmit = true }
         replySizeBytes += replies.count
         if calls[place].replies.count == 0 {
@@ -365,7 +375,7 @@ public struct RedisRun: Sendable {
     public mutating func complete(call place: Int, reply: UnsafeRawBufferPointer) -> Bool {
         // What several nodes reply may be too much together.
         let isTooMuch =
-            replySizeBytes > 0 && replySizeBytes + reply.count > RedisRun.replyLimitBytes
+            replySizeBytes > 0 && replySizeBytes + reply.count > answerLimitBytes
         if kind == .reads, isTooMuch, items.count != 1 {
             // Without items, this is a part of one command, which can't be postponed.
             if items.isEmpty { calls[place].error = RedisProblem.tooLongValues.text }
@@ -533,6 +543,21 @@ public struct RedisRun: Sendable {
             items.append(Item(shape: command.shape, start: UInt32(start), place: call))
         }
         return true
+    }
+
+    /// The size of the replies so far.
+    var heldBytes: Int { replySizeBytes }
+
+    /// The most that the values in the replies to writes or a transaction can take.
+    var returnedLimitBytes: Int {
+        let count = items.reduce(0) { count, item in
+            switch item.shape {
+            case .value, .range: count + 1
+            case .array(let length): count + length
+            default: count
+            }
+        }
+        return min(answerLimitBytes, count * KeyValueStore.valueSizeLimitBytes)
     }
 
     mutating func removeAll() {

@@ -24,7 +24,10 @@ public struct RedisServerStream: ~Copyable {
     /// A command in progress that reads keys of several groups, and the place of each key's call.
     private var reading: (command: RedisCommand, places: [Int])?
     /// What the groups have replied to it the last time, and how often.
-    private var lastRound: [[UInt8]] = []
+    private var lastRound: [[UInt8]] = [] {
+        didSet { lastRoundBytes = lastRound.reduce(0) { $0 + $1.count } }
+    }
+    private var lastRoundBytes = 0
     private var roundCount = 0
     /// How often keys of several groups are read before they are locked. More keys than a transaction
     /// can have aren't locked for a long time.
@@ -53,6 +56,25 @@ public struct RedisServerStream: ~Copyable {
     package var hasLastingLocks: Bool {
         get { run.hasLastingLocks }
         set { run.hasLastingLocks = newValue }
+    }
+
+    /// The limit of the values in one answer. Lower it on a node with little memory.
+    package var answerLimitBytes: Int {
+        get { run.answerLimitBytes }
+        set { run.answerLimitBytes = min(newValue, RedisRun.replyLimitBytes) }
+    }
+
+    /// The replies that are kept for commands without an answer.
+    package var heldBytes: Int {
+        run.heldBytes + lastRoundBytes + (walk?.heldBytes ?? 0) + (computing?.copiedBytes ?? 0)
+    }
+
+    /// The most that the current run returns if it writes. Such replies can't be asked for again.
+    package var returnedLimitBytes: Int { run.returnedLimitBytes }
+
+    /// Whether a command that takes several runs has no answer yet.
+    package var isInCommand: Bool {
+        walk != nil || computing != nil || roundCount > 0 || run.hasPostponed
     }
 
     /// What was counted since the last call.
@@ -267,6 +289,9 @@ public struct RedisServerStream: ~Copyable {
         }
         do throws(RedisProblem) {
             var walk = try RedisWalk(command, reader, groups, database: database)
+            walk.answerLimitBytes = min(
+                RedisWalk.answerLimitBytes,
+                (answerLimitBytes < RedisRun.replyLimitBytes ? 2 : 4) * answerLimitBytes)
             walk.isFiltered = door?.hidesKeys == true
             if walk.isOver { run.add { walk.write(to: &$0) } } else { self.walk = walk }
         } catch {
@@ -406,7 +431,7 @@ public struct RedisServerStream: ~Copyable {
             }
         }
         var computation = computation
-        computation.hasLastingLocks = hasLastingLocks
+        (computation.hasLastingLocks, computation.limitBytes) = (hasLastingLocks, answerLimitBytes)
         computing = RedisComputing(computation)
     }
 
@@ -513,6 +538,14 @@ public struct RedisServerStream: ~Copyable {
     ) -> Bool {
         defer { finish() }
         return run.answer(call: place, from: store, at: now)
+    }
+
+    /// The same, but nil and without effect if the replies need more than `roomBytes`.
+    package mutating func answer(
+        call place: Int, from store: borrowing KeyValueStore, at now: GroupTime, roomBytes: Int
+    ) -> Bool? {
+        defer { finish() }
+        return run.answer(call: place, from: store, at: now, roomBytes: roomBytes)
     }
 
     /// Passes the store's reply to the edits of a call.

@@ -23,7 +23,7 @@ struct RedisWalk: Sendable {
     private static let stepSizeBytes = 1 << 20
     /// `SCAN` takes at most this many steps, even if it has found nothing.
     private static let scanStepLimit = 16
-    private static let answerLimitBytes = 64 << 20
+    static let answerLimitBytes = 64 << 20
     /// How often a command begins again.
     private static let restartLimit = 20
 
@@ -47,6 +47,9 @@ struct RedisWalk: Sendable {
     private var seen = 0
     private var found = RedisWriter()
     private var foundCount = 0
+    /// Lower on a node with little memory.
+    var answerLimitBytes = RedisWalk.answerLimitBytes
+    var heldBytes: Int { found.bytes.count }
     /// The size and number of keys found before this group.
     private var earlier = (bytes: 0, count: 0)
     private var restartCount = 0
@@ -251,7 +254,7 @@ struct RedisWalk: Sendable {
             layout = 0
             earlier = (found.bytes.count, foundCount)
         }
-        if found.bytes.count > RedisWalk.answerLimitBytes {
+        if found.bytes.count > answerLimitBytes {
             fail("ERR overloaded too many keys match; use SCAN")
         }
     }

@@ -9,6 +9,7 @@ public struct QueueShard: KeyedStateMachine, Sendable {
     private(set) var queues = Pages<String, Queue>()
     private var deadlines = Pages<Pair<UInt64, String>, Void>()
     private var sum: (digest: UInt64, size: StateSize) = (0, StateSize(keyCount: 0, byteCount: 0))
+    private var keyBytes = 0
     /// Nil unless this is a part that a transaction works on. Then it has no queues.
     var parcels: Pages<String, Parcel>?
 
@@ -41,16 +42,19 @@ public struct QueueShard: KeyedStateMachine, Sendable {
     private struct Summary {
         let digest: UInt64
         let sizeBytes: Int
+        let keyBytes: Int
         let deadline: UInt64?
 
         init(_ queue: Queue) {
             (digest, sizeBytes, deadline) = (queue.digest, queue.sizeBytes, queue.deadline)
+            keyBytes = queue.keys.sizeBytes
         }
     }
 
     private mutating func note(_ summary: Summary, _ name: String, sign: Int) {
         sum.digest &+= summary.digest &* UInt64(truncatingIfNeeded: sign)
         sum.size.keyCount += sign
+        keyBytes += sign * summary.keyBytes
         sum.size.byteCount += sign * summary.sizeBytes
         guard let key = summary.deadline.map({ Pair($0, name) }) else { return }
         if sign > 0 { deadlines.insert((), for: key) } else { deadlines.remove(key) }
@@ -201,5 +205,10 @@ public struct QueueShard: KeyedStateMachine, Sendable {
 
     public static var isDigestCheap: Bool { true }
     public func digest() -> UInt64 { sum.digest }
-    public var stateSize: StateSize? { sum.size }
+    public var stateSize: StateSize? {
+        var size = sum.size
+        // Remembered keys are in two trees, whose pages may be half empty.
+        size.knownMemoryBytes = size.memoryBytes + keyBytes
+        return size
+    }
 }

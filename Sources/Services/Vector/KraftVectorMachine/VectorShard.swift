@@ -44,6 +44,12 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine {
         return other
     }
 
+    package var stateSize: StateSize? {
+        var size = records.size
+        size.knownMemoryBytes = size.memoryBytes + cache.memoryBytes(pointCount: records.count)
+        return size
+    }
+
     package func tendCache(file: CacheFile) -> Duration? { cache.tend(records, file) }
 
     // MARK: Queries

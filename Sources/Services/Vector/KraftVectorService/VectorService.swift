@@ -128,7 +128,10 @@ public final class VectorService: KraftService {
                 server.allows(
                     AccessRequest(.read, .one($0), in: VectorService.catalog), for: request)
             }
-            return try await call.result()
+            call.answerLimitBytes = min(
+                call.answerLimitBytes, (request.memory?.limitBytes ?? .max) / 2)
+            guard call.memoryBytes > 0 else { return try await call.result() }
+            return try await request.reserving(call.memoryBytes) { try await call.result() }
         }
     }
 

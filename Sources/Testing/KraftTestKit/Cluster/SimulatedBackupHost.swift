@@ -55,6 +55,8 @@ struct SimulatedBackupHost: BackupHost {
         }
     }
 
+    func noteBackup(groupCount: Int) {}
+
     func endPause() async {
         for group in (try? await groupNames()) ?? [] {
             simulation.pauseProposals(of: group.string, on: node, for: nil)

@@ -197,7 +197,10 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     }
 
     func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
-        box.engine.slot(of: group).flatMap { box.engine.hindrance(of: $0) }
+        let now = now
+        return box.engine.slot(of: group).flatMap {
+            box.engine.cause(of: outcome, in: $0, now: now)
+        }
     }
 
     func propose(

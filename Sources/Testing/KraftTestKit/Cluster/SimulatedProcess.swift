@@ -108,6 +108,7 @@ package final class SimulatedProcess: @unchecked Sendable {
     package func reasonNotReady() -> String? {
         var node = Readiness.Observation(groups: groups, peers: host.peers)
         node.isExcluded = !isRunning
+        node.isDiskStalled = host.inspect { $0.diskCondition == .stalled }
         node.keyOwners = keyspaces.hosts.flatMap(\.table.claims).map(\.group)
         node.canForward = node.peers.contains(where: \.isAlive)
         return readiness.reason(node, at: host.now)

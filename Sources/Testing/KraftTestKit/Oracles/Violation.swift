@@ -20,6 +20,10 @@ public struct Violation: Sendable, CustomStringConvertible {
         case interface = "the engine's interface is kept"
     }
 
+    /// Begins the message of a `liveness` violation under a fault that lasts. It has no case of its own, because
+    /// programs may switch over all of them.
+    package static let steadyService = "I16 a ready node serves while a fault lasts: "
+
     public var invariant: Invariant
     public var message: String
     /// Simulated nanoseconds since the start.
@@ -32,6 +36,7 @@ public struct Violation: Sendable, CustomStringConvertible {
     }
 
     public var description: String {
-        "\(invariant.rawValue): \(message) (at \(time / 1_000) µs)"
+        let name = message.hasPrefix(Violation.steadyService) ? "" : "\(invariant.rawValue): "
+        return "\(name)\(message) (at \(time / 1_000) µs)"
     }
 }

@@ -42,14 +42,18 @@ package struct LockLine: Hashable {
         var end: Instant
     }
 
-    /// Locks that are older are cleaned up. An attempt may have some in other groups, so it waits less long.
-    package static var lockAge: Nanoseconds { .milliseconds(500) }
-    private static var waitLimit: Nanoseconds { .milliseconds(450) }
+    /// How old a lock gets before it is cleaned up, if links and disks are quick.
+    package static var leastLockAge: Nanoseconds { .milliseconds(500) }
+    /// An attempt may have locks in other groups, so it waits less long than they last.
+    private var waitLimit: Nanoseconds { Nanoseconds(lockAge.rawValue / 10 * 9) }
     /// Nobody gets behind a waiter that has waited so long, or none would reach the front in time.
-    private static var crowdedWait: Nanoseconds { .milliseconds(300) }
+    private var crowdedWait: Nanoseconds { Nanoseconds(lockAge.rawValue / 10 * 6) }
     /// Long enough for a reader to ask twice.
-    private static var gapSpan: Nanoseconds { .milliseconds(8) }
+    private var gapSpan: Nanoseconds {
+        Nanoseconds(8_000_000 + (lockAge.rawValue - Self.leastLockAge.rawValue) / 2)
+    }
 
+    private let lockAge: Nanoseconds
     private var members: [TransactionID: Member] = [:]  // ordered: sorted where it matters
     /// Ascending. Only the first one of a key can have been proposed.
     private var queues: [KeyBytes: [Rank]] = [:]  // ordered: looked up only
@@ -58,7 +62,7 @@ package struct LockLine: Hashable {
     /// No member ends earlier.
     private var nextEnd = Instant.never
 
-    package init() {}
+    package init(lockAge: Nanoseconds = LockLine.leastLockAge) { self.lockAge = lockAge }
 
     package var isEmpty: Bool { members.isEmpty }
 
@@ -78,7 +82,7 @@ package struct LockLine: Hashable {
                 // A younger holder may be waiting for this attempt in another group.
                 let isHopeless =
                     member.item == nil
-                    ? rank < other : other < rank && member.arrival + Self.crowdedWait < now
+                    ? rank < other : other < rank && member.arrival + crowdedWait < now
                 if isHopeless { return [.turnAway(item)] }
             }
         }
@@ -113,11 +117,11 @@ package struct LockLine: Hashable {
     /// A query needs a moment without locks. It gets one after those that are here, if it goes on asking for it.
     package mutating func makeRoom(at now: Instant) {
         // Many queries may ask, and the line may be long.
-        if let gap, gap.end + .milliseconds(2) > now + Self.gapSpan { return }
+        if let gap, gap.end + .milliseconds(2) > now + gapSpan { return }
         let births = members.values.lazy.map(\.rank.birth)
         guard let birth = gap?.birth ?? births.max(), births.contains(where: { $0 <= birth })
         else { return }
-        gap = Gap(birth: birth, end: now + Self.gapSpan)
+        gap = Gap(birth: birth, end: now + gapSpan)
     }
 
     /// Ends what has lasted too long. Call it every few milliseconds.
@@ -144,7 +148,7 @@ package struct LockLine: Hashable {
 
     private mutating func add(_ member: Member) -> [Turn] {
         var member = member
-        member.end = min(member.end, member.arrival + Self.waitLimit)
+        member.end = min(member.end, member.arrival + waitLimit)
         members[member.rank.id] = member
         nextEnd = min(nextEnd, member.end)
         for key in member.keys {
@@ -178,7 +182,7 @@ package struct LockLine: Hashable {
             turns.append(.propose(item))
             if member.isLocking {
                 members[rank.id]?.item = nil
-                members[rank.id]?.end = now + Self.lockAge
+                members[rank.id]?.end = now + lockAge
             } else {
                 candidates += remove(member)
             }

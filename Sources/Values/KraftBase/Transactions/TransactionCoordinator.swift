@@ -90,6 +90,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     /// How long an attempt can be committed, on home's clock. Usually it takes milliseconds.
     private static let patience = Duration.seconds(10)
+    /// Groups refuse deadlines that are a minute away.
+    private static let extraTimeLimit = Duration.seconds(40)
     /// So many pieces of a bulk transaction are under way at a time. Other commands pass between them.
     private static let pieceWindow = 4
     private static let replyLimitBytes = 32 << 20
@@ -133,8 +135,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
     ///
     /// - `id`: a new one for each attempt. One in a single group needs none. It says whether the attempt waits in line.
     /// - `time`: roughly what home's clock shows.
+    /// - `extraTime`: what slow links and disks add to the time in which the attempt can be committed.
     package mutating func begin(
-        _ id: @autoclosure () -> TransactionID, at time: GroupTime, _ router: some KeyOwners
+        _ id: @autoclosure () -> TransactionID, at time: GroupTime, _ router: some KeyOwners,
+        extraTime: Duration = .zero
     ) -> [Order] {
         precondition(stage == .idle, "the last attempt isn't over")
         guard let home else { return answer(.committed(replies: [])) }
@@ -152,7 +156,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         let id = id()
         let head = TransactionHead(
             id: isBulk ? id.bulk : id, home: home,
-            deadline: max(time, homeTime) + TransactionCoordinator.patience)
+            deadline: max(time, homeTime) + TransactionCoordinator.patience
+                + min(extraTime, TransactionCoordinator.extraTimeLimit))
         self.head = head
         // Then home votes like the others. Its second part only keeps the outcome.
         if isInSession || head.id.waitsInLine {

@@ -13,6 +13,7 @@ extension Conductor {
         /// Whether its disk can take more replicas.
         package var hasRoom: Bool
         package var spareMemoryBytes: Int64?
+        package var spareDiskBytes: Int64?
         package var peers: [PeerStatus]
         package var groups: [GroupStatus]
         /// What nodes have said when they connected. This node may be among them.
@@ -71,7 +72,8 @@ extension Conductor.Observation {
             let names = Set(serves).sorted()
             report.profile = .init(
                 serves: names, http: contacts[node]?.http ?? "", datacenter: datacenter,
-                spareMemoryBytes: spareMemoryBytes)
+                spareMemoryBytes: spareMemoryBytes,
+                spareDiskBytes: format >= .withSteadyFaults ? spareDiskBytes : nil)
         }
         let told = groups.filter { $0.role == .leader || $0.leader.isNone }
         return NodeNews(

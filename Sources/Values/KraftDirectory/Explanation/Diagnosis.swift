@@ -130,7 +130,8 @@ package struct Diagnosis: Sendable {
                 }
             }
             guard !others.isEmpty else { continue }
-            let text = "node \(node) runs, but isn't heard by \(others.named)\(why)"
+            let text =
+                "node \(node) runs, but isn't heard by \(others.named): the link between them is cut\(why)"
             nodeFindings.append(finding(.linkDown, text, (others + [node]).sorted(), age: age))
         }
     }

@@ -21,6 +21,7 @@ extension Explanation {
         public static let noDirectory = Code(rawValue: "no_directory")
         public static let diskSlow = Code(rawValue: "disk_slow")
         public static let diskFull = Code(rawValue: "disk_full")
+        package static let diskLow = Code(rawValue: "disk_low")
         public static let diskStalled = Code(rawValue: "disk_stalled")
         public static let diskFailed = Code(rawValue: "disk_failed")
         public static let memoryFull = Code(rawValue: "memory_full")
@@ -45,7 +46,7 @@ extension Explanation {
         var remedy: String {
             switch self {
             case .nodeDown:
-                "Start it again on its folder, or check the network to it. If it is gone for good, let it leave; placement replaces its replicas by itself where there is a spare node."
+                "Start it again on its folder, or check the network to it. If it is gone for good, run 'kraft-node member leave' with its id; placement replaces its replicas by itself where there is a spare node."
             case .linkDown:
                 "Check the network and firewalls between these nodes, and the addresses in their settings."
             case .noQuorum:
@@ -73,7 +74,8 @@ extension Explanation {
                 "Bring back the cluster's first nodes. Plans and placement wait until then."
             case .diskSlow:
                 "Find what else uses the disk, or copy the data folder to a faster one. Others lead meanwhile."
-            case .diskFull: "Make space on the disk, but delete nothing in the data folder."
+            case .diskFull, .diskLow:
+                "Delete data, add nodes, or make space on the disk, but delete no file in the data folder."
             case .diskStalled: "Check the disk or its volume. Others lead meanwhile."
             case .diskFailed:
                 "The node's log says why. Check the disk and the data folder, then start the node again."
@@ -85,7 +87,7 @@ extension Explanation {
             case .clock:
                 "Run NTP on all nodes. No write is at risk, but keys and leases may expire early or late."
             case .shutOut:
-                "Start it on its true folder. Or let it leave, move its folder aside, and start it with --join."
+                "Start it on its true folder. Or run 'kraft-node member leave' with its id on another node, move its folder aside, and start it with --join."
             case .hasLeft:
                 "Ask a member. To bring this node back, move its folder aside and start it with --join."
             case .foundingConflict, .outvoted:

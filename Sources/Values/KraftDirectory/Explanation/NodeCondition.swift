@@ -17,6 +17,8 @@ package struct NodeCondition: Codable, Sendable {
         package var failure: String?
         /// True if it is refused for its founding. Otherwise nil.
         var isFoundedDifferently: Bool?
+        /// In milliseconds, less up to a beat interval.
+        package var roundTrip: UInt64?
     }
 
     /// Something that is wrong with the node itself.
@@ -135,14 +137,18 @@ package struct TroubleWatch: Sendable {
                 node: $0.node, isAlive: $0.isAlive, hasLeft: $0.hasLeft,
                 silence: $0.sinceHeard.map { $0.rawValue / 1_000_000 },
                 clockOffset: $0.clockOffsetMilliseconds,
-                isFoundedDifferently: refused.contains($0.node) ? true : nil)
+                isFoundedDifferently: refused.contains($0.node) ? true : nil,
+                roundTrip: $0.roundTrip.rawValue / 1_000_000)
         }
         var condition = NodeCondition(node: node, peers: peers)
         let age = (now - disk.since).rawValue / 1_000_000
+        let left = engine.diskSpace.map { " (\($0.summary))" } ?? ""
         switch disk.condition {
+        case .sound where engine.diskSpace?.isLow == true:
+            condition.troubles.append(.init(.diskLow, "has a disk that is nearly full\(left)"))
         case .sound: break
         case .slow: condition.troubles.append(.init(.diskSlow, "has a slow disk", age: age))
-        case .full: condition.troubles.append(.init(.diskFull, "has a full disk", age: age))
+        case .full: condition.troubles.append(.init(.diskFull, "has a full disk\(left)", age: age))
         case .stalled:
             condition.troubles.append(.init(.diskStalled, "has a disk that hangs", age: age))
         case .failed:

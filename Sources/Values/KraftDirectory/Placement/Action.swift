@@ -10,6 +10,8 @@ public struct Action: Hashable, Sendable {
     /// Where the group is in the view, and the one that it is merged into.
     var place: Int
     var otherPlace = 0
+    /// Says more than a `Reason` can: programs switch over all its cases.
+    var detail = ""
 
     public enum Order: Hashable, Sendable {
         case change(GroupName, MembershipChange)
@@ -59,7 +61,7 @@ public struct Action: Hashable, Sendable {
 }
 
 extension Action: CustomStringConvertible {
-    public var description: String { "\(order), because \(reason)" }
+    public var description: String { "\(order), because \(reason)\(detail)" }
 }
 
 extension Action.Order: CustomStringConvertible {

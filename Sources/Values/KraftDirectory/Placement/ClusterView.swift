@@ -29,6 +29,10 @@ public struct ClusterView: Hashable, Sendable {
         public var hasRoom = true
         /// How much more data it can take before its memory is tight; negative if it is. Nil without a limit.
         package var spareMemoryBytes: Int64?
+        /// The same for its disk. Nil if it hasn't said.
+        package var spareDiskBytes: Int64?
+        /// It doesn't hear a node that others hear. It would hand the leaders that it gets back to those.
+        package var hasCutLink = false
         /// In how many migrations the node takes part now. Their groups are busy, and listed as if these
         /// were over.
         public var migrations = 0

@@ -32,16 +32,23 @@ extension Placement {
         }
     }
 
-    /// Moves a replica from each node whose memory is tight to a node that has room for it: the largest that fits.
-    mutating func relieveMemory() {
+    /// Moves a replica from each node whose memory or disk is tight to a node that has room for it: the largest that fits.
+    mutating func relieveFullNodes() {
         let tight = nodes.indices.filter {
-            (view.nodes[$0].spareMemoryBytes ?? 0) < 0 && isAtRest($0) && nodes[$0].isAlive
+            min(view.nodes[$0].spareMemoryBytes ?? 0, view.nodes[$0].spareDiskBytes ?? 0) < 0
+                && isAtRest($0) && nodes[$0].isAlive
         }
         guard !tight.isEmpty else { return }
         let lists = groupsByNode()
         for source in tight {
-            let largest = lists[source].filter { view.groups[$0].sizeInMemoryBytes > 0 }
-                .sorted { (view.groups[$1].sizeBytes, $0) < (view.groups[$0].sizeBytes, $1) }
+            let (id, lacksMemory) = (
+                view.nodes[source].id, view.nodes[source].spareMemoryBytes ?? 0 < 0
+            )
+            let largest = lists[source].filter {
+                (lacksMemory ? view.groups[$0].sizeInMemoryBytes : view.groups[$0].sizeBytes) > 0
+            }
+            .sorted { (view.groups[$1].sizeBytes, $0) < (view.groups[$0].sizeBytes, $1) }
+            let percent = nodes[source].weight * 100 / max(1, meanWeight)
             let free = targets.free.joined().sorted().map(\.node).filter { isAtRest($0) }
             search: for group in largest where !groups[group].isTaken {
                 for target in free {
@@ -51,7 +58,10 @@ extension Placement {
                     shift(target, by: groups[group].weight)
                     move(
                         group, from: [source], to: [(target, .voter)],
-                        because: .shortOfMemory(view.nodes[source].id))
+                        because: lacksMemory ? .shortOfMemory(id) : .heavy(id, percent: percent))
+                    if !lacksMemory {
+                        actions[actions.count - 1].detail = ", and is short of disk space"
+                    }
                     break search
                 }
             }
@@ -63,11 +73,14 @@ extension Placement {
         nodes[node].freeMigrations == policy.migrationsAtOnce
     }
 
-    /// Whether a node's memory wouldn't be tight with another replica. A small key takes twice its size, or more.
-    func hasMemory(for group: Int, on node: Int) -> Bool {
+    /// Whether a node's memory and disk wouldn't be tight with another replica. A small key takes twice its size in memory,
+    /// or more. On disk, a snapshot is written before the old one is deleted.
+    func hasSpace(for group: Int, on node: Int) -> Bool {
         let coming = UInt64(max(1, policy.migrationsAtOnce - nodes[node].freeMigrations + 1))
         let need = Int64(clamping: view.groups[group].sizeInMemoryBytes * 2 * coming)
-        return need == 0 || view.nodes[node].spareMemoryBytes.map { $0 > need } ?? true
+        let diskNeed = Int64(clamping: view.groups[group].sizeBytes * 2 * coming)
+        return (need == 0 || view.nodes[node].spareMemoryBytes ?? .max > need)
+            && (diskNeed == 0 || view.nodes[node].spareDiskBytes ?? .max > diskNeed)
     }
 
     /// For each node the groups that could move away from it.
@@ -123,7 +136,7 @@ extension Placement {
 
     /// What the replica is, if it may move from one node to another.
     private func kind(of group: Int, from source: Int, to target: Int) -> MemberKind? {
-        guard hasMemory(for: group, on: target) else { return nil }
+        guard hasSpace(for: group, on: target) else { return nil }
         var (here, there) = (0, 0)
         var kind: MemberKind?
         for place in range(of: group) {
@@ -145,7 +158,8 @@ extension Placement {
     mutating func balanceLeaders() {
         for group in groups.indices where !groups[group].isTaken {
             let leader = groups[group].leader
-            guard nodes[leader].freeTransfers > 0, let heir = bestLeader(of: group) else {
+            guard nodes[leader].freeTransfers > 0, let heir = bestLeader(of: group, mustStay: true)
+            else {
                 continue
             }
             let gain = heir.score - score(of: leader, for: group)
@@ -167,13 +181,18 @@ extension Placement {
     }
 
     /// The best other node that could lead the group at once.
-    func bestLeader(of group: Int) -> (node: Int, score: Int)? {
+    ///
+    /// - Parameter mustStay: Leaves out the nodes that would hand it over again by themselves.
+    func bestLeader(of group: Int, mustStay: Bool = false) -> (node: Int, score: Int)? {
         var best: (node: Int, score: Int)?
         for place in range(of: group) {
             let member = members[place]
             guard member.kind == .voter, member.isCurrent, member.node != groups[group].leader,
                 member.node >= 0, nodes[member.node].canLead
             else { continue }
+            if mustStay, view.nodes[member.node].hasCutLink || !view.nodes[member.node].hasRoom {
+                continue
+            }
             let score = score(of: member.node, for: group)
             if best.map({ $0.score < score }) ?? true { best = (member.node, score) }
         }

@@ -25,9 +25,9 @@ public struct Placement {
     /// How much heavier than another a node must be before it gives replicas away.
     let tolerance: Int
     /// Whether some node may have no memory for some replica.
-    private let isMemoryLimited: Bool
+    private let isSpaceLimited: Bool
     var targets: Targets
-    private(set) var actions: [Action] = []
+    var actions: [Action] = []
 
     /// What should be done now, the most urgent first. Nothing until all living nodes have reported, since
     /// a replica that nobody has mentioned yet would seem to be missing.
@@ -38,7 +38,7 @@ public struct Placement {
         placement.replaceLostReplicas()
         placement.meetConstraints()
         placement.leaveRestToPlans()
-        placement.relieveMemory()
+        placement.relieveFullNodes()
         placement.divide()
         if policy.isBalancing {
             placement.balanceReplicas()
@@ -97,8 +97,11 @@ public struct Placement {
         self.view = view
         self.policy = policy
         let largest = view.groups.lazy.map(\.sizeInMemoryBytes).max() ?? 0
-        isMemoryLimited = view.nodes.contains {
-            $0.spareMemoryBytes ?? .max <= largest * 2 * UInt64(policy.migrationsAtOnce + 1)
+        let largestOnDisk = view.groups.lazy.map(\.sizeBytes).max() ?? 0
+        let factor = 2 * UInt64(policy.migrationsAtOnce + 1)
+        isSpaceLimited = view.nodes.contains {
+            $0.spareMemoryBytes ?? .max <= largest * factor
+                || $0.spareDiskBytes ?? .max <= largestOnDisk * factor
         }
         var datacenters: [String] = []
         for name in view.nodes.map(\.datacenter).sorted() where datacenters.last != name {
@@ -235,8 +238,8 @@ public struct Placement {
         if !view.groups[group].barred.isEmpty {
             taken += nodes.indices.filter { !canOpen(group, on: $0) && !taken.contains($0) }
         }
-        if isMemoryLimited {
-            taken += nodes.indices.filter { !hasMemory(for: group, on: $0) && !taken.contains($0) }
+        if isSpaceLimited {
+            taken += nodes.indices.filter { !hasSpace(for: group, on: $0) && !taken.contains($0) }
         }
         var holders = [Int](repeating: 0, count: datacenters.count)
         for node in taken where nodes[node].canHold { holders[nodes[node].datacenter] += 1 }

@@ -16,6 +16,8 @@ extension ClusterView {
             }
         }
         planned.sort()
+        let living = table.nodes.compactMap { $0.mode == .left ? nil : reports.node($0.id) }
+            .filter { $0.silence == nil && !$0.isPresumed }
         var nodes = table.nodes.map { record in
             let report = reports.node(record.id)
             var node = Node(
@@ -23,6 +25,10 @@ extension ClusterView {
                 silence: report?.silence, hasReported: report.map { !$0.isPresumed } ?? false)
             node.hasRoom = report?.hasRoom ?? false
             node.spareMemoryBytes = report?.profile?.spareMemoryBytes
+            node.spareDiskBytes = report?.profile?.spareDiskBytes
+            node.hasCutLink = (report?.missing ?? []).contains { other in
+                living.contains { $0.id != other && !$0.missing.contains(other) }
+            }
             return node
         }
         var (groups, parts) = (

@@ -30,7 +30,12 @@ extension NodeNews: BinaryCodable {
         writer.write(list: profile.serves) { $0.write($1) }
         writer.write(compact: profile.http)
         writer.write(optional: profile.datacenter) { $0.write(compact: $1) }
-        if let spare = profile.spareMemoryBytes { writer.write(spare) }
+        if let disk = profile.spareDiskBytes {
+            writer.write(profile.spareMemoryBytes ?? .max)
+            writer.write(disk)
+        } else if let spare = profile.spareMemoryBytes {
+            writer.write(spare)
+        }
     }
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
@@ -57,6 +62,10 @@ extension NodeNews: BinaryCodable {
                 })
         }
         if reader.remaining > 0 { node.profile?.spareMemoryBytes = try reader.read(Int64.self) }
+        if reader.remaining > 0 {
+            node.profile?.spareDiskBytes = try reader.read(Int64.self)
+            if node.profile?.spareMemoryBytes == .max { node.profile?.spareMemoryBytes = nil }
+        }
         guard node.saysMore else { throw ByteReader.Malformed() }
     }
 }

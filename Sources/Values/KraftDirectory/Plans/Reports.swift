@@ -108,6 +108,8 @@ public struct NodeReport: Hashable, Sendable {
         public var datacenter: String?
         /// See `ClusterView.Node`.
         var spareMemoryBytes: Int64?
+        /// The same for its disk. From format 5 on.
+        var spareDiskBytes: Int64?
     }
 
     func holds(_ group: GroupName) -> Bool { groups.containsAscending(group) }

@@ -38,6 +38,9 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     /// The first format in which a hello says whether its sender has users' data.
     static var withHoldings: FormatVersion { FormatVersion(5) }
 
+    /// The first format with `DiskReport`, in which nodes relay calls, and in which a replica that is cut off refuses them.
+    package static var withSteadyFaults: FormatVersion { FormatVersion(5) }
+
     /// The most bytes that a group takes with one entry, from another group or from a backup.
     package var partLimitBytes: Int { self >= .withLargeParts ? Parcel.sizeLimitBytes : 256 << 20 }
 

@@ -83,6 +83,7 @@ extension Engine {
     }
 
     private mutating func sendBeat(_ place: Int, now: Instant) {
+        if peers[place].toldDisk != disk.report { tellDisk(to: place) }
         let beat = peers[place].liveness.beat(every: timing.beatInterval, now: now)
         var out = FieldWriter(reserve(NodeMessage.Beat.size, to: place), .beat)
         out.put(beat.number)
@@ -103,6 +104,7 @@ extension Engine {
         peers[place].report.memory = beat.memory
         if isMemoryShort || beat.memory.isShort { memoryChanged() }
         timeHeard(beat, from: place, now: now)
+        peers[place].liveness.measure(beat.echo, interval: timing.beatInterval, now: now)
         if now >= peers[place].nextDurableRecord { recordDurable(of: place, now: now) }
         peers[place].liveness.receive(
             beat, promise: .milliseconds(UInt64(lives.record.leaseMilliseconds)),

@@ -7,6 +7,12 @@ struct Liveness {
     private(set) var isAlive = false
     private(set) var nextBeat: Instant
     private var lease = PeerLease()
+    /// Up to a beat interval too short, because the peer keeps an echo until its next beat.
+    private(set) var roundTrip = SmoothedTime()
+    /// The echo that was measured last.
+    private var lastEcho: UInt64 = 0
+    /// Since when other nodes hear the peer although this one doesn't.
+    var heardByOthersSince = Instant.never
 
     init(now: Instant) { nextBeat = now }
 
@@ -19,7 +25,7 @@ struct Liveness {
     mutating func heard(now: Instant) -> Bool {
         lastHeard = now
         if isAlive { return false }
-        isAlive = true
+        (isAlive, heardByOthersSince) = (true, .never)
         return true
     }
 
@@ -61,5 +67,13 @@ struct Liveness {
     ) {
         lease.receive(beat.sequence, promising: promise, now: now)
         lease.confirm(beat.echo, for: support)
+    }
+
+    /// Measures the round trip by a beat's echo. `interval` is that of this node's beats.
+    mutating func measure(_ echo: UInt64, interval: Nanoseconds, now: Instant) {
+        guard echo != lastEcho, let sent = lease.latestSending(of: echo) else { return }
+        lastEcho = echo
+        // Not zero, which would make the next sample the first one.
+        roundTrip.add(max(now - (sent + interval), Nanoseconds(4)))
     }
 }

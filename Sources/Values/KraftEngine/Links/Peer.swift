@@ -19,6 +19,8 @@ struct Peer {
     var toldDurable = UInt64.max
     /// When the same about the peer may be logged again.
     var nextDurableRecord = Instant.zero
+    /// What the peer has been told about this node's disk on this connection.
+    var toldDisk = DiskReport()
 
     /// How long to wait before the peer is dialled again. Doubles with each failure.
     private var dialPause: Nanoseconds
@@ -58,7 +60,7 @@ struct Peer {
         link.reset(nextDial: now + pause + jitter)
         dialPause = Nanoseconds(min(pause.rawValue * 2, most.rawValue))
         liveness.disconnected()
-        report.isBurdened = false
+        (report.isBurdened, report.disk, toldDisk) = (false, DiskReport(), DiskReport())
     }
 
     /// The next number for a request to this peer, by kind.
@@ -117,8 +119,9 @@ struct PeerReport {
     var groups = 0
     /// Others should lead instead, because the peer's disk is full, slow or hanging.
     var isBurdened = false
+    var disk = DiskReport()
     var memory = MemoryLevel()
-    /// The nodes that it hears from and whose disks take writes. Sent only if some are missing.
+    /// The nodes that it hears from and whose disks take writes. Sent only while some node misses others.
     var reach: [NodeID] = []
     var reachReceivedAt = Instant.zero
     /// The newest format that its program reads; nil before the first handshake.

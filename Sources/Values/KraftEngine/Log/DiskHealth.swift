@@ -25,6 +25,13 @@ struct DiskHealth {
     /// A write hangs.
     private(set) var isStalled = false
 
+    /// Nil until it has been measured.
+    private(set) var space: DiskSpace?
+    private(set) var report = DiskReport()
+    /// A copy of `space.shortensLog`, because each turn asks for it.
+    private(set) var shortensLog = false
+    private var writeTime = SmoothedTime()
+
     /// Since when a write has been in progress, or has waited for its segment.
     private var writeSince: Instant?
     /// How many writes in a row were slow, and how many weren't.
@@ -44,7 +51,9 @@ struct DiskHealth {
     init(_ timing: EngineConfiguration.Timing) { self.timing = timing }
 
     /// Whether other nodes should lead instead.
-    var isBurdened: Bool { isFull || isSlow || isStalled }
+    var isBurdened: Bool { isOutOfSpace || isSlow || isStalled }
+    /// The log can't grow, or only the reserve is left.
+    var isOutOfSpace: Bool { isFull || report.isFull }
     /// Whether a vote can be stored soon.
     var takesVotes: Bool { !isStalled && !isUnwritable }
 
@@ -75,6 +84,9 @@ struct DiskHealth {
     mutating func writeSucceeded(now: Instant) -> (isWritableAgain: Bool, isStallOver: Bool) {
         let took = writeSince.map { now - $0 } ?? .zero
         writeSince = nil
+        writeTime.add(min(took, timing.diskStallTimeout))
+        let steps = writeTime.value.rawValue / (DiskReport.stepMilliseconds * 1_000_000)
+        report.writeMilliseconds = UInt16(clamping: steps * DiskReport.stepMilliseconds)
         if took > timing.diskSlowTimeout {
             slowWrites += 1
             quickWrites = 0
@@ -129,6 +141,10 @@ struct DiskHealth {
     }
 
     // MARK: Space
+
+    mutating func measured(_ space: DiskSpace) {
+        (self.space, report.isFull, shortensLog) = (space, space.isFull, space.shortensLog)
+    }
 
     mutating func preparationFoundNoSpace(now: Instant) {
         isTight = true

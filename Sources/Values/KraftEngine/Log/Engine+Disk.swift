@@ -7,7 +7,7 @@ extension Engine {
     /// The condition of the disk.
     public var diskCondition: DiskCondition {
         if isFenced { return .failed }
-        if disk.isFull { return .full }
+        if disk.isOutOfSpace { return .full }
         if disk.isStalled { return .stalled }
         return disk.isSlow ? .slow : .sound
     }
@@ -99,7 +99,7 @@ extension Engine {
     private mutating func diskIsFull(now: Instant) {
         if disk.becomeFull() {
             rare.disksFull += 1
-            effects.notices.append(.diskFull(true))
+            if !disk.report.isFull { effects.notices.append(.diskFull(true)) }
             burdenChanged(now: now)
         }
         updateNodeDeadline()
@@ -113,7 +113,7 @@ extension Engine {
 
     private mutating func checkSpace(now: Instant) {
         guard canWriteOn, disk.canWriteOn(now: now) else { return }
-        effects.notices.append(.diskFull(false))
+        if !disk.report.isFull { effects.notices.append(.diskFull(false)) }
         burdenChanged(now: now)
         answerDeclined(now: now)
         touchAll()
@@ -148,7 +148,7 @@ extension Engine {
 
     // MARK: Letting others lead
 
-    private mutating func burdenChanged(now: Instant) {
+    mutating func burdenChanged(now: Instant) {
         for slot in groups.indices where groups.isLive(slot) {
             groups[slot].raft.isReluctant = disk.isBurdened
         }
@@ -162,10 +162,7 @@ extension Engine {
     /// those may be away or behind.
     private mutating func shedLeaderships(now: Instant) {
         for slot in groups.indices where groups.isLive(slot) && groups[slot].raft.isLeader {
-            guard let successor = successor(of: slot, now: now, isFit: { isFitToLead($0) })
-            else { continue }
-            rare.leadersShed += 1
-            startTransfer(slot, to: successor, now: now)
+            shed(slot, now: now) { _, _ in true }
         }
         updateNodeDeadline()
     }

@@ -23,7 +23,7 @@ extension Engine {
     /// How many segments the log may take. Without space for another one, the next segment can only
     /// reuse a freed one.
     var reclaimBudget: Int {
-        let budget = reclaim.budgetSegments
+        let budget = disk.shortensLog ? 2 : reclaim.budgetSegments
         guard disk.isFull, disk.isTight, !log.isSegmentAhead else { return budget }
         return min(budget, max(1, log.usedSegments - 1))
     }

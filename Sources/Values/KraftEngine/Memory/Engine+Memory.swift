@@ -45,13 +45,18 @@ extension Engine {
     func fullNode(
         for payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: Int
     ) -> NodeID? {
+        guard let full = levels(of: slot).first(where: \.level.isFull) else { return nil }
+        return addsData(payload, kind, slot) ? full.node : nil
+    }
+
+    /// Whether a full node refuses a proposal.
+    func addsData(_ payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: Int) -> Bool {
         guard kind != .session, kind != .shape,
-            let full = levels(of: slot).first(where: \.level.isFull),
             // Without the directory and the tokens, nobody could help.
             !groups[slot].name.string.hasPrefix("kraft.")
-        else { return nil }
+        else { return false }
         let command = UnsafeRawBufferPointer(rebasing: payload[kind.proposalHeaderSize...])
-        return checks.addsData(command, slot) ? full.node : nil
+        return checks.addsData(command, slot)
     }
 
     /// How many thousandths of its keys a group should evict now. 0 unless this node leads it, and the nodes of all its

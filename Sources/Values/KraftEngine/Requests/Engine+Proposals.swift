@@ -35,7 +35,8 @@ extension Engine {
         }
         guard groups[slot].isAccepting(limits.pendingProposalsPerGroup),
             groups[slot].proposals.byteCount + command.count <= limits.pendingBytesPerGroup,
-            !requests.isFull, log.waitingBytes < limits.logQueueBytes
+            // A follower only forwards it, whatever waits for its own disk.
+            !requests.isFull, log.waitingBytes < limits.logQueueBytes || !groups[slot].raft.isLeader
         else { return refuse(origin, .overloaded, leader: groups[slot].raft.leader) }
         let isLeading =
             groups[slot].raft.isLeader && !groups[slot].raft.isTransferring && !clock.isWaiting
@@ -44,7 +45,7 @@ extension Engine {
             if groups[slot].isClosed, kind != .shape, groups[slot].hasAppliedOwnTerm {
                 return refuse(origin, .unavailable)
             }
-            guard !disk.isReadOnly, hasLogRoom else {
+            guard hasLogRoom, !disk.isReadOnly || !disk.isUnwritable else {
                 return refuse(origin, disk.isFull ? .diskFull : .overloaded)
             }
             if groups[slot].machine != .onLoop, kind != .shape, kind != .session {
@@ -54,6 +55,9 @@ extension Engine {
             guard canDecode(command, kind, slot) else {
                 let objection = kind == .shape ? objection(toOrder: command, slot) : nil
                 return refuse(origin, objection ?? .malformed)
+            }
+            if isSomeDiskFull || disk.isReadOnly, lacksDiskSpace(for: command, kind, slot) {
+                return refuse(origin, .diskFull)
             }
             if isMemoryShort, let node = fullNode(for: command, kind, slot) {
                 return refuse(origin, .diskFull, leader: node)

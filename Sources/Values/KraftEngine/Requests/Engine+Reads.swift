@@ -158,7 +158,7 @@ extension Engine {
         addRead(
             slot, .new,
             origin: .peer(peers[place].node, peers[place].connection, request: request.request),
-            deadline: now + configuration.timing.electionTimeout)
+            deadline: now + configuration.timing.electionTimeout.extended(for: roundTime))
     }
 
     private mutating func sendReadIndex(

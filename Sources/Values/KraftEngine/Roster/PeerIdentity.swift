@@ -23,7 +23,8 @@ struct PeerIdentity: Hashable, BinaryCodable {
     }
 
     static func otherFolder(_ node: NodeID) -> String {
-        "node \(node) has lost its data folder, or has another one; let it leave the cluster, then "
+        "node \(node) has lost its data folder, or has another one; let it leave the cluster with "
+            + "'kraft-node member leave \(node)', then "
             + "join again as a new one"
     }
 

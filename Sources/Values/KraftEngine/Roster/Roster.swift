@@ -320,7 +320,8 @@ struct Roster {
         }
         guard !member.hasLeft else { return nil }
         if let store, !member.admits(store) {
-            return "node \(node) is a member with another data folder; let it leave first"
+            return
+                "node \(node) is a member with another data folder; let it leave first, with 'kraft-node member leave \(node)'"
         }
         // The node itself may have moved. If somebody else asks for another address, it means
         // another node.

@@ -193,12 +193,12 @@ extension Engine {
             }
             let next = handOvers.next(
                 giver, stream: groups[slot].raft.term, byteCount: shape.parcel.count,
-                limitBytes: format.partLimitBytes, now: now)
+                limitBytes: format.partLimitBytes, timeout: handOverTimeout, now: now)
             guard let next else { continue }
             if case .settle(let settlement) = next.step {
                 order(
                     .settle(outgoing.id, settlement), GroupSlot(rawValue: slot), .engine,
-                    deadline: now + HandOvers.timeout)
+                    deadline: now + handOverTimeout)
             } else {
                 send(next, about: outgoing, shape.parcel, from: slot, now: now)
             }
@@ -263,7 +263,7 @@ extension Engine {
         if let slot, groups[slot].raft.isLeader {
             return take(
                 slot, .shape, order, route: 0, origin: .giver(request: next.request),
-                deadline: now + HandOvers.timeout)
+                deadline: now + handOverTimeout)
         }
         var node = next.target
         // After a failure, ask another node every other time.
@@ -277,10 +277,12 @@ extension Engine {
         }
         write(
             .init(
-                request: next.request, group: receiver, timeout: HandOvers.timeout, route: 0,
+                request: next.request, group: receiver, timeout: handOverTimeout, route: 0,
                 kind: .shape, commandCount: UInt32(order.count)),
             order, to: place)
     }
+
+    private var handOverTimeout: Nanoseconds { HandOvers.timeout.extended(for: roundTime) }
 
     /// An order to a receiver has ended.
     mutating func handOverAnswered(

@@ -64,7 +64,7 @@ struct HandOvers {
 
     /// Set in the request numbers of these orders, to tell them from forwarded proposals.
     static let requestBit: UInt64 = 1 << 63
-    /// An order without an answer is repeated after this time.
+    /// An order without an answer is repeated after this time, if links and disks are quick.
     static let timeout = Nanoseconds.seconds(1)
     /// How long to wait after a refusal, and how often followers check whether they lead now.
     static let pause = Nanoseconds.milliseconds(50)
@@ -116,7 +116,7 @@ struct HandOvers {
     /// - `limitBytes`: the most that all replicas of the receiver take.
     mutating func next(
         _ giver: GroupID, stream: Term, byteCount: Int, limitBytes: Int = Parcel.sizeLimitBytes,
-        now: Instant
+        timeout: Nanoseconds = HandOvers.timeout, now: Instant
     ) -> Order? {
         guard let place = all.firstIndex(where: { $0.giver == giver }) else { return nil }
         if all[place].stream != stream {
@@ -138,7 +138,7 @@ struct HandOvers {
         }
         lastRequest += 1
         all[place].request = HandOvers.requestBit | lastRequest
-        all[place].due = now + HandOvers.timeout
+        all[place].due = now + timeout
         return Order(
             step: all[place].step, request: all[place].request, target: all[place].target,
             failureCount: all[place].failureCount)

@@ -13,6 +13,15 @@ extension Engine {
         return max(logged, groups[slot].proposals.count) >= Engine.backlogLimit
     }
 
+    /// Whether a follower takes no more entries until its machine has applied some. They would fill its memory
+    /// and its disk, because only applied entries can be compacted.
+    @inline(__always)
+    func hasFollowerBacklog(_ slot: Int) -> Bool {
+        groups[slot].machine != .onLoop
+            && groups[slot].raft.commitIndex - groups[slot].appliedIndex >= 16 * Engine.backlogLimit
+            && groups[slot].isRunning && !groups[slot].isRestoring && !groups[slot].isWitness
+    }
+
     /// The last entry that the next work may have.
     @inline(never)
     func lastForWorker(_ slot: Int, from first: LogIndex) -> LogIndex {

@@ -54,6 +54,11 @@ struct ScanRequest: Equatable {
 
     // MARK: Answering
 
+    /// The most that an answer takes while it is made: as pages, as items, and twice as text.
+    var memoryBytes: Int {
+        6 * min(KeyScan.sizeLimitBytes, limit * KeyValueStore.valueSizeLimitBytes)
+    }
+
     func carryOut(
         in keyspace: LoopKeyspace, until deadline: ContinuousClock.Instant
     ) async throws(HTTPFault) -> HTTPAnswer {

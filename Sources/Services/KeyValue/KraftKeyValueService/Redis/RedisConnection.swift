@@ -33,6 +33,13 @@ final class RedisConnection: PortClient {
     private var readingWatch = ReadingWatch()
     /// The part of `port.unread` that is this client's.
     private var countedBytes = 0
+    /// The part of `port.answers` that is this client's, and how much of that is reserved for replies to writes.
+    private var heldBytes = 0
+    private var returnedBytes = 0
+    /// The calls that wait for the client's turn in `port.answers`.
+    private var waitingCalls: [Int] = []
+    /// Counts the waits, so that a late timer ends no later one.
+    private var waitCount = 0
     private var lastRead: UInt64
     /// Whether the client has ever sent a whole command.
     private var hasSpoken = false
@@ -61,6 +68,7 @@ final class RedisConnection: PortClient {
         tokens = port.loop.gate.map { RedisTokens($0, port.loop, socket) }
         stream = RedisServerStream(seed: .random(in: 0...UInt64.max), door: tokens)
         (stream.isUpgraded, stream.hasLastingLocks) = (false, false)
+        stream.answerLimitBytes = port.answers.answerLimitBytes
         tokens?.whenPauseEnds = { [weak self] in self.map { $0.port.touch($0) } }
     }
 
@@ -92,6 +100,7 @@ final class RedisConnection: PortClient {
         let bytes = isClosed ? 0 : queuedBytes
         port.unread.change(from: countedBytes, to: bytes)
         countedBytes = bytes
+        if heldBytes > 0 { countReplies() }
     }
 
     // MARK: The socket
@@ -136,6 +145,9 @@ final class RedisConnection: PortClient {
 
     private func leave() {
         endTurn()
+        port.answers.change(from: heldBytes, to: 0)
+        heldBytes = 0
+        port.answers.leave(number)
         port.remove(self)
     }
 
@@ -239,7 +251,72 @@ final class RedisConnection: PortClient {
         // One that has its turn must not keep others waiting for its client.
         if stream.isComputing { return true }
         if computing != nil { endTurn() }
-        return port.unread.allowsMore(queuedBytes)
+        let isReading = port.unread.allowsMore(queuedBytes)
+        if port.answers.isContended, !isReading || stream.heldBytes == 0 {
+            port.answers.leave(number)
+        }
+        // A node that stops closes the connection before a command, so that the client sends it elsewhere.
+        return isReading && (!port.isStopping || stream.isInCommand)
+    }
+
+    // MARK: Memory for answers
+
+    private var room: Int {
+        port.answers.room(for: number, ownBytes: heldBytes, unreadBytes: port.unread.byteCount)
+    }
+
+    private func countReplies() {
+        if !stream.isRunning { returnedBytes = 0 }
+        let bytes = stream.heldBytes + returnedBytes
+        port.answers.change(from: heldBytes, to: bytes)
+        heldBytes = bytes
+    }
+
+    /// Starts a call again when it is this client's turn. It has had no effect.
+    private func waitForRoom(_ call: Int) {
+        waitingCalls.append(call)
+        guard waitingCalls.count == 1 else { return }
+        // The port passes the turn on when it flushes.
+        port.answers.wait(number)
+        port.touch(self)
+        waitCount += 1
+        let milliseconds = port.timeout.rawValue / 1_000_000
+        port.loop.after(milliseconds: milliseconds / 2) { [self, waitCount] in
+            if self.waitCount == waitCount, !waitingCalls.isEmpty { port.closeStalledClients() }
+        }
+        port.loop.after(milliseconds: milliseconds) { [self, waitCount] in
+            if self.waitCount == waitCount { refuseWaitingCalls() }
+        }
+    }
+
+    func resumeWaitingCalls() {
+        port.answers.grantTurn()
+        let calls = waitingCalls
+        (waitingCalls, runStart) = ([], port.loop.now)
+        startDepth += 1
+        for call in calls { startRest(of: call) }
+        startDepth -= 1
+        callEnded()
+    }
+
+    private func refuseWaitingCalls() {
+        guard !waitingCalls.isEmpty else { return }
+        port.answers.leave(number)
+        outcome.ending = RequestEnding(KraftError.Code.overloaded)
+        let calls = waitingCalls
+        waitingCalls = []
+        for call in calls {
+            stream.fail(
+                call: call, "ERR overloaded the answers to all clients take too much memory")
+        }
+        callEnded()
+    }
+
+    /// Disconnects a client that has read nothing of a long answer for a while.
+    func closeIfStalled(now: UInt64) {
+        guard !isClosed, queuedBytes > AnswerRoom.freeBytes else { return }
+        let stalled = readingWatch.look(unsentBytes: socket.unsentBytes, now: now)
+        if stalled > RedisPort.crowdedStuckLimitNanoseconds { close() }
     }
 
     // MARK: Computations
@@ -252,7 +329,7 @@ final class RedisConnection: PortClient {
             computing?.hasTurn = key.map { port.turns.take($0) { [self] in gotTurn() } } ?? true
         }
         guard let computing, computing.hasTurn else { return false }
-        if port.loop.now - computing.start > RedisPort.timeout.rawValue {
+        if port.loop.now - computing.start > port.timeout.rawValue {
             stream.giveUpComputation(RedisComputation.tooLate)
             port.touch(self)
         }
@@ -276,7 +353,7 @@ final class RedisConnection: PortClient {
         let isTaken = port.keyspace.map { [interpreter = port.interpreter] keyspace in
             // The last script that begins may take a second.
             let used = Duration.nanoseconds(port.loop.now - (computing?.start ?? port.loop.now))
-            let deadline = ContinuousClock.now + Duration(RedisPort.timeout) * 3 / 4 - used
+            let deadline = ContinuousClock.now + Duration(port.timeout) * 3 / 4 - used
             return Workers.scripts.run {
                 let outcome = computation.run(with: interpreter) { deadline > .now }
                 keyspace.execute {
@@ -294,9 +371,9 @@ final class RedisConnection: PortClient {
 
     /// For the next attempt of the current run.
     private var timeLeft: Nanoseconds {
-        guard !stream.isInforming else { return RedisPort.attemptTimeout }
-        let used = min(port.loop.now - (computing?.start ?? runStart), RedisPort.timeout.rawValue)
-        return max(Nanoseconds(RedisPort.timeout.rawValue - used), RedisPort.attemptTimeout)
+        guard !stream.isInforming else { return port.attemptTimeout }
+        let used = min(port.loop.now - (computing?.start ?? runStart), port.timeout.rawValue)
+        return max(Nanoseconds(port.timeout.rawValue - used), port.attemptTimeout)
     }
 
     /// Reserves memory for what the client has queued, and for a long command of which a part is still
@@ -329,6 +406,11 @@ final class RedisConnection: PortClient {
         if stream.isComputing, let computation = stream.computation { return run(computation) }
         guard let kind = stream.kind else { return }
         (routing, runStart, outcome.isTimed) = (port.routing, port.loop.now, true)
+        if kind != .reads, case let need = stream.returnedLimitBytes, need > 0 {
+            guard need <= room else { return stream.calls.indices.forEach(waitForRoom) }
+            returnedBytes = need
+            countReplies()
+        }
         for call in stream.calls.indices { start(call, kind, in: stream.calls[call].group) }
     }
 
@@ -363,7 +445,7 @@ final class RedisConnection: PortClient {
 
     /// Starts a call again soon whose keys have moved to another group, so that it had no effect.
     private func follow(_ call: Int) {
-        guard port.loop.now - runStart < RedisPort.timeout.rawValue, let keyspace = port.keyspace
+        guard port.loop.now - runStart < port.timeout.rawValue, let keyspace = port.keyspace
         else { return giveUp(call) }
         let isWaiting = keyspace.after(.milliseconds(RedisPort.pauseMilliseconds)) { [self] in
             startRest(of: call)
@@ -374,7 +456,10 @@ final class RedisConnection: PortClient {
 
     /// Starts those commands of a call that haven't ended, or as many of them as `divide` has left.
     private func startRest(of call: Int) {
-        guard let kind = stream.kind, let group = group(of: call) else { return giveUp(call) }
+        // A transaction finds its groups by itself.
+        guard let kind = stream.kind, let group = kind == .transaction ? 0 : group(of: call) else {
+            return giveUp(call)
+        }
         start(call, kind, in: group)
     }
 
@@ -394,9 +479,12 @@ final class RedisConnection: PortClient {
     func ended(_ call: Int, reply: UnsafeRawBufferPointer?) {
         if let reply, KeyValueStore.isLocked(reply: reply) {
             repeatLocked(call)
+        } else if let reply, stream.kind == .reads, reply.count > room {
+            waitForRoom(call)
         } else if let reply, stream.complete(call: call, reply: reply) {
             startRest(of: call)
         }
+        countReplies()
         callEnded()
     }
 
@@ -434,7 +522,9 @@ final class RedisConnection: PortClient {
                 guard stream.divide(call: call) else { return false }
                 continue
             }
-            if !stream.answer(call: call, from: store, at: now) { return true }
+            let hasMore = stream.answer(call: call, from: store, at: now, roomBytes: room)
+            if hasMore == nil { waitForRoom(call) }
+            if hasMore != true { return true }
         }
     }
 
@@ -448,7 +538,7 @@ final class RedisConnection: PortClient {
     private func repeatLocked(_ call: Int) {
         if stream.divide(call: call) { return startRest(of: call) }
         guard let kind = stream.kind, let group = group(of: call) else { return giveUp(call) }
-        guard port.loop.now - runStart < RedisPort.timeout.rawValue else { return skipLocked(call) }
+        guard port.loop.now - runStart < port.timeout.rawValue else { return skipLocked(call) }
         start(call, kind, in: group, waitsForLocks: true)
     }
 
@@ -456,8 +546,8 @@ final class RedisConnection: PortClient {
     private func skipLocked(_ call: Int) {
         // But if another node has the group, each of them may wait for as long.
         guard
-            port.loop.now - runStart < RedisPort.timeout.rawValue
-                + RedisPort.attemptTimeout.rawValue
+            port.loop.now - runStart < port.timeout.rawValue
+                + port.attemptTimeout.rawValue
         else {
             return stream.fail(call: call, RedisConnection.lockedForTooLong)
         }

@@ -9,12 +9,14 @@ import KraftServer
 final class RedisPort: PortHandler {
     /// How long a command may take. Clients give up after 3 to 5 seconds and send it again, and then an `INCR` could
     /// take effect twice without any error.
-    static let timeout = Nanoseconds.milliseconds(2_000)
+    var timeout: Nanoseconds { Nanoseconds(2_000_000_000 + 2 * extraTime.rawValue) }
     /// What an attempt gets that begins near the end of that. With less, its outcome would often be unknown.
-    static let attemptTimeout = Nanoseconds.milliseconds(500)
+    var attemptTimeout: Nanoseconds { Nanoseconds(500_000_000 + extraTime.rawValue) }
     /// A client that reads nothing of its answers for this long is disconnected. Idle clients may
     /// stay.
     static let stuckLimitNanoseconds: UInt64 = 75_000_000_000
+    /// The same while others wait for the memory that its answers take.
+    static let crowdedStuckLimitNanoseconds: UInt64 = 5_000_000_000
     /// While the port is full, clients that have sent no command this long after connecting are
     /// disconnected, to make room for new ones.
     static let silenceLimitNanoseconds: UInt64 = 1_000_000_000
@@ -52,6 +54,9 @@ final class RedisPort: PortHandler {
     /// The clients may be idle for hours.
     var memory: BodyBudget
     @exclusivity(unchecked) var unread: UnreadAnswers
+    @exclusivity(unchecked) var answers: AnswerRoom
+    /// What slow links and disks add to a timeout, and when that was found.
+    @exclusivity(unchecked) private var extra: (time: Nanoseconds, at: UInt64) = (.zero, 0)
     /// The number of connections so far.
     private var acceptedCount: Int64 = 0
     private let openedAt: UInt64
@@ -60,6 +65,7 @@ final class RedisPort: PortHandler {
         (self.loop, self.node, self.store, openedAt) = (loop, node, store, loop.now)
         memory = BodyBudget(limitBytes: loop.bufferLimitBytes)
         unread = UnreadAnswers(limitBytes: loop.bufferLimitBytes)
+        answers = AnswerRoom(limitBytes: loop.bufferLimitBytes)
         interpreter = LuaInterpreter(memoryLimitBytes: min(32 << 20, loop.bufferLimitBytes / 2))
     }
 
@@ -117,6 +123,11 @@ final class RedisPort: PortHandler {
 
     // MARK: Requests
 
+    private var extraTime: Nanoseconds {
+        if extra.at != loop.now { extra = (keyspace?.extended(.zero) ?? .zero, loop.now) }
+        return extra.time
+    }
+
     /// Nil if this node doesn't know the routing yet. Used in place, because each command needs it and a
     /// copy has many references.
     private var router: KraftRouting.Router? {
@@ -158,7 +169,7 @@ final class RedisPort: PortHandler {
 
     /// Whether the routing may still be unknown only because the node has just started.
     var mayLearnRouting: Bool {
-        loop.isServing && loop.now - openedAt < UInt64(RedisPort.timeout.rawValue)
+        loop.isServing && loop.now - openedAt < timeout.rawValue
     }
     /// While this stays the same, so do the groups' numbers.
     var routing: Epoch? { router?.version }
@@ -235,12 +246,23 @@ final class RedisPort: PortHandler {
     // MARK: Turns, and the end
 
     func turnEnds() {
-        while !touched.isEmpty {
+        repeat {
             let now = touched
             touched.removeAll(keepingCapacity: true)
             for connection in now { connection.flush() }
-        }
+            if answers.isContended { passTurn() }
+        } while !touched.isEmpty
         turnRouter = nil
+    }
+
+    private func passTurn() {
+        guard let next = answers.next(unreadBytes: unread.byteCount) else { return }
+        connections.first { $0?.number == next }??.resumeWaitingCalls()
+    }
+
+    /// Closes the clients that read nothing, because others wait for the memory of their answers.
+    func closeStalledClients() {
+        for connection in connections { connection?.closeIfStalled(now: loop.now) }
     }
 
     func stop() {

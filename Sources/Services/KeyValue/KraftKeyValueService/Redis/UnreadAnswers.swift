@@ -4,7 +4,7 @@ struct UnreadAnswers {
     private static let clientLimitBytes = 4 << 20
     /// If all clients together have more, only those that have read everything get further ones.
     private let limitBytes: Int
-    private var byteCount = 0
+    private(set) var byteCount = 0
 
     init(limitBytes: Int) { self.limitBytes = limitBytes }
 

@@ -35,6 +35,8 @@ public struct RedisComputation: Sendable {
     var isExec = false
     /// See `RedisRun.hasLastingLocks`.
     var hasLastingLocks = false
+    /// For the values that it reads, and for its answer. It may write four times as much.
+    var limitBytes = RedisRun.replyLimitBytes
     var watched: [Transaction.Condition] = []
     /// Of the protocol.
     var version: Int
@@ -78,6 +80,7 @@ public struct RedisComputation: Sendable {
             return Outcome(answer: out.bytes)
         }
         var scratch = RedisScratch(copies, time: time, hasLastingLocks: hasLastingLocks)
+        scratch.limitBytes = limitBytes
         _ = scratch.use(watched.map(\.key.bytes))
         if isExec { out.array(items.count) }
         for item in items {
@@ -92,7 +95,7 @@ public struct RedisComputation: Sendable {
                 }
             }
             guard scratch.missing.isEmpty else { return Outcome(missing: scratch.missing) }
-            guard out.bytes.count <= RedisRun.replyLimitBytes else {
+            guard out.bytes.count <= limitBytes else {
                 return Outcome(RedisProblem.tooLongValues.text)
             }
         }

@@ -23,7 +23,7 @@ struct RedisComputing {
     private var stage: Stage
     /// Those that have copies, in the order in which they got them.
     private var keys: [[UInt8]] = []
-    private var copiedBytes = 0
+    private(set) var copiedBytes = 0
     /// The first key that it names.
     let key: [UInt8]?
 
@@ -152,6 +152,6 @@ struct RedisComputing {
         if case .value(let value) = reply { copy.value = Array(value) }
         computation.copies[key] = copy
         copiedBytes += copy.value?.count ?? 0
-        return reply != .omitted && copiedBytes <= RedisRun.replyLimitBytes
+        return reply != .omitted && copiedBytes <= computation.limitBytes
     }
 }

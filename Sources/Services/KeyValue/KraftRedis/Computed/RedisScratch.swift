@@ -12,6 +12,8 @@ struct RedisScratch {
     /// A condition for each key that was used, and a step for each write.
     private(set) var transaction = Transaction()
     private var writtenBytes = 0
+    /// See `RedisComputation.limitBytes`.
+    var limitBytes = RedisRun.replyLimitBytes
     private var used: Set<[UInt8]> = []  // ordered: looked up only
     /// Keys that a command has needed and that have no copy. The run is of no use then.
     private(set) var missing: [[UInt8]] = []
@@ -58,7 +60,7 @@ struct RedisScratch {
     ) throws(RedisProblem) {
         let reader = RedisReader(words)
         _ = try RedisRun.group(command, reader) { _ in 0 }.get()
-        guard writtenBytes + store.contentSizeBytes <= 4 * RedisRun.replyLimitBytes else {
+        guard writtenBytes + store.contentSizeBytes <= 4 * limitBytes else {
             throw RedisProblem(
                 "ERR too_large the keys and writes of a script are too long together")
         }
@@ -75,7 +77,7 @@ struct RedisScratch {
                 let replies = part.steps.map { step in
                     // One `MGET` could name a long value thousands of times.
                     let reply =
-                        size > RedisRun.replyLimitBytes && !command.isWrite
+                        size > limitBytes && !command.isWrite
                         ? RedisScratch.omitted : apply(step, isWrite: command.isWrite)
                     size += reply.count
                     return reply
@@ -189,7 +191,9 @@ struct RedisScratch {
         let (kept, keys) = (
             transaction.steps[..<stepCount], transaction.conditions.map(\.key.bytes)
         )
+        let limitBytes = limitBytes
         self = RedisScratch(copies, time: context.time, hasLastingLocks: hasLastingLocks)
+        self.limitBytes = limitBytes
         _ = use(keys)
         for step in kept { _ = apply(step, isWrite: true) }
     }

@@ -11,6 +11,12 @@ struct FieldIndex {
 
     init(_ field: IndexedField) { (self.field, path) = (field, try? PayloadPath(field.path)) }
 
+    /// Slots in all lists of `slotsByTerm`.
+    private var postingCount = 0
+
+    /// With the room that arrays and the hash table keep for growing.
+    var memoryBytes: Int { slotsByTerm.count * 128 + postingCount * 6 + numbers.capacity * 16 }
+
     private var isOfWords: Bool { field.type == "text" }
 
     /// Slots beyond `end` are left for later.
@@ -22,6 +28,7 @@ struct FieldIndex {
                 isOfWords
                 ? Filter.Term.words(of: value) : Set(Filter.Term(value).map { [$0] } ?? [])
             for term in terms { slotsByTerm[term, default: []].append(slot) }
+            postingCount += terms.count
             if !isOfWords, let number = value.double { numbers.append((number, slot)) }
         }
     }

@@ -43,6 +43,8 @@ struct PointIndex {
 
     var slotCount: Int { slots.count }
 
+    var fieldBytes: Int { fields.reduce(0) { $0 + $1.memoryBytes } }
+
     // MARK: Following the shard
 
     /// A point whose vectors are those of its key's last slot gets that slot again. So a new payload costs little, and

@@ -1,5 +1,6 @@
 import Dispatch
 import KraftMachines
+import Synchronization
 
 /// Keeps a `PointIndex` close to a replica's state, and answers for any state with it: points that differ between the
 /// two are left out of the index, and measured one by one.
@@ -26,6 +27,8 @@ final class ShardCache: @unchecked Sendable {
     private var successor: PointIndex?
     /// Where each goes on. They pass over all keys in turn, so that busy ones can't starve the others.
     private var next = (index: [UInt8](), successor: [UInt8]())
+    /// What the indexes of fields took after the last step.
+    private let fieldBytes = Atomic(0)
     private var hasRead = false
     private var replayEnd = ContinuousClock.now
     private var saved = (slotCount: 0, next: ContinuousClock.now)
@@ -68,6 +71,14 @@ final class ShardCache: @unchecked Sendable {
         }
     }
 
+    /// What the index takes once it has this many points. Its fields count as far as they are indexed. Never waits.
+    func memoryBytes(pointCount: Int) -> Int {
+        guard pointCount >= ShardCache.leastCount else { return 0 }
+        // A slot with its key, and for each vector a code and its links. Arrays keep half as much again for growing.
+        let pointBytes = vectors.reduce(224) { $0 + ($1.size + 32 + 9 * $1.linkCount) * 3 / 2 }
+        return pointCount * pointBytes + fieldBytes.load(ordering: .relaxed)
+    }
+
     // MARK: Building
 
     func tend(_ records: Records<StoredPoint>, _ file: CacheFile) -> Duration? {
@@ -79,6 +90,8 @@ final class ShardCache: @unchecked Sendable {
         let isBehind = follow(records)
         let isRenewing = renew(records)
         let hasFieldWork = lock.sync(flags: .barrier) { index?.tendFields(indexes()) ?? false }
+        fieldBytes.store(
+            (index?.fieldBytes ?? 0) + (successor?.fieldBytes ?? 0), ordering: .relaxed)
         save(file)
         return isBehind || isRenewing || hasFieldWork ? .zero : ShardCache.restTime
     }

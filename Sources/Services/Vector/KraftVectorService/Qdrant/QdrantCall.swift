@@ -16,6 +16,22 @@ struct QdrantCall: Sendable {
     /// Whether the client may know of a collection.
     var shows: @Sendable (String) -> Bool = { _ in true }
 
+    /// For the points that are collected for one answer.
+    var answerLimitBytes = 64 << 20
+
+    /// About the most that the answer takes while it is made.
+    var memoryBytes: Int {
+        guard !operation.isWrite else { return 0 }
+        var requests = [body]
+        if case .array(let searches)? = body["searches"] { requests = searches }
+        let count = requests.reduce(0) { sum, request in
+            if case .array(let ids)? = request["ids"] { return sum + ids.count }
+            guard case .integer(let limit)? = request["limit"] else { return sum + 10 }
+            return sum + Int(min(max(limit, 0), 1 << 20))
+        }
+        return min(count << 16, 4 * answerLimitBytes)
+    }
+
     /// - `refused`: Qdrant has them, and Kraft doesn't.
     func fields(
         _ known: [String], refused: [String] = [], of json: JSON? = nil, at path: String = ""

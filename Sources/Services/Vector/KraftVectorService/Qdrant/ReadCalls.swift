@@ -8,8 +8,6 @@ struct ReadCalls {
     static let pointLimit = 10_000
     private static let batchLimit = 256
     private static let defaultEffort = 64
-    /// For what is collected for one answer.
-    private static let sizeLimitBytes = 64 << 20
     private static let otherQueries = [
         "recommend", "discover", "context", "order_by", "fusion", "rrf", "dbsf", "formula",
         "sample", "relevance_feedback", "text",
@@ -46,18 +44,19 @@ struct ReadCalls {
             for (place, search) in searches.enumerated() {
                 let found = try await query(search, at: "searches[\(place)].")
                 results.append(["points": .array(found.points)])
-                try ReadCalls.add(found.sizeBytes, to: &size)
+                try add(found.sizeBytes, to: &size)
             }
             return .array(results)
         }
     }
 
-    private static func add(_ more: Int, to size: inout Int) throws(KraftError) {
+    private func add(_ more: Int, to size: inout Int) throws(KraftError) {
         size += more
-        guard size > sizeLimitBytes else { return }
+        guard size > call.answerLimitBytes else { return }
         throw KraftError(
             .tooLarge,
-            "the points have over \(sizeLimitBytes) bytes; ask for fewer, or without vectors")
+            "the points have over \(call.answerLimitBytes) bytes; ask for fewer, or without vectors"
+        )
     }
 
     // MARK: Lists
@@ -71,7 +70,7 @@ struct ReadCalls {
             query.limit = limit - hits.count
             let page = try await collection.page(query, selection, call.consistency, call.timeout)
             hits += page.hits.prefix(query.limit)
-            try ReadCalls.add(
+            try add(
                 page.hits.prefix(query.limit).reduce(0) { $0 + $1.point.sizeBytes }, to: &size)
             guard let next = page.next else { break }
             query.start = next

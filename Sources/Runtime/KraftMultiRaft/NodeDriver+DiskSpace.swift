@@ -1,0 +1,43 @@
+import KraftLoop
+
+/// The driver's measurements of its file system. They run on the pool, because a file system may hang.
+struct DiskWatch {
+    fileprivate var isUnderWay: Bool = false
+    /// Something was written while a measurement was under way.
+    fileprivate var isStale: Bool = false
+    fileprivate var wasLow: Bool = false
+}
+
+extension NodeDriver {
+    /// Tells the engine soon how much space is left.
+    func measureDisk() {
+        guard isServing, !diskWatch.isUnderWay else {
+            diskWatch.isStale = true
+            return
+        }
+        (diskWatch.isUnderWay, diskWatch.isStale) = (true, false)
+        loop.work { [folder = files.directory.folder] () -> DiskSpace? in
+            guard let free = folder.freeSizeBytes, let size = folder.fileSystemSizeBytes else {
+                return nil
+            }
+            return DiskSpace(freeBytes: free, sizeBytes: size, freeFiles: folder.freeFileCount)
+        } then: { [self] space in
+            diskWatch.isUnderWay = false
+            guard isServing, let space else { return }
+            noteNews()
+            engine.setDiskSpace(space, now: now)
+            reportDiskSpace()
+            if diskWatch.isStale { measureDisk() }
+        }
+    }
+
+    /// Warns once until the disk has clearly recovered.
+    private func reportDiskSpace() {
+        guard let space = engine.diskSpace else { return }
+        if space.isLow, !diskWatch.wasLow {
+            remember(.node, "its disk is nearly full: \(space.summary)")
+            logger.warning("the disk is nearly full", metadata: ["left": "\(space.summary)"])
+        }
+        diskWatch.wasLow = space.isLow || diskWatch.wasLow && space.spareBytes < space.reserveBytes
+    }
+}

@@ -1,0 +1,83 @@
+import KraftLoop
+import Synchronization
+
+/// What has happened on a node since it started, for the admin page. Each kind has its own limit, so that
+/// frequent events don't displace rare ones.
+package final class RecentEvents: Sendable {
+    package enum Kind: String, Sendable { case node, leaders, plan, refusal, backup }
+
+    /// It is encoded as `docs/value-format.md` describes, so properties keep their names.
+    package struct Event: Codable, Sendable, Equatable {
+        package var unixMilliseconds: UInt64
+        package var kind: String
+        package var text: String
+        /// Whether it reports trouble, and not its end.
+        package var isTrouble: Bool
+    }
+
+    package static let limitOfKind: Int = 24
+    private static let textLimit: Int = 300
+
+    private let events: Mutex<[Event]> = Mutex([])
+
+    /// The oldest first.
+    var all: [Event] { events.withLock { $0 } }
+
+    func add(_ kind: Kind, _ text: String, isTrouble: Bool = false) {
+        let event: Event = Event(
+            unixMilliseconds: EventLoop.wallClockMilliseconds, kind: kind.rawValue,
+            text: String(text.prefix(RecentEvents.textLimit)), isTrouble: isTrouble)
+        events.withLock { events in
+            if events.count(where: { $0.kind == event.kind }) == RecentEvents.limitOfKind,
+                let oldest = events.firstIndex(where: { $0.kind == event.kind })
+            {
+                events.remove(at: oldest)
+            }
+            events.append(event)
+        }
+    }
+}
+
+extension NodeDriver {
+    func remember(_ kind: RecentEvents.Kind, _ text: String, isTrouble: Bool = true) {
+        hub.recent.add(kind, adapter.map { "adapter \($0): \(text)" } ?? text, isTrouble: isTrouble)
+    }
+
+    /// Keeps the notices about whole nodes.
+    func remember(_ notice: Notice) {
+        switch notice {
+        case .peerAlive(let peer, let isAlive)
+        where adapter == nil && watching.heard.contains(peer):
+            remember(
+                .node, "node \(peer) \(isAlive ? "is heard again" : "is not heard any more")",
+                isTrouble: !isAlive)
+        case .rosterChanged(let node, let hasLeft) where adapter == nil:
+            remember(
+                .node, "node \(node) has \(hasLeft ? "left" : "joined") the cluster",
+                isTrouble: false)
+        case .diskFull(let isFull):
+            remember(
+                .node, isFull ? "its disk is full" : "its disk has space again", isTrouble: isFull)
+        case .diskStalled(let isStalled):
+            remember(
+                .node, isStalled ? "its disk hangs" : "its disk answers again", isTrouble: isStalled
+            )
+        case .diskSlow(let isSlow):
+            remember(
+                .node, isSlow ? "its disk is slow" : "its disk is quick again", isTrouble: isSlow)
+        case .fenced(let reason): remember(.node, "it is fenced: \(reason)")
+        default: break
+        }
+    }
+
+    /// Keeps one event for the requests that have failed in the last while. Call this about once a second.
+    func rememberFailures() {
+        let total: UInt64 = watching.meters.reduce(0) {
+            $1.service == RequestMeter.ownService ? $0 : $0 &+ $1.counts.failures
+        }
+        guard total != watching.failures.total, now >= watching.failures.next else { return }
+        remember(
+            .refusal, "requests were refused or have failed: \(total &- watching.failures.total)")
+        watching.failures = (total, now + .seconds(10))
+    }
+}

@@ -1,0 +1,116 @@
+import RaftCore
+
+/// Why a replica that doesn't lead serves badly, although the group may work.
+package enum ReplicaFault: Sendable {
+    /// It has no connection to a leader, and may not get one while others have.
+    case cutOff
+    /// It can forward commands, but can't keep up with the log, so its reads would wait.
+    case behind
+}
+
+extension Engine {
+    /// Nil if this node's replica serves as well as any other.
+    ///
+    /// - Parameter freshness: Of a read. A replica may answer a bounded one without its leader.
+    package func fault(of slot: GroupSlot, for freshness: ReadFreshness, now: Instant)
+        -> ReplicaFault?
+    {
+        let slot: Int = slot.rawValue
+        guard !groups[slot].raft.isLeader, !groups[slot].isStopped, !groups[slot].isDivided else {
+            return nil
+        }
+        if case .bounded(let staleness) = freshness,
+            groups[slot].freshness.allows(staleness, applied: groups[slot].appliedIndex, now: now)
+        {
+            return nil
+        }
+        if groups[slot].isDamaged { return .cutOff }
+        // If all members are connected, this replica learns of the next leader as soon as they do.
+        if !peers.isReady(groups[slot].raft.leader), !unconnectedMembers(of: slot).isEmpty {
+            return .cutOff
+        }
+        return reasonForLag(slot) == nil ? nil : .behind
+    }
+
+    /// How long a follower's read may wait before another replica is asked instead.
+    package var readStallTimeout: Nanoseconds {
+        configuration.timing.electionTimeout.extended(for: roundTime)
+    }
+
+    /// Whether the replica refuses reads as `unavailable` without letting them wait.
+    package func refusesReadsAtOnce(_ slot: GroupSlot) -> Bool {
+        groups[slot.rawValue].isClosed || groups[slot.rawValue].isWitness
+            || groups[slot.rawValue].isStateMissing
+    }
+
+    private func unconnectedMembers(of slot: Int) -> [NodeID] {
+        groups[slot].raft.membership.members.map(\.node).filter {
+            $0 != configuration.node && !peers.isReady($0)
+        }
+    }
+
+    private func reasonForLag(_ slot: Int) -> StaticString? {
+        if disk.isStalled { return "its disk hangs" }
+        if disk.isFull, disk.isUnwritable || !hasLogRoom { return "its disk is full" }
+        let isFetching: Bool =
+            groups[slot].offer != nil
+            || snapshots.fetches.number(of: slot, groups[slot].serial) != nil
+        return isFetching ? "it fetches a snapshot" : nil
+    }
+
+    // MARK: In words
+
+    /// Why a request has ended without an answer or was refused, as far as this node knows.
+    package func cause(of outcome: Completion.Outcome, in slot: GroupSlot, now: Instant) -> String?
+    {
+        if case .refused(let refusal, _) = outcome {
+            if refusal == .overloaded || refusal == .tooLarge {
+                return limit(behind: refusal, in: slot)
+            }
+            if refusal == .diskFull { return fullDisks(of: slot.rawValue) }
+        }
+        return hindrance(of: slot) ?? disksInTheWay(slot.rawValue)
+            ?? ownFault(slot.rawValue, now: now)
+    }
+
+    private func fullDisks(of slot: Int) -> String? {
+        let nodes: [NodeID] = fullVoters(of: slot)
+        guard !nodes.isEmpty else { return nil }
+        let what: String = disk.report.isFull && disk.space?.lacksFiles == true ? "inodes" : "space"
+        return "there is no \(what) left on \(names(nodes)); delete data, or make room"
+    }
+
+    /// The disks without which the group has no majority.
+    private func disksInTheWay(_ slot: Int) -> String? {
+        func isBurdened(_ node: NodeID) -> Bool {
+            guard node != configuration.node else { return disk.isBurdened }
+            return peers.place(of: node).map { peers[$0].report.isBurdened } ?? false
+        }
+        let membership: Membership = groups[slot].raft.membership
+        let nodes: [NodeID] = membership.members.map(\.node).filter(isBurdened)
+        let fit: MemberSet = groups[slot].soundMembers {
+            ($0 == configuration.node || peers.isAlive($0)) && !isBurdened($0)
+        }
+        guard !nodes.isEmpty, !membership.isQuorum(fit) else { return nil }
+        if let full = fullDisks(of: slot) { return full }
+        guard disk.isBurdened else { return "a majority needs the unsound disk of \(names(nodes))" }
+        let state: String = disk.isOutOfSpace ? "is full" : disk.isStalled ? "hangs" : "is slow"
+        return "the disk of node \(configuration.node) \(state), and a majority needs it"
+    }
+
+    private func ownFault(_ slot: Int, now: Instant) -> String? {
+        guard !groups[slot].raft.isLeader else { return nil }
+        let subject: String = "the replica on node \(configuration.node)"
+        if groups[slot].isDamaged { return "\(subject) is damaged" }
+        if groups[slot].raft.leader.isNone || !peers.isReady(groups[slot].raft.leader) {
+            let cut: [NodeID] = unconnectedMembers(of: slot).filter { node in
+                peers.place(of: node).map { isLinkCut(to: $0, now: now) } ?? false
+            }
+            return cut.isEmpty
+                ? nil : "the link from node \(configuration.node) to \(names(cut)) is cut"
+        }
+        if let reason = reasonForLag(slot) { return "\(subject) is behind, because \(reason)" }
+        let backlog: Int = groups[slot].raft.commitIndex - groups[slot].appliedIndex
+        return backlog > 0 ? "\(subject) has \(backlog) entries left to apply" : nil
+    }
+}
