@@ -50,6 +50,28 @@ import Testing
             Placement.actions(for: view, policy: policy).allSatisfy { !"\($0)".contains("moves") })
     }
 
+    @Test func `replicas leave a node that is short of disk space, only for one with room`() throws
+    {
+        var view = ClusterView.even(nodes: 5, groups: 10)
+        for place in view.groups.indices { view.groups[place].sizeBytes = 10 << 20 }
+        for place in view.nodes.indices { view.nodes[place].spareDiskBytes = 15 << 20 }
+        (view.nodes[0].spareDiskBytes, view.nodes[0].hasRoom) = (-1, false)
+        #expect(
+            !Placement.actions(for: view, policy: policy).contains { "\($0)".contains("moves") })
+        view.nodes[3].spareDiskBytes = 25 << 20
+        let action = try #require(Placement.actions(for: view, policy: policy).first)
+        #expect(action.description.contains("node 1 to node 4"))
+        #expect(action.description.hasSuffix("is short of disk space"))
+    }
+
+    @Test func `the balance gives no leader to a node that would hand it back`() {
+        var view = ClusterView.even(nodes: 3, groups: 12)
+        for place in view.groups.indices { view.groups[place].leader = 3 }
+        #expect(!Placement.actions(for: view, policy: policy).isEmpty)
+        (view.nodes[0].hasCutLink, view.nodes[1].hasRoom) = (true, false)
+        #expect(Placement.actions(for: view, policy: policy).isEmpty)
+    }
+
     @Test func `groups on disk need no memory where they go, and free none`() {
         var view = ClusterView.even(nodes: 5, groups: 10)
         for place in view.groups.indices {

@@ -14,6 +14,8 @@ extension KraftError {
             self.init(
                 .full, "the memory of node \(node) is full: delete data, or raise its limit",
                 group: group)
+        case .refused(.unavailable, let leader) where leader.isNone && hindrance != nil:
+            self.init(.unavailable, "the group can't serve this" + reason, group: group)
         case .refused(.unavailable, let leader) where !leader.isNone:
             self.init(
                 .unavailable,

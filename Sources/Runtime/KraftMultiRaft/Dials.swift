@@ -6,7 +6,10 @@ public struct DialFailure: Hashable, Sendable, CustomStringConvertible {
 
     public var description: String {
         guard isRefusal else { return "\(address) can't be reached: \(reason)" }
-        return "\(address) answers, but the connection is refused: \(reason)"
+        let cause =
+            ["refused: ", "joining: "].contains(where: reason.hasPrefix)
+            ? reason.dropFirst(9) : reason[...]
+        return "\(address) answers, but the connection is refused: \(cause)"
     }
 
     /// A node has answered there.

@@ -70,6 +70,27 @@ struct HealthTests {
         #expect(ClusterHealth(status).reasons.first?.contains("lost its data") == true)
     }
 
+    @Test func `names a dead node once, and a cut link as such`() {
+        let lost = GroupStatus.Replica(
+            node: 3, kind: .voter, matchIndex: .zero, state: "unreachable")
+        let groups = ["a", "b", "c"].map { group($0, role: .leader, leader: 1, replicas: [lost]) }
+        var status = node(groups: groups, peers: [peer(2), peer(3, alive: false)])
+        #expect(ClusterHealth(status).reasons == ["nothing is heard from node 3"])
+        #expect(ClusterHealth(status).lagging == 3)
+        status.peers[1].isLinkCut = true
+        #expect(
+            ClusterHealth(status).reasons == [
+                "the link between nodes 1 and 3 is cut; others hear both"
+            ])
+    }
+
+    @Test func `advises no founding to a node that its cluster remembers`() {
+        var status = node()
+        (status.isShutOut, status.awaitsInitialization) = (true, true)
+        #expect(ClusterHealth(status).reasons == [Engine.shutOutReason])
+        #expect(Engine.shutOutReason.contains("kraft-node member leave"))
+    }
+
     @Test("is degraded, yet ready, when a node is down or behind")
     func degraded() {
         let down = ClusterHealth(

@@ -9,8 +9,9 @@ struct StatusCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try options.client
-        let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
         let health = try await client.send(.get, "/v1/health").json(HealthInfo.self)
+        // After the reasons, so that the table calls no node alive that they call dead.
+        let info = try await client.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
         options.show(
             ["status": .string(health.status), "cluster": info.json, "health": health.json],
             lines: StatusCommand.lines(info, health))

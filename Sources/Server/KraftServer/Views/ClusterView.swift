@@ -87,7 +87,7 @@ struct ClusterView {
 
     static func word(for peer: PeerStatus) -> String {
         if peer.hasLeft { return "left" }
-        if peer.isAlive { return "alive" }
+        if peer.isAlive, peer.isConnected { return "alive" }
         guard let since = peer.sinceHeard, since < suspicion else { return "dead" }
         return "suspect"
     }

@@ -475,6 +475,15 @@ extension Simulation {
         touch(node)
     }
 
+    /// Tells a node what its disk has left, as a real one finds out from time to time.
+    package func measureDisk(_ node: NodeID) {
+        let node = nodes[position(of: node)]
+        guard let box = node.box, !node.isPaused else { return }
+        let space = DiskSpace(freeBytes: node.disk.freeBytes, sizeBytes: node.disk.sizeBytes)
+        box.engine.setDiskSpace(space, now: instant(node))
+        touch(node)
+    }
+
     /// Whether the node was told to hand over and hasn't been restarted since.
     public func isHandingOver(_ node: NodeID) -> Bool { nodes[position(of: node)].isHandingOver }
 }

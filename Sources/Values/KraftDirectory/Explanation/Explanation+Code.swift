@@ -38,7 +38,7 @@ extension Explanation {
         var status: Status {
             let critical: [Code] = [
                 .noQuorum, .noLeader, .commitHeld, .divided, .hasLeft, .outvoted, .notFounded,
-                .notJoined,
+                .notJoined, .shutOut,
             ]
             return critical.contains(self) ? .critical : .degraded
         }
@@ -87,7 +87,7 @@ extension Explanation {
             case .clock:
                 "Run NTP on all nodes. No write is at risk, but keys and leases may expire early or late."
             case .shutOut:
-                "Start it on its true folder. Or run 'kraft-node member leave' with its id on another node, move its folder aside, and start it with --join."
+                "Start it on its true folder. Or run 'kraft-node member leave' with its id on another node, move its folder aside, and start it with --join. Only if no sound majority is left, see 'kraft-node recover'."
             case .hasLeft:
                 "Ask a member. To bring this node back, move its folder aside and start it with --join."
             case .foundingConflict, .outvoted:

@@ -29,7 +29,9 @@ package struct NodeCondition: Codable, Sendable {
         var age: UInt64?
 
         /// Whether the other nodes don't talk to this one because of it.
-        var isExclusion: Bool { [.hasLeft, .outvoted].contains(Explanation.Code(rawValue: code)) }
+        var isExclusion: Bool {
+            [.hasLeft, .outvoted, .shutOut].contains(Explanation.Code(rawValue: code))
+        }
 
         package init(_ code: Explanation.Code, _ text: String, age: UInt64? = nil) {
             (self.code, self.text, self.age) = (code.rawValue, text, age)

@@ -69,8 +69,11 @@ extension Engine {
             }
             if refusal == .diskFull { return fullDisks(of: slot.rawValue) }
         }
-        return hindrance(of: slot) ?? disksInTheWay(slot.rawValue)
-            ?? ownFault(slot.rawValue, now: now)
+        guard let hindrance = hindrance(of: slot) else {
+            return disksInTheWay(slot.rawValue) ?? ownFault(slot.rawValue, now: now)
+        }
+        let lacksLeader: Bool = leader(of: slot).node.isNone && hindrance == wantOfVoters(in: slot)
+        return lacksLeader ? "it has no leader: \(hindrance)" : hindrance
     }
 
     private func fullDisks(of slot: Int) -> String? {

@@ -1,0 +1,78 @@
+import Dispatch
+import KraftHTTP
+import Synchronization
+import Testing
+
+@testable import KraftKeyValueService
+@testable import KraftMultiRaft
+@testable import KraftServer
+
+@Suite("What waits, or is dropped, instead of taking memory")
+struct BackPressureTests {
+    @Test func `long Redis answers take turns, and short ones pass`() {
+        var answers = AnswerRoom(limitBytes: 10 << 20)
+        #expect(answers.room(for: 1, ownBytes: 0, unreadBytes: 2 << 20) == 4 << 20)
+        answers.change(from: 0, to: 10 << 20)
+        #expect(answers.room(for: 2, ownBytes: 0, unreadBytes: 0) == AnswerRoom.freeBytes)
+        answers.wait(2)
+        answers.wait(1)
+        #expect(answers.next(unreadBytes: 6 << 20) == nil)
+        #expect(answers.next(unreadBytes: 0) == 2)
+        answers.grantTurn()
+        #expect(answers.room(for: 2, ownBytes: 0, unreadBytes: 0) == .max)
+        #expect(answers.next(unreadBytes: 0) == nil)
+        answers.leave(2)
+        #expect(answers.next(unreadBytes: 0) == 1)
+    }
+
+    @Test func `an HTTP answer waits for memory, and is refused at its deadline`() async throws {
+        let memory = AnswerMemory(limitBytes: 100)
+        try await memory.reserving(500, until: .now) {
+            let error = await #expect(throws: KraftError.self) {
+                try await memory.reserving(1, until: .now + .milliseconds(10)) {}
+            }
+            #expect(error?.code == .overloaded)
+        }
+        #expect(try await memory.reserving(1, until: .now) { true })
+    }
+
+    @Test func `log lines that nobody reads are dropped and counted`() {
+        let (queue, reader) = (LogQueue(limitBytes: 300), DispatchSemaphore(value: 0))
+        let (gaps, done) = (Mutex([Int]()), DispatchSemaphore(value: 0))
+        queue.add(byteCount: 100) { _ in reader.wait() }
+        for _ in 0..<7 { queue.add(byteCount: 100) { gap in gaps.withLock { $0.append(gap) } } }
+        #expect(queue.droppedCount == 5)
+        // This one fits, and tells of the others.
+        queue.add(byteCount: 0) { gap in
+            gaps.withLock { $0.append(gap) }
+            done.signal()
+        }
+        reader.signal()
+        done.wait()
+        #expect(gaps.withLock { $0 } == [0, 0, 5])
+    }
+
+    @Test func `frequent events don't displace the last backup`() {
+        let events = RecentEvents()
+        events.add(.backup, "backup")
+        for number in 1...100 { events.add(.refusal, "\(number)") }
+        #expect(events.all.count == RecentEvents.limitOfKind + 1)
+        #expect(events.all.first?.text == "backup" && events.all.last?.text == "100")
+    }
+
+    @Test(
+        arguments: [
+            (
+                "X: " + String(repeating: "x", count: 90_000),
+                "its line and headers are over 86016 bytes"
+            ),
+            (String(repeating: "X: x\r\n", count: 1_001), "it has over 1000 headers"),
+            ("no colon", nil),
+        ] as [(String, String?)])
+    func `a head over a limit is told which`(fields: String, limit: String?) {
+        var stream = HTTPServerStream()
+        Array("GET / HTTP/1.1\r\n\(fields)\r\n\r\n".utf8).withUnsafeBytes { stream.receive($0) }
+        let (event, found) = (stream.next(), stream.exceededLimit)
+        #expect(event == .malformed && found == limit)
+    }
+}
