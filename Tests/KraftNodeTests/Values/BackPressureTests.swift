@@ -38,7 +38,8 @@ struct BackPressureTests {
 
     @Test func `log lines that nobody reads are dropped and counted`() {
         let (queue, reader) = (LogQueue(limitBytes: 300), DispatchSemaphore(value: 0))
-        let (gaps, done) = (Mutex([Int]()), DispatchSemaphore(value: 0))
+        let gaps = Mutex([Int]())
+        let done = DispatchSemaphore(value: 0)
         queue.add(byteCount: 100) { _ in reader.wait() }
         for _ in 0..<7 { queue.add(byteCount: 100) { gap in gaps.withLock { $0.append(gap) } } }
         #expect(queue.droppedCount == 5)
