@@ -1,5 +1,6 @@
 import Foundation
 import KraftBodies
+import KraftLoop
 import KraftMultiRaft
 
 /// Writes raw bytes to standard output at once. It is no error if nobody reads them.

@@ -20,7 +20,10 @@ package struct Readiness: Equatable, Sendable {
         }
 
         /// Why the node or one of its groups can't work; nil if all can. Kraft's own groups don't count.
-        package var fault: String? {
+        package var fault: String? { fault(excusing: []) }
+
+        /// - Parameter electing: The groups that may be without a leader.
+        fileprivate func fault(excusing electing: Set<GroupName>) -> String? {
             guard !isExcluded else { return "this node takes no part in its cluster" }
             let absent = Set(peers.filter { !$0.isAlive && !$0.hasLeft }.map(\.node))
             for group in groups where !group.name.isInternal {
@@ -28,7 +31,9 @@ package struct Readiness: Equatable, Sendable {
                 guard [.running, .unrestored, .halted].contains(group.state) else { continue }
                 // Nobody can lead in its place.
                 if isDiskStalled, group.role == .leader { return "this node's disk hangs" }
-                if group.leader.isNone || absent.contains(group.leader) {
+                if group.leader.isNone && !electing.contains(group.name)
+                    || absent.contains(group.leader)
+                {
                     return "group \(group.name) has no leader"
                 }
             }
@@ -39,6 +44,11 @@ package struct Readiness: Equatable, Sendable {
     /// How long the program may take to open a group. It may never do so.
     package static let openingTime = Nanoseconds.seconds(15)
 
+    /// For how long an election among living nodes leaves a node ready. Requests wait for its end.
+    package static let electionTime = Nanoseconds.seconds(3)
+
+    /// When each group was first seen without a leader. Nil unless the node was ready when it was last asked.
+    private var elections: [GroupName: Instant]?
     /// The last index of each group that isn't known to be applied yet.
     private var ends: [GroupName: LogIndex] = [:]
     private let openingEnd: Instant
@@ -51,10 +61,25 @@ package struct Readiness: Equatable, Sendable {
 
     /// Why the node isn't ready; nil if it is.
     package mutating func reason(_ node: Observation, at now: Instant) -> String? {
-        if let reason = node.fault ?? unappliedLog(node.groups, at: now) { return reason }
+        let away = Set(node.peers.filter { !$0.isAlive || !$0.isConnected }.map(\.node))
+        var starts: [GroupName: Instant] = [:]
+        // Leaders move all the time in a large cluster. Each move would make all nodes of its group unready.
+        for group in node.groups where group.leader.isNone && group.state == .running {
+            guard let elections, !group.voters.contains(where: away.contains) else { continue }
+            let start = elections[group.name] ?? now
+            if now < start + Readiness.electionTime { starts[group.name] = start }
+        }
+        elections = nil
+        if let reason = node.fault(excusing: Set(starts.keys)) ?? unappliedLog(node.groups, at: now)
+        {
+            return reason
+        }
         let held = Set(node.groups.map(\.name))
-        return node.canForward || node.keyOwners.allSatisfy(held.contains)
-            ? nil : "no other node is reachable that may hold the other groups"
+        guard node.canForward || node.keyOwners.allSatisfy(held.contains) else {
+            return "no other node is reachable that may hold the other groups"
+        }
+        elections = starts
+        return nil
     }
 
     /// Groups that apply nothing here, such as damaged ones, aren't waited for: other nodes serve them.

@@ -76,8 +76,16 @@ final class TLSSource: CipherSource {
             return !isFull && failures.logged.insert(party + reason).inserted ? failures.count : nil
         }
         guard let count else { return }
-        logger.warning(
-            "a TLS handshake with a \(party) failed",
-            metadata: ["address": "\(address)", "reason": "\(reason)", "failures": "\(count)"])
+        let message: Logger.Message = "a TLS handshake with a \(party) failed"
+        let metadata: Logger.Metadata = [
+            "address": "\(address)", "reason": "\(reason)", "failures": "\(count)",
+        ]
+        guard logger.handler is StreamLogHandler else {
+            return logger.warning(message, metadata: metadata)
+        }
+        // This runs on a loop, and swift-log's default handler waits for its reader.
+        LogQueue.shared.add(byteCount: 1_024) { [logger] _ in
+            logger.warning(message, metadata: metadata)
+        }
     }
 }

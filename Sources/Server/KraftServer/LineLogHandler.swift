@@ -1,5 +1,6 @@
 import Foundation
 import KraftBodies
+import KraftLoop
 import KraftMultiRaft
 import Logging
 

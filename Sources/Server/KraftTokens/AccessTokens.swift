@@ -45,6 +45,7 @@ public final class AccessTokens: Sendable {
     /// Throws `configuration` if the file has none.
     public init(adminTokenFile: String, logger: Logger = Logger(label: "kraft")) throws(KraftError)
     {
+        let logger = logger.withoutWaiting
         self.logger = logger
         admins = try WatchedFiles([adminTokenFile], logger: logger) {
             files, earlier throws(KraftError) in

@@ -73,6 +73,7 @@ private final class SteadyRun: @unchecked Sendable {
         var plan: KraftTestKit.Plan = KraftTestKit.Plan(seed: seed)
         plan.nodes = fault == .cutRing ? 5 : random.pick(3, 3, 3, 4, 5)
         plan.options.timing.leaseDuration = .milliseconds(random.pick(0, 500))
+        plan.options.network.portions = .whole
         plan.options.machines.place = random.pick(.declared, .declared, .offLoop)
         if fault == .snapshotFetch {
             (plan.options.snapshots.entryLimit, plan.options.snapshots.tailEntries) = (20, 0)
@@ -98,6 +99,7 @@ private final class SteadyRun: @unchecked Sendable {
             for node in cluster.nodes { startClient(keyspace.on(node), node: node) }
             startClient(keyspace.onClient, node: nil)
             await cluster.sleep(for: .milliseconds(random.number(in: 500...3_000)))
+            for node in cluster.nodes { _ = cluster.isReady(node) }
             await begin()
             checkedFrom = cluster.now + SteadyRun.settlingTime
             await cluster.sleep(for: SteadyRun.settlingTime)
@@ -175,7 +177,7 @@ private final class SteadyRun: @unchecked Sendable {
                 } catch {
                     if isChecked { violate("a request of \(name) fails: \(error)") }
                 }
-                await cluster.sleep(for: .milliseconds(random.number(in: 10...150)))
+                await cluster.sleep(for: .milliseconds(random.number(in: 20...300)))
             }
             busyClients -= 1
         }

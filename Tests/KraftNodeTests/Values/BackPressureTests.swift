@@ -1,5 +1,6 @@
 import Dispatch
 import KraftHTTP
+import KraftLoop
 import Synchronization
 import Testing
 

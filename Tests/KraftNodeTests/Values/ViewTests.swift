@@ -84,6 +84,22 @@ struct HealthTests {
             ])
     }
 
+    @Test func `a short election among living nodes leaves a ready node ready`() {
+        let (led, electing) = (
+            node(groups: [group("a")]), node(groups: [group("a", leader: .none)])
+        )
+        var readiness = Readiness()
+        func isReady(_ status: NodeStatus, at seconds: UInt64) -> Bool {
+            readiness.reason(.init(status), at: .zero + .seconds(seconds)) == nil
+        }
+        #expect(!isReady(electing, at: 0))
+        #expect(isReady(led, at: 1) && isReady(electing, at: 2) && isReady(electing, at: 4))
+        #expect(!isReady(electing, at: 5) && !isReady(electing, at: 6) && isReady(led, at: 7))
+        var bereft = electing
+        bereft.peers[0].isConnected = false
+        #expect(!isReady(bereft, at: 8))
+    }
+
     @Test func `advises no founding to a node that its cluster remembers`() {
         var status = node()
         (status.isShutOut, status.awaitsInitialization) = (true, true)

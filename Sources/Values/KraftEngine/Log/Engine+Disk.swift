@@ -162,7 +162,12 @@ extension Engine {
     /// those may be away or behind.
     private mutating func shedLeaderships(now: Instant) {
         for slot in groups.indices where groups.isLive(slot) && groups[slot].raft.isLeader {
-            shed(slot, now: now) { _, _ in true }
+            // On a disk that is about as slow, an election would only add to the wait.
+            shed(slot, now: now) { engine, index in
+                engine.disk.isOutOfSpace || engine.disk.isStalled
+                    || 2 * engine.peers[index].report.disk.writeTime.rawValue
+                        <= engine.disk.report.writeTime.rawValue
+            }
         }
         updateNodeDeadline()
     }
