@@ -46,8 +46,8 @@ PEERS_CC := cc -std=c11 -D_GNU_SOURCE -O2 -Wall -Wextra -Werror
 
 .DEFAULT_GOAL := help
 .PHONY: help setup setup-guard setup-tests build demo demo-build release test lint format docs \
-	snippets example bench bench-guard bench-peers sim explore chaos chaos-steady chaos-disk chaos-splits \
-	chaos-bank chaos-placement example-ledger soak mutants dialogues check clean \
+	snippets example bench bench-guard bench-peers sim explore chaos chaos-disk chaos-splits \
+	chaos-steady chaos-bank chaos-placement example-ledger soak mutants dialogues check clean \
 	example-cluster bench-plot bench-vectors clients releases add-release added-symbols \
 	upgrade package test-package restore-limits revocations
 
@@ -237,7 +237,7 @@ chaos-steady: setup ## gives real nodes faults that last, and prints the share o
 	@cc -O2 -shared -fPIC -o .build/fault.so Tests/FaultInjection/preload.c -ldl -lpthread
 	@$(BIN)/kraft-chaos --steady .build/fault.so
 
-chaos: chaos-steady ## that, then kills and isolates nodes, and checks the history: OPERATIONS=100000 SEED=…
+chaos: chaos-steady ## that, then kills and isolates nodes: OPERATIONS=100000 SEED=…
 	@$(BIN)/kraft-chaos --operations $(OPERATIONS) --seconds $(SECONDS_OF_CHAOS) \
 		$(if $(SEED),--seed $(SEED)) $(CHAOS_ARGS)
 

@@ -125,7 +125,7 @@ function drawNodes() {
 
 /** The links between living nodes. The server lists only those that are cut or slow. */
 function links(bad) {
-  if (bad.length === 0) return h("p.empty", { key: "links" }, "All links between living nodes are up.");
+  if (bad.length === 0) return empty("All links between living nodes are up.");
   return table("Links", ["Link", "State", numberColumn("Round trip")], bad.map((link) =>
     h("tr", { key: link.nodes.join() }, cell(`Nodes ${link.nodes.join(" and ")}`),
       cell(badge("degraded", link.state)),
@@ -185,7 +185,8 @@ function memoryUse(node) {
   if (used == null || !limit) return bytes(used);
   const share = dataLimit ? node.data_bytes / dataLimit : 0;
   return [bytes(used), muted(` of ${bytes(limit)}`), meter(Math.max(share, used / limit)),
-    dataLimit != null && detail(`${bytes(node.data_bytes)} of data; writes stop at ${bytes(dataLimit)}`)];
+    dataLimit != null &&
+      detail(`${bytes(node.data_bytes)} of data; writes stop at ${bytes(dataLimit)}`)];
 }
 
 function diskUse({ disk, disk_free_bytes: free, disk_size_bytes: size }) {

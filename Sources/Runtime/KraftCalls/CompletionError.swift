@@ -14,13 +14,19 @@ extension KraftError {
             self.init(
                 .full, "the memory of node \(node) is full: delete data, or raise its limit",
                 group: group)
-        case .refused(.unavailable, let leader) where leader.isNone && hindrance != nil:
-            self.init(.unavailable, "the group can't serve this" + reason, group: group)
-        case .refused(.unavailable, let leader) where !leader.isNone:
+        case .refused(.unavailable, let leader)
+        where hindrance.map(Engine.namesVoters) ?? leader.isNone:
+            // Without a majority there is no leader, whichever one this node has followed last.
             self.init(
-                .unavailable,
-                "node \(leader) leads the group, but it has not served this in time" + reason,
-                group: group, leader: leader)
+                .unavailable, Completion.Refusal.unavailable.message + reason, group: group,
+                leader: leader.isNone ? nil : leader)
+        case .refused(.unavailable, let leader):
+            let message =
+                hindrance == nil
+                ? "node \(leader) leads the group, but has not served this in time"
+                : "the group can't serve this"
+            self.init(
+                .unavailable, message + reason, group: group, leader: leader.isNone ? nil : leader)
         case .refused(let refusal, let leader):
             self.init(
                 refusal.code, refusal.message + reason, group: group,

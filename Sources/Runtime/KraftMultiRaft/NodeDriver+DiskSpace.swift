@@ -2,6 +2,9 @@ import KraftLoop
 
 /// The driver's measurements of its file system. They run on the pool, because a file system may hang.
 struct DiskWatch {
+    /// About what a snapshot adds to each key: lengths, a version, an expiry.
+    fileprivate static let keyOverheadBytes: Int = 24
+
     fileprivate var isUnderWay: Bool = false
     /// Something was written while a measurement was under way.
     fileprivate var isStale: Bool = false
@@ -25,7 +28,12 @@ extension NodeDriver {
             diskWatch.isUnderWay = false
             guard isServing, let space else { return }
             noteNews()
-            engine.setDiskSpace(space, now: now)
+            engine.setDiskSpace(space, now: now) { [groups] slot in
+                guard groups.indices.contains(slot.rawValue), let box = groups[slot.rawValue]?.box,
+                    box.readiness == .ready
+                else { return nil }
+                return box.size.map { $0.byteCount + DiskWatch.keyOverheadBytes * $0.keyCount }
+            }
             reportDiskSpace()
             if diskWatch.isStale { measureDisk() }
         }

@@ -25,6 +25,11 @@ extension Engine {
     /// Which voters a group lacks for a majority; nil if it has one.
     package func wantOfVoters(in slot: GroupSlot) -> String? { wantOfVoters(slot.rawValue) }
 
+    /// Whether a reason is one of `wantOfVoters`.
+    package static func namesVoters(_ reason: String) -> Bool {
+        reason.split(separator: " ").dropFirst(3).first == "voters"
+    }
+
     private func wantOfVoters(_ place: Int) -> String? {
         let membership = groups[place].raft.membership
         let missing = groups[place].missingOn

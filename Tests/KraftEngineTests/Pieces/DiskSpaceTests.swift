@@ -8,9 +8,9 @@ struct DiskSpaceTests {
         freeMiB: Int, sizeMiB: Int = 100_000, files: Int? = nil, wasFull: Bool = false
     ) -> DiskSpace {
         var space = DiskSpace(freeBytes: freeMiB << 20, sizeBytes: sizeMiB << 20, freeFiles: files)
-        space.judge(
-            snapshotBytes: 404 << 20, segmentBytes: 32 << 20, recyclableBytes: 0, groupCount: 8,
-            wasFull: wasFull)
+        let states = DiskSpace.States(
+            totalBytes: 1 << 30, largestBytes: 150 << 20, growthBytes: 104 << 20)
+        space.judge(states, segmentBytes: 32 << 20, groupCount: 8, wasFull: wasFull)
         return space
     }
 
@@ -28,9 +28,9 @@ struct DiskSpaceTests {
         #expect(!judged(freeMiB: 540, wasFull: true).isFull)
     }
 
-    @Test func `a small disk keeps a third at most`() {
-        #expect(!judged(freeMiB: 101, sizeMiB: 300).isFull)
-        #expect(judged(freeMiB: 99, sizeMiB: 300).isFull)
+    @Test func `a small disk keeps half at most`() {
+        #expect(!judged(freeMiB: 151, sizeMiB: 300).isFull)
+        #expect(judged(freeMiB: 149, sizeMiB: 300).isFull)
     }
 
     @Test func `missing inodes are named`() {

@@ -101,7 +101,11 @@ extension ProcessTests {
                 try await waitFor("the notice") {
                     try await cluster.send(.get, "/readyz", to: 1).status == 503
                 }
-                try await waitFor("refusals") { try await cluster.get("k", from: 1).status == 503 }
+                try await waitFor("the port to close") {
+                    guard let answer = try? await cluster.get("k", from: 1) else { return true }
+                    #expect(answer.status == 404, "a request is answered, or gets no connection")
+                    return false
+                }
                 socket.write("ok")
                 #expect(
                     String(decoding: socket.readToEnd().bytes, as: UTF8.self).hasPrefix(

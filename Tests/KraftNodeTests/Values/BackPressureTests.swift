@@ -15,15 +15,18 @@ struct BackPressureTests {
         #expect(answers.room(for: 1, ownBytes: 0, unreadBytes: 2 << 20) == 4 << 20)
         answers.change(from: 0, to: 10 << 20)
         #expect(answers.room(for: 2, ownBytes: 0, unreadBytes: 0) == AnswerRoom.freeBytes)
-        answers.wait(2)
-        answers.wait(1)
-        #expect(answers.next(unreadBytes: 6 << 20) == nil)
-        #expect(answers.next(unreadBytes: 0) == 2)
-        answers.grantTurn()
+        for client in [2, 1, 3, 4] as [Int64] { answers.wait(client, for: 1 << 20) }
+        #expect(answers.admitNext(unreadBytes: 6 << 20) == nil)
+        #expect(answers.admitNext(unreadBytes: 0)?.client == 2)
         #expect(answers.room(for: 2, ownBytes: 0, unreadBytes: 0) == .max)
-        #expect(answers.next(unreadBytes: 0) == nil)
+        #expect(answers.admitNext(unreadBytes: 0) == nil)
         answers.leave(2)
-        #expect(answers.next(unreadBytes: 0) == 1)
+        #expect(answers.admitNext(unreadBytes: 0)?.client == 1)
+        // With room, the line drains although a client has the turn.
+        answers.change(from: 10 << 20, to: 0)
+        #expect(answers.admitNext(unreadBytes: 0)?.client == 3)
+        #expect(answers.admitNext(unreadBytes: 0)?.client == 4)
+        #expect(answers.room(for: 4, ownBytes: 0, unreadBytes: 0) == 5 << 20)
     }
 
     @Test func `an HTTP answer waits for memory, and is refused at its deadline`() async throws {

@@ -40,6 +40,8 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     private var reservedBytes = 0
     /// The part of `port.answers` that is this client's.
     @exclusivity(unchecked) private var unreadBytes = 0
+    /// What hadn't reached the client when that last changed.
+    private var lastUnsent: (byteCount: Int, at: UInt64) = (0, 0)
     /// The body of a request that is passed to its task while it arrives.
     private var parts: PartQueue?
     private var hasRoomForParts = true
@@ -430,6 +432,8 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// A request that another node has forwarded is counted there.
     private func beginAnswer(_ status: Int, _ route: HTTPRoute?) {
         if case .socket = client { port.count(status, route, since: receivingSince) }
+        // So that the head says it.
+        if port.isStopping { stream.endSoon() }
         stream.beginAnswer(status)
     }
 
@@ -539,6 +543,13 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     // MARK: Time
 
+    private func hasStoppedReading(now: UInt64) -> Bool {
+        guard case .socket(let socket) = client else { return false }
+        let unsent = socket.unsentBytes
+        if unsent != lastUnsent.byteCount { lastUnsent = (unsent, now) }
+        return now - min(now, max(lastUnsent.at, lastActive)) > HTTPPort.crowdedLimitNanoseconds
+    }
+
     /// Whether the client has been idle for too long, or takes too long.
     func isOverdue(now: UInt64) -> Bool {
         if parts != nil || waitingTask != nil, let identity = visitor.identity,
@@ -548,9 +559,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         }
         let idle = now - min(now, lastActive)
         let limit = isStranger ? AccessGate.strangerLimitNanoseconds : HTTPPort.idleLimitNanoseconds
-        if unreadBytes > 0, port.answers.isFull, idle > HTTPPort.crowdedLimitNanoseconds {
-            return true
-        }
+        if unreadBytes > 0, port.answers.isFull, hasStoppedReading(now: now) { return true }
         if queuedBytes > 0 { return idle > limit }
         if isBusy {
             // A task that reads the body while it arrives may wait for the client.

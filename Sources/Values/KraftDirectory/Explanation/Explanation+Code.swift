@@ -21,7 +21,7 @@ extension Explanation {
         public static let noDirectory = Code(rawValue: "no_directory")
         public static let diskSlow = Code(rawValue: "disk_slow")
         public static let diskFull = Code(rawValue: "disk_full")
-        package static let diskLow = Code(rawValue: "disk_low")
+        public static let diskLow = Code(rawValue: "disk_low")
         public static let diskStalled = Code(rawValue: "disk_stalled")
         public static let diskFailed = Code(rawValue: "disk_failed")
         public static let memoryFull = Code(rawValue: "memory_full")

@@ -30,6 +30,8 @@ struct DiskHealth {
     private(set) var report = DiskReport()
     /// A copy of `space.shortensLog`, because each turn asks for it.
     private(set) var shortensLog = false
+    /// When the next snapshots may be taken only to give space back.
+    var shrinksAt = Instant.zero
     private var writeTime = SmoothedTime()
 
     /// Since when a write has been in progress, or has waited for its segment.

@@ -21,7 +21,7 @@ package struct DiskSpace: Hashable, Sendable {
     package private(set) var isLow: Bool = false
     /// Whether inodes are what is missing, and not bytes.
     package private(set) var lacksFiles: Bool = false
-    /// The log is kept as short as possible, which makes the reserve smaller, too.
+    /// The log is kept as short as possible.
     private(set) var shortensLog: Bool = false
 
     package init(freeBytes: Int, sizeBytes: Int, freeFiles: Int? = nil) {
@@ -42,21 +42,31 @@ package struct DiskSpace: Hashable, Sendable {
         return "\(freeFiles) inodes are free, and \(DiskSpace.reserveFiles) are the reserve"
     }
 
-    /// - Parameter snapshotBytes: The space that snapshots need before the whole log can be freed.
-    /// - Parameter recyclableBytes: Freed segments whose files the log will reuse.
-    /// - Parameter wasFull: Then it takes another segment of space to end that, so that it doesn't flap.
-    mutating func judge(
-        snapshotBytes: Int, segmentBytes: Int, recyclableBytes: Int, groupCount: Int, wasFull: Bool
-    ) {
-        let need: Int = snapshotBytes + 3 * segmentBytes - recyclableBytes
-        // A disk of a few segments would be full from the start.
-        reserveBytes = min(need, sizeBytes / 3)
-        let margin: Int = wasFull ? min(segmentBytes, sizeBytes / 32) : 0
+    /// The sizes of a node's states.
+    struct States {
+        var totalBytes: Int = 0
+        var largestBytes: Int = 0
+        /// How much more the snapshots take once they replace the whole log.
+        var growthBytes: Int = 0
+        /// The snapshots that are being written, and those that they have replaced.
+        var replacedBytes: Int = 0
+    }
+
+    /// - Parameter wasFull: Then it takes some more space to end that, so that it doesn't flap.
+    mutating func judge(_ states: States, segmentBytes: Int, groupCount: Int, wasFull: Bool) {
+        // The last part is for what is written until all nodes know, and for deletions. With a small state, the log
+        // gets by with the segments that it has.
+        let need: Int =
+            states.growthBytes + 2 * states.largestBytes + min(3 * segmentBytes, states.totalBytes)
+        let available: Int = freeBytes + (wasFull ? 0 : states.replacedBytes)
+        // Otherwise a disk with one large state would be full when two thirds of it are free.
+        reserveBytes = min(need, sizeBytes / 2)
+        let margin: Int = wasFull ? min(segmentBytes, reserveBytes / 8) : 0
         let files: Int = freeFiles ?? .max
         // Each group's first snapshot takes an inode.
         lacksFiles = files < 4 * DiskSpace.reserveFiles + groupCount
-        shortensLog = lacksFiles || freeBytes < need + max(need / 2, 4 * segmentBytes)
-        isFull = freeBytes < reserveBytes + margin || files < DiskSpace.reserveFiles
+        shortensLog = lacksFiles || available < need + max(need / 2, 4 * segmentBytes)
+        isFull = available < reserveBytes + margin || files < DiskSpace.reserveFiles
         isLow = isFull || spareBytes < 0
     }
 }

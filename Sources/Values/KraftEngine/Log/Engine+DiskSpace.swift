@@ -10,20 +10,32 @@ extension Engine {
     package var diskSpace: DiskSpace? { disk.space }
 
     /// Call this about once a second, and after a segment or a snapshot was written.
-    package mutating func setDiskSpace(_ measured: DiskSpace, now: Instant) {
+    ///
+    /// - Parameter stateBytes: About how large a snapshot of a group would be now; nil if that isn't known.
+    package mutating func setDiskSpace(
+        _ measured: DiskSpace, now: Instant, stateBytes: (GroupSlot) -> Int? = { _ in nil }
+    ) {
         guard !isFenced else { return }
-        var (space, unsavedBytes, largestBytes): (DiskSpace, Int, Int) = (measured, 0, 0)
-        for slot in groups.indices where groups.isLive(slot) {
-            unsavedBytes += groups[slot].bytesSinceCapture
-            largestBytes = max(largestBytes, Int(clamping: groups[slot].snapshot?.byteCount ?? 0))
-        }
+        var (space, states): (DiskSpace, DiskSpace.States) = (measured, DiskSpace.States())
+        // A snapshot and the one that replaces it use the reserve for a while. That is what it is for.
+        states.replacedBytes = snapshots.retired.byteCount
         let segmentBytes: Int = configuration.log.segmentSizeBytes
+        for slot in groups.indices where groups.isLive(slot) {
+            let saved: Int = Int(clamping: groups[slot].snapshot?.byteCount ?? 0)
+            let logged: Int = min(groups[slot].bytesSinceCapture, log.usedSegments * segmentBytes)
+            let size: Int = stateBytes(GroupSlot(rawValue: slot)) ?? saved + logged
+            let isOnDisk: Bool = groups[slot].machine == .onDisk
+            let growth: Int = isOnDisk ? logged : max(0, size - saved)
+            states.growthBytes += growth
+            states.largestBytes = max(states.largestBytes, isOnDisk ? saved : size)
+            states.totalBytes += size
+            if groups[slot].capture != nil { states.replacedBytes += saved + growth }
+        }
+        // Entries make no state grow by more than their size.
+        states.growthBytes = min(states.growthBytes, log.usedSegments * segmentBytes)
         let (wasFull, wasReported): (Bool, Bool) = (disk.report.isFull, disk.isOutOfSpace)
         space.judge(
-            snapshotBytes: min(unsavedBytes, log.usedSegments * segmentBytes)
-                + max(largestBytes, configuration.log.snapshotReserve(largest: largestBytes)),
-            segmentBytes: segmentBytes, recyclableBytes: log.recyclableBytes,
-            groupCount: groups.liveCount, wasFull: wasFull)
+            states, segmentBytes: segmentBytes, groupCount: groups.liveCount, wasFull: wasFull)
         disk.measured(space)
         if space.isFull { shrinkSnapshots(now: now) }
         guard space.isFull != wasFull else { return }
@@ -34,16 +46,23 @@ extension Engine {
 
     /// A deletion frees space only with the group's next snapshot, and is too short to make one due.
     private mutating func shrinkSnapshots(now: Instant) {
-        for slot in groups.indices
-        where groups.isLive(slot) && groups[slot].appliedIndex > groups[slot].raft.snapshot.index {
-            let size: UInt64 = groups[slot].snapshot?.byteCount ?? 0
-            let pause: Nanoseconds = .seconds(2 + size / Engine.shrinkBytesPerSecond)
-            guard now >= groups[slot].lastCapture + pause, groups[slot].capture == nil else {
-                continue
-            }
+        guard now >= disk.shrinksAt else { return }
+        let changed: [Int] = groups.indices.filter {
+            groups.isLive($0) && groups[$0].appliedIndex > groups[$0].raft.snapshot.index
+                && groups[$0].capture == nil && !groups[$0].isSnapshotWanted
+                && now >= groups[$0].lastCapture + .seconds(2)
+        }
+        var byteCount: UInt64 = 0
+        for slot in changed.sorted(by: {
+            (groups[$0].lastCapture, $0) < (groups[$1].lastCapture, $1)
+        })
+        where byteCount < Engine.shrinkBytesPerSecond {
+            // Even the smallest one costs a sync.
+            byteCount += max(groups[slot].snapshot?.byteCount ?? 0, 256 << 10)
             groups[slot].isSnapshotWanted = true
             touch(slot)
         }
+        disk.shrinksAt = now + .milliseconds(byteCount * 1_000 / Engine.shrinkBytesPerSecond)
     }
 
     // MARK: Other nodes

@@ -354,7 +354,6 @@ struct SharedLog {
     var isSegmentAhead: Bool { preparedUpTo > end.segment }
     /// A segment can be prepared without taking more disk space.
     var canRecycle: Bool { !recyclable.isEmpty }
-    var recyclableBytes: Int { recyclable.count * limits.segmentSizeBytes }
     /// A write waits to be repeated.
     var isWriteToRepeat: Bool { underWay?.isToRepeat ?? false }
 
@@ -381,7 +380,8 @@ struct SharedLog {
         var status = LogStatus()
         status.segmentCount = usedSegments
         let prepared = sizes.prefix(Int(preparedUpTo - firstSegment) + 1)
-        status.sizeBytes = prepared.reduce(0, +) + recyclableBytes
+        status.sizeBytes =
+            prepared.reduce(0, +) + recyclable.count * limits.segmentSizeBytes
         return status
     }
 

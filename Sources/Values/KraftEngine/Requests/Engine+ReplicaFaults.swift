@@ -69,11 +69,8 @@ extension Engine {
             }
             if refusal == .diskFull { return fullDisks(of: slot.rawValue) }
         }
-        guard let hindrance = hindrance(of: slot) else {
-            return disksInTheWay(slot.rawValue) ?? ownFault(slot.rawValue, now: now)
-        }
-        let lacksLeader: Bool = leader(of: slot).node.isNone && hindrance == wantOfVoters(in: slot)
-        return lacksLeader ? "it has no leader: \(hindrance)" : hindrance
+        return hindrance(of: slot) ?? disksInTheWay(slot.rawValue)
+            ?? ownFault(slot.rawValue, now: now)
     }
 
     private func fullDisks(of slot: Int) -> String? {

@@ -51,7 +51,7 @@ extension Group {
     ) {
         capture = nil
         // Enough to make the next capture due immediately.
-        bytesSinceCapture = policy.sizeLimitBytes
+        bytesSinceCapture = min(policy.sizeLimitBytes, 1 << 40)
         nextCapture = retry
         lastCapture = .zero
         if name.position.index == raft.snapshot.index { isSnapshotUnreadable = true }

@@ -59,6 +59,7 @@ struct RetiredSnapshots {
     private var items: [Item] = []
 
     var isEmpty: Bool { items.isEmpty }
+    var byteCount: Int { items.reduce(0) { $0 + Int(clamping: $1.reference.byteCount) } }
 
     mutating func add(_ reference: SnapshotReference, after batch: UInt64, until: Instant) {
         items.append(Item(reference: reference, batch: batch, until: until))

@@ -1,7 +1,7 @@
 /// The memory for the answers of a port's clients, from the first reply of a group until the socket has taken them.
 ///
-/// Short answers always fit, and long ones while the port is below its limit. Beyond that, clients wait for their
-/// turn. One at a time may exceed the limit, so that clients with half of their replies can't block each other.
+/// Short answers always fit, and long ones while the port is below its limit. Beyond that, clients wait in
+/// line. One at a time has the turn and may exceed the limit, so that clients with half of their replies can't block each other.
 struct AnswerRoom {
     /// Each client may have this much, however full the port is.
     static let freeBytes: Int = 16 << 10
@@ -10,8 +10,8 @@ struct AnswerRoom {
     /// Replies, and room that is reserved for them.
     private var heldBytes: Int = 0
     private var turn: Int64?
-    /// In the order of their arrival.
-    private var waiting: [Int64] = []
+    /// In the order of their arrival, with the room that each needs.
+    private var waiting: [(client: Int64, byteCount: Int)] = []
 
     init(limitBytes: Int) { self.limitBytes = limitBytes }
 
@@ -26,29 +26,34 @@ struct AnswerRoom {
     /// - Parameter unreadBytes: What all clients haven't read yet.
     func room(for client: Int64, ownBytes: Int, unreadBytes: Int) -> Int {
         if turn == client { return .max }
-        let shared: Int = waiting.isEmpty ? (limitBytes - heldBytes - unreadBytes) / 2 : 0
+        let shared: Int = waiting.isEmpty ? sharedRoom(unreadBytes: unreadBytes) : 0
         return max(shared, AnswerRoom.freeBytes - ownBytes, 0)
     }
 
     /// What one client holds has changed.
     mutating func change(from old: Int, to new: Int) { heldBytes += new - old }
 
+    private func sharedRoom(unreadBytes: Int) -> Int { (limitBytes - heldBytes - unreadBytes) / 2 }
+
     /// Puts a client in line.
-    mutating func wait(_ client: Int64) {
+    mutating func wait(_ client: Int64, for byteCount: Int) {
         if turn == client { turn = nil }
-        waiting.append(client)
+        waiting.append((client, byteCount))
     }
 
-    /// Gives the turn to the client that `next` has named.
-    mutating func grantTurn() { turn = waiting.removeFirst() }
-
-    /// The client that would get the turn now.
-    func next(unreadBytes: Int) -> Int64? {
-        turn == nil && unreadBytes < limitBytes / 2 ? waiting.first : nil
+    /// Takes the first client out of the line, if there is room for it or it can have the turn. It must then
+    /// count `byteCount` as held.
+    mutating func admitNext(unreadBytes: Int) -> (client: Int64, byteCount: Int)? {
+        guard let first = waiting.first else { return nil }
+        if first.byteCount > sharedRoom(unreadBytes: unreadBytes) {
+            guard turn == nil, unreadBytes < limitBytes / 2 else { return nil }
+            turn = first.client
+        }
+        return waiting.removeFirst()
     }
 
-    /// A client no longer needs its turn, or no longer waits for it.
+    /// A client no longer needs its turn, or no longer waits.
     mutating func leave(_ client: Int64) {
-        if turn == client { turn = nil } else { waiting.removeAll { $0 == client } }
+        if turn == client { turn = nil } else { waiting.removeAll { $0.client == client } }
     }
 }

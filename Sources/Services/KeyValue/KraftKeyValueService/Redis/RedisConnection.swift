@@ -33,10 +33,10 @@ final class RedisConnection: PortClient {
     private var readingWatch = ReadingWatch()
     /// The part of `port.unread` that is this client's.
     private var countedBytes = 0
-    /// The part of `port.answers` that is this client's, and how much of that is reserved for replies to writes.
+    /// The part of `port.answers` that is this client's, and how much of that is reserved for the current run.
     private var heldBytes = 0
-    private var returnedBytes = 0
-    /// The calls that wait for the client's turn in `port.answers`.
+    private var reservedReplyBytes = 0
+    /// The calls that wait for room in `port.answers`.
     private var waitingCalls: [Int] = []
     /// Counts the waits, so that a late timer ends no later one.
     private var waitCount = 0
@@ -262,37 +262,42 @@ final class RedisConnection: PortClient {
     // MARK: Memory for answers
 
     private var room: Int {
-        port.answers.room(for: number, ownBytes: heldBytes, unreadBytes: port.unread.byteCount)
+        let shared = port.answers.room(
+            for: number, ownBytes: heldBytes, unreadBytes: port.unread.byteCount)
+        return max(shared, reservedReplyBytes - stream.heldBytes)
     }
 
     private func countReplies() {
-        if !stream.isRunning { returnedBytes = 0 }
-        let bytes = stream.heldBytes + returnedBytes
+        if !stream.isRunning { reservedReplyBytes = 0 }
+        let bytes = max(stream.heldBytes, reservedReplyBytes)
         port.answers.change(from: heldBytes, to: bytes)
         heldBytes = bytes
     }
 
-    /// Starts a call again when it is this client's turn. It has had no effect.
-    private func waitForRoom(_ call: Int) {
+    /// Starts a call again when there is room for its replies. It has had no effect.
+    ///
+    /// - `byteCount`: nil for a read, whose size is only known to be more than the room that it had.
+    private func waitForRoom(_ call: Int, byteCount: Int? = nil) {
         waitingCalls.append(call)
         guard waitingCalls.count == 1 else { return }
-        // The port passes the turn on when it flushes.
-        port.answers.wait(number)
+        let need = byteCount ?? max(1 << 20, 4 * (stream.heldBytes + room))
+        reservedReplyBytes = 0
+        // The port admits clients when it flushes.
+        port.answers.wait(number, for: min(need, 2 * port.answers.answerLimitBytes))
         port.touch(self)
         waitCount += 1
-        let milliseconds = port.timeout.rawValue / 1_000_000
-        port.loop.after(milliseconds: milliseconds / 2) { [self, waitCount] in
-            if self.waitCount == waitCount, !waitingCalls.isEmpty { port.closeStalledClients() }
-        }
-        port.loop.after(milliseconds: milliseconds) { [self, waitCount] in
-            if self.waitCount == waitCount { refuseWaitingCalls() }
+        port.loop.after(milliseconds: timeLeft.rawValue / 1_000_000) { [self, waitCount] in
+            guard self.waitCount == waitCount, !waitingCalls.isEmpty else { return }
+            port.closeStalledClients()
+            refuseWaitingCalls()
         }
     }
 
-    func resumeWaitingCalls() {
-        port.answers.grantTurn()
+    func resumeWaitingCalls(reserving byteCount: Int) {
+        guard !isClosed else { return refuseWaitingCalls() }
         let calls = waitingCalls
-        (waitingCalls, runStart) = ([], port.loop.now)
+        (waitingCalls, reservedReplyBytes) = ([], byteCount)
+        countReplies()
         startDepth += 1
         for call in calls { startRest(of: call) }
         startDepth -= 1
@@ -407,8 +412,11 @@ final class RedisConnection: PortClient {
         guard let kind = stream.kind else { return }
         (routing, runStart, outcome.isTimed) = (port.routing, port.loop.now, true)
         if kind != .reads, case let need = stream.returnedLimitBytes, need > 0 {
-            guard need <= room else { return stream.calls.indices.forEach(waitForRoom) }
-            returnedBytes = need
+            guard need <= room else {
+                for call in stream.calls.indices { waitForRoom(call, byteCount: need) }
+                return
+            }
+            reservedReplyBytes = need
             countReplies()
         }
         for call in stream.calls.indices { start(call, kind, in: stream.calls[call].group) }

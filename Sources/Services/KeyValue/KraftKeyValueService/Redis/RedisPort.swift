@@ -250,14 +250,15 @@ final class RedisPort: PortHandler {
             let now = touched
             touched.removeAll(keepingCapacity: true)
             for connection in now { connection.flush() }
-            if answers.isContended { passTurn() }
+            if answers.isContended { admitWaiting() }
         } while !touched.isEmpty
         turnRouter = nil
     }
 
-    private func passTurn() {
-        guard let next = answers.next(unreadBytes: unread.byteCount) else { return }
-        connections.first { $0?.number == next }??.resumeWaitingCalls()
+    private func admitWaiting() {
+        while let (client, byteCount) = answers.admitNext(unreadBytes: unread.byteCount) {
+            connections.first { $0?.number == client }??.resumeWaitingCalls(reserving: byteCount)
+        }
     }
 
     /// Closes the clients that read nothing, because others wait for the memory of their answers.
