@@ -97,6 +97,8 @@ def shows_a_healthy_cluster(page, cluster):
     sign_in(page, cluster.token)
     wait_for_verdict(page, "Healthy")
     page.wait_for("#nodes", "3 of 3 alive")
+    page.wait_for("#nodes", "All links between living nodes are up")
+    page.wait_for("#nodes", "writes stop at")
     page.wait_for("#groups", "kv-7")
     expect(not any("queues" in url or "collections" in url for _, url in page.requests),
            "the page leaves unused services alone, since asking would create their groups")
@@ -184,6 +186,8 @@ def follows_a_killed_node(page, cluster):
     expect(page.evaluate("document.activeElement.value") == "kv", "focus and search text stay")
     cluster.start(3)
     wait_for_verdict(page, "Healthy")
+    page.click("#events button", "Show all")
+    page.wait_for("#events", "node 3 is not heard any more")
 
 
 def has_a_verdict_without_a_quorum(page, cluster):

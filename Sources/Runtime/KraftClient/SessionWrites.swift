@@ -16,8 +16,8 @@ final class SessionWrites: Sendable {
         var failure: KraftError?
     }
 
-    /// How long one attempt to open a session may take.
-    private static let openingPatience: Duration = .seconds(2)
+    /// Opening a session may take this long, or as long as the write that waits for it.
+    private static let minimumOpeningTimeout: Duration = .seconds(2)
     private static let pauseAfterFailure: Duration = .milliseconds(100)
 
     private let nodes: HTTPNodes
@@ -71,7 +71,7 @@ final class SessionWrites: Sendable {
             }
             if let taken { return .done(taken) }
             // A task of its own: others wait for the session, too, even if this write is cancelled.
-            if mustOpen { Task { await open() } }
+            if mustOpen { Task { await open(until: deadline) } }
             let failure = KraftError(
                 .unavailable,
                 "no session was opened in time" + (cause.map { ": \($0.message)" } ?? ""))
@@ -79,10 +79,12 @@ final class SessionWrites: Sendable {
         }
     }
 
-    private func open() async {
+    private func open(until writeDeadline: ContinuousClock.Instant) async {
+        let deadline: ContinuousClock.Instant = max(
+            writeDeadline, .now + SessionWrites.minimumOpeningTimeout)
         let (mayBeBrief, start) = (state.withLock { $0.sessions.mayBeBrief }, now)
         do throws(KraftError) {
-            let (token, isBrief) = try await askForSession(mayBeBrief: mayBeBrief)
+            let (token, isBrief) = try await askForSession(mayBeBrief: mayBeBrief, until: deadline)
             state.withLock { state in
                 let id = SessionID.random()
                 state.sessions.add(id, isBrief ? .brief(nil) : .opened, at: start)
@@ -101,21 +103,23 @@ final class SessionWrites: Sendable {
         }
     }
 
-    private func askForSession(mayBeBrief: Bool) async throws(KraftError) -> (
-        token: String, isBrief: Bool
-    ) {
+    private func askForSession(mayBeBrief: Bool, until deadline: ContinuousClock.Instant)
+        async throws(KraftError) -> (
+            token: String, isBrief: Bool
+        )
+    {
         let ttl = SessionPool.timeToLive.wholeMilliseconds
         let query = "&ttl_ms=\(ttl)" + (mayBeBrief ? "&brief=true" : "")
         do throws(KraftError) {
             let answer = try await nodes.ask(
                 NodeRequest(method: .post, path: "/v1/sessions", query: query),
                 as: SessionInfo.self,
-                deadline: .now + SessionWrites.openingPatience)
+                deadline: deadline)
             return (answer.session, answer.brief == true)
         } catch {
             // Nodes of format 3 don't know the parameter.
             guard mayBeBrief, error.code == .badRequest else { throw error }
-            return try await askForSession(mayBeBrief: false)
+            return try await askForSession(mayBeBrief: false, until: deadline)
         }
     }
 }

@@ -97,7 +97,8 @@ final class SessionKeeper: Sendable {
     private func takeBack(_ token: SessionToken) async {
         _ = await inAllGroups { [self] name throws(KraftError) in
             try await carryOut(
-                .close(token.id), in: name, timeout: SessionKeeper.cleanupPatience)
+                .close(token.id), in: name,
+                timeout: server.kraft.extended(SessionKeeper.cleanupPatience))
         }
     }
 
@@ -206,7 +207,9 @@ final class SessionKeeper: Sendable {
             let part = Array(due[start..<min(due.count, start + SessionChange.touchLimit)])
             start += part.count
             let errors = await inAllGroups { [self] name throws(KraftError) in
-                try await carryOut(.touch(part), in: name, timeout: SessionKeeper.touchPatience)
+                try await carryOut(
+                    .touch(part), in: name,
+                    timeout: server.kraft.extended(SessionKeeper.touchPatience))
             }
             guard !errors.isEmpty else { continue }
             schedule { plan in
