@@ -26,11 +26,13 @@ package struct Readiness: Equatable, Sendable {
         fileprivate func fault(excusing electing: Set<GroupName>) -> String? {
             guard !isExcluded else { return "this node takes no part in its cluster" }
             let absent = Set(peers.filter { !$0.isAlive && !$0.hasLeft }.map(\.node))
+            let bypassed = bypassedGroups(absent: absent)
             for group in groups where !group.name.isInternal {
                 if group.state == .divided { return "group \(group.name) has a conflict" }
                 guard [.running, .unrestored, .halted].contains(group.state) else { continue }
                 // Nobody can lead in its place.
                 if isDiskStalled, group.role == .leader { return "this node's disk hangs" }
+                guard !bypassed.contains(group.name) else { continue }
                 if group.leader.isNone && !electing.contains(group.name)
                     || absent.contains(group.leader)
                 {
@@ -38,6 +40,18 @@ package struct Readiness: Equatable, Sendable {
                 }
             }
             return nil
+        }
+
+        /// The keyspaces' groups whose calls go around a cut link, to a majority of their voters.
+        private func bypassedGroups(absent: Set<NodeID>) -> Set<GroupName> {
+            let relayed: Set<NodeID> = Set(peers.filter(\.hasIntermediary).map(\.node))
+            guard !relayed.isEmpty else { return [] }
+            let lost: Set<NodeID> = absent.subtracting(relayed)
+            let served: [GroupStatus] = groups.filter { group in
+                group.voters.contains(where: relayed.contains)
+                    && 2 * group.voters.count(where: lost.contains) < group.voters.count
+            }
+            return Set(served.map(\.name)).intersection(keyOwners)
         }
     }
 

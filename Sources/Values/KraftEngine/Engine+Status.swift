@@ -110,7 +110,9 @@ extension Engine {
                 groupsLed: peer.report.groupsLed, groups: peer.report.groups,
                 info: peer.report.info, stranger: isRefused ? peer.report.stranger : nil,
                 newestFormat: peer.report.newestFormat, memory: peer.report.memory,
-                isLinkCut: isLinkCut(to: place, now: now), isDiskFull: peer.report.disk.isFull,
+                isLinkCut: isLinkCut(to: place, now: now),
+                hasIntermediary: intermediary(to: peer.node, now: now) != nil,
+                isDiskFull: peer.report.disk.isFull,
                 roundTrip: peer.liveness.roundTrip.value,
                 clockOffsetMilliseconds: peer.report.wallClock.flatMap { theirs in
                     clock.wall.map {

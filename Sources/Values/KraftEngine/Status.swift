@@ -171,6 +171,8 @@ public struct PeerStatus: Sendable {
     package var memory = MemoryLevel()
     /// This node doesn't hear the peer, but others do.
     package var isLinkCut = false
+    /// Whether another node passes calls on to it. That begins some seconds before `isLinkCut`.
+    package var hasIntermediary = false
     /// Only the reserve of its disk is left.
     package var isDiskFull = false
     /// Zero if it is below the beat interval.

@@ -150,8 +150,6 @@ private final class SteadyRun: @unchecked Sendable {
     }
 
     private func checkReadiness() {
-        // A node that knows no leader of a group says so, although others serve its calls.
-        guard fault != .cutRing else { return }
         for node in cluster.nodes where simulation.isRunning(node) {
             if let reason = cluster.process(of: node).reasonNotReady() {
                 violate("node \(node) isn't ready: \(reason)")

@@ -86,6 +86,18 @@ struct ScanRequestTests {
         #expect(String(decoding: empty.body, as: UTF8.self) == #"{"items":[],"next":null}"#)
     }
 
+    @Test func `values of control characters end an answer early, and it says where to go on`()
+        throws
+    {
+        let items = (0..<4).map {
+            KeyScan.Item(
+                key: [97 + $0], value: Array(repeating: 0, count: 400_000), version: LogIndex(1))
+        }
+        let body = try request("").answer(items, next: nil).body
+        #expect(body.count < 5_000_000)
+        #expect(String(decoding: body.suffix(11), as: UTF8.self) == #""next":"c"}"#)
+    }
+
     @Test("one binary key or value doesn't spoil an answer of text")
     func binary() throws {
         let key = Array("a".utf8)

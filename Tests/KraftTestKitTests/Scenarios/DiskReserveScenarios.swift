@@ -89,6 +89,8 @@ struct DiskReserveScenarios {
 
     @Test func `one full disk stops no write, but a second one does`() {
         let disks = Disks(seed: 3)
+        // The reserve follows the size of the data.
+        #expect((0..<40).allSatisfy { disks.edit(100 + $0, sizeBytes: 8_000).isDone })
         disks.simulation.putForeignData(on: 2, leaving: 200 << 10)
         disks.simulation.run(for: .seconds(4))
         #expect(disks.groups.allSatisfy { disks.simulation.leader(of: $0) != 2 })

@@ -38,7 +38,9 @@ struct LeaderStory {
     /// What this node has won, in a sentence. Other nodes tell their own.
     var summary: String? {
         wins.map {
-            "it leads \($0.count) more group\($0.count == 1 ? "" : "s"), because \($0.cause)"
+            $0.count == 1
+                ? "it leads 1 more group, because \($0.cause)"
+                : "it leads \($0.count) more groups, the first because \($0.cause)"
         }
     }
 

@@ -88,6 +88,7 @@ struct ClusterView {
     static func word(for peer: PeerStatus) -> String {
         if peer.hasLeft { return "left" }
         if peer.isAlive, peer.isConnected { return "alive" }
+        if peer.isLinkCut { return "suspect" }
         guard let since = peer.sinceHeard, since < suspicion else { return "dead" }
         return "suspect"
     }

@@ -58,7 +58,7 @@ extension Explanation {
             case .lagging:
                 "It catches up by itself unless its disk or its link is too slow for the load."
             case .tooFewCopies:
-                "Add a node with --join, or ask for fewer with 'kraft-node group replication'."
+                "Add a node with --join, or ask for fewer with 'kraft-node group replication NAME --copies N'."
             case .diverged:
                 "Find what isn't deterministic in the state machine, then remove the odd replica and add it again."
             case .halted: "Install a program that can apply the command, and start the group again."

@@ -162,10 +162,10 @@ extension Engine {
     /// those may be away or behind.
     private mutating func shedLeaderships(now: Instant) {
         for slot in groups.indices where groups.isLive(slot) && groups[slot].raft.isLeader {
-            // On a disk that is about as slow, an election would only add to the wait.
+            // An election among slow disks takes seconds, and their measured times vary by a factor of two.
             shed(slot, now: now) { engine, index in
                 engine.disk.isOutOfSpace || engine.disk.isStalled
-                    || 2 * engine.peers[index].report.disk.writeTime.rawValue
+                    || 4 * engine.peers[index].report.disk.writeTime.rawValue
                         <= engine.disk.report.writeTime.rawValue
             }
         }

@@ -76,8 +76,9 @@ extension Engine {
     private func fullDisks(of slot: Int) -> String? {
         let nodes: [NodeID] = fullVoters(of: slot)
         guard !nodes.isEmpty else { return nil }
-        let what: String = disk.report.isFull && disk.space?.lacksFiles == true ? "inodes" : "space"
-        return "there is no \(what) left on \(names(nodes)); delete data, or make room"
+        let lacksFiles: Bool = disk.report.isFull && disk.space?.lacksFiles == true
+        let what: String = lacksFiles ? "are no inodes" : "is no space"
+        return "there \(what) left on \(names(nodes)); delete data, or make room"
     }
 
     /// The disks without which the group has no majority.

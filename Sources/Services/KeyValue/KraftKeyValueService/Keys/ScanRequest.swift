@@ -110,7 +110,9 @@ struct ScanRequest: Equatable {
     }
 
     func answer(_ items: [KeyScan.Item], next: [UInt8]?) throws(HTTPFault) -> HTTPAnswer {
-        var items = items[...]
+        let count: Int = countThatFits(items)
+        let next: [UInt8]? = count < items.count ? items[count].key : next
+        var items = items[..<count]
         var rest: String?
         if let next { rest = try continuation(at: next, after: &items) }
         let found = items.map { item in
@@ -122,6 +124,18 @@ struct ScanRequest: Equatable {
             return info
         }
         return .body(ScanInfo(items: found, next: rest))
+    }
+
+    /// How many items fit into one answer. JSON writes a control character as up to six bytes, so values that
+    /// consist of those would take more than `memoryBytes`.
+    private func countThatFits(_ items: [KeyScan.Item]) -> Int {
+        guard !isBase64 else { return items.count }
+        var sizeBytes: Int = 0
+        let excess: Int? = items.firstIndex { item in
+            sizeBytes += item.value.count + 5 * item.value.count { $0 < 0x20 }
+            return sizeBytes > KeyScan.sizeLimitBytes * 3 / 2
+        }
+        return excess.map { max(1, $0) } ?? items.count
     }
 
     /// Also says if it is base64 although text was asked for.
