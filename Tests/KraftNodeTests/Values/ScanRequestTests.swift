@@ -1,8 +1,8 @@
 import Foundation
-import KraftKeyValue
 import KraftMultiRaft
 import Testing
 
+@testable import KraftKeyValue
 @testable import KraftKeyValueService
 @testable import KraftServer
 
