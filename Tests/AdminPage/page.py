@@ -186,7 +186,7 @@ def follows_a_killed_node(page, cluster):
     expect(page.evaluate("document.activeElement.value") == "kv", "focus and search text stay")
     cluster.start(3)
     wait_for_verdict(page, "Healthy")
-    page.click("#events button", "Show all")
+    page.click("#events button")
     page.wait_for("#events", "node 3 is not heard any more")
 
 
