@@ -187,7 +187,7 @@ def follows_a_killed_node(page, cluster):
     cluster.start(3)
     wait_for_verdict(page, "Healthy")
     page.click("#events button")
-    page.wait_for("#events", "node 3 is not heard any more")
+    page.wait_for("#events", "Node 3 is not heard any more")
 
 
 def has_a_verdict_without_a_quorum(page, cluster):
