@@ -143,5 +143,5 @@ extension CallHost {
 
 extension PeerStatus {
     /// Whether the peer's program doesn't know `ClusterCall`.
-    package var isEarlierRelease: Bool { newestFormat.map { $0 < FormatVersion(4) } ?? false }
+    package var isEarlierRelease: Bool { newestFormat.map { $0 < .withPeerCalls } ?? false }
 }

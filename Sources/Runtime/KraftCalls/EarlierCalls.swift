@@ -132,5 +132,5 @@ enum EarlierCalls {
 
 extension CallHost {
     /// Whether some nodes may know only `EarlierCalls`.
-    var speaksEarlierCalls: Bool { format < FormatVersion(4) }
+    var speaksEarlierCalls: Bool { format < .withPeerCalls }
 }

@@ -46,9 +46,9 @@ public enum DirectoryCommand: Hashable, Sendable {
         switch self {
         case .begin(let goal): goal.format
         case .publishKeepingPins, .setKeyspace, .foundKeyspace, .endFounding, .removeKeyspace, .pin:
-            FormatVersion(4)
+            .withCreationPlans
         // Nodes of format 3 would place its replicas on nodes that can't open it.
-        case .createGroup(let group, _) where !group.name.isInternal: FormatVersion(4)
+        case .createGroup(let group, _) where !group.name.isInternal: .withCreationPlans
         default: FormatVersion(3)
         }
     }

@@ -73,7 +73,7 @@ struct DirectoryCalls {
                 .conflict, "only groups of a keyspace give and take keys", group: giver)
         }
         // Until then, a group's name can't be used again.
-        if part == nil, await kraft.format >= FormatVersion(4) {
+        if part == nil, await kraft.format >= .withReusedNames {
             return try await begin(.merge(giver, into: receiver))
         }
         let part = part ?? KeyPart(allOf: owned.placement)
@@ -87,7 +87,7 @@ struct DirectoryCalls {
         let directory = try await read()
         try kraft.checkUnreserved(name, besides: keyspace)
         try await checkListed(replicas, directory.table)
-        try await require(FormatVersion(4), for: "creating a group")
+        try await require(.withCreationPlans, for: "creating a group")
         if directory.table.group(name) == nil, !directory.table.wasRemoved(name),
             await cluster.exists(name, deadline)
         {

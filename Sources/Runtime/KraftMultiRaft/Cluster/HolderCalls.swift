@@ -72,7 +72,7 @@ struct HolderCalls {
             throw KraftError(.conflict, "name: there is a group \(child) already", group: parent)
         }
         // Nodes remember the earlier group of this name, and the new one must have a higher epoch.
-        if table.wasRemoved(child), await kraft.format >= FormatVersion(4) {
+        if table.wasRemoved(child), await kraft.format >= .withReusedNames {
             let goal = Goal.split(parent, at: part.borders[0], into: child)
             let begun: ClusterPlan.Begun = try await cluster.call(
                 .begin(Coded(goal)), .directory, deadline)

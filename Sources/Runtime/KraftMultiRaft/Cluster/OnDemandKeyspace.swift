@@ -86,7 +86,7 @@ extension KraftMultiRaft {
             if dormancy.isOver { return .done(()) }
             // A node of format 3 would take the groups for those of its key-value store.
             let objection = await onDriver {
-                $0.objection(to: "the keyspace \(name)", of: FormatVersion(4))
+                $0.objection(to: "the keyspace \(name)", of: .withCreationPlans)
             }
             var reason = (objection ?? .notRunning())?.message
             if reason == nil, await cluster.hasDirectory() {

@@ -43,7 +43,7 @@ package final class Evictor: @unchecked Sendable {
     }
 
     private func tick() {
-        if keyspace.format >= FormatVersion(4) {
+        if keyspace.format >= .withEviction {
             for (route, query) in reads.sorted(by: {
                 ($0.key.group, $0.key.epoch) < ($1.key.group, $1.key.epoch)
             }) { ask(query, of: route) { _ in } }

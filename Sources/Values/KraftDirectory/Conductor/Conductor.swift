@@ -148,7 +148,7 @@ package struct Conductor: Sendable {
             in: directory, seen.members(steward.reports), steward.reports, seen.router)
         // What the steward decides depends on these.
         if errands.commands.isEmpty {
-            errands = steward.next(directory, at: now, keepsPins: seen.format >= FormatVersion(4))
+            errands = steward.next(directory, at: now, keepsPins: seen.format >= .withKeptPins)
         }
         office = Office(term: term, directory: directory, steward: steward)
         (isInHaste, needsWholeTable) = (steward.isInHaste, false)

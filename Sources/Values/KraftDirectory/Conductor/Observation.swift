@@ -67,7 +67,7 @@ extension Conductor.Observation {
         report.strangers = members.compactMap { peer in
             peer.stranger.map { .init(peer.node, store: $0.store, address: $0.address) }
         }
-        if format >= FormatVersion(4) {
+        if format >= .withNodeProfiles {
             // ordered: sorted at once
             let names = Set(serves).sorted()
             report.profile = .init(

@@ -66,7 +66,7 @@ public enum Goal: Hashable, Sendable {
     /// The format that the cluster must have before such a plan begins.
     public var format: FormatVersion {
         switch self {
-        case .create, .createKeyspace, .deleteKeyspace: FormatVersion(4)
+        case .create, .createKeyspace, .deleteKeyspace: .withCreationPlans
         default: FormatVersion(3)
         }
     }

@@ -27,6 +27,22 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     static var withDurableBatches: FormatVersion { FormatVersion(4) }
     /// The first format in which beats tell how full a node is, and keys can be evicted.
     static var withMemoryLevels: FormatVersion { FormatVersion(4) }
+    /// The first format in which a leader evicts keys, and replicas tell it which keys were read.
+    package static var withEviction: FormatVersion { FormatVersion(4) }
+    /// The first format with the store's later commands: locks, and all conditions of HTTP and Redis.
+    package static var withStoreEdits: FormatVersion { FormatVersion(4) }
+    /// The first format in which nodes pass a keyspace's calls on over their own connections.
+    package static var withPeerCalls: FormatVersion { FormatVersion(4) }
+    /// The first format in which a group can get the name of a removed one, with a higher epoch.
+    package static var withReusedNames: FormatVersion { FormatVersion(4) }
+    /// The first format in which the directory creates and deletes groups and keyspaces.
+    package static var withCreationPlans: FormatVersion { FormatVersion(4) }
+    /// The first format with `DirectoryCommand.publishKeepingPins`.
+    package static var withKeptPins: FormatVersion { FormatVersion(4) }
+    /// The first format in which a node's report has a profile: what it serves, and its spare memory.
+    package static var withNodeProfiles: FormatVersion { FormatVersion(4) }
+    /// The first format in which a node may dial the peers that usually dial it.
+    static var withPeerDialing: FormatVersion { FormatVersion(4) }
 
     /// The first format with `GroupRules`, with `ShapeOrder.reassign`, and with snapshots of a group whose
     /// last split isn't over.

@@ -63,7 +63,7 @@ extension Engine {
     /// For a node that has restarted, because the others dial it only about once a second by now. Nodes of format 3
     /// would refuse the call.
     package mutating func callPeers(now: Instant) {
-        guard formats.inUse >= FormatVersion(4), !slots.isEmpty, !roster.hasLeft else { return }
+        guard formats.inUse >= .withPeerDialing, !slots.isEmpty, !roster.hasLeft else { return }
         for place in peers.indices where isCall(place) {
             peers[place].link.postponeDial(until: now)
         }

@@ -23,7 +23,7 @@ extension Engine {
         guard least > epoch else {
             return order(.own(part, at: epoch), slot, .local(token), deadline: deadline)
         }
-        guard format >= FormatVersion(4) else { return refuse(.local(token), .conflict) }
+        guard format >= .withReusedNames else { return refuse(.local(token), .conflict) }
         order(.raise(part, at: epoch, to: least), slot, .local(token), deadline: deadline)
     }
 

@@ -40,7 +40,7 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
         case .guardedWrite(let write): write.encode(into: &encoded)
         }
         var command = encoded.bytes
-        if case .write(let write) = work, keyspace.format >= FormatVersion(4) {
+        if case .write(let write) = work, keyspace.format >= .withStoreEdits {
             write.markLock(in: &command, isLasting: keyspace.format >= .withLastingLocks)
         }
         // Each connection would keep the memory of its longest value.

@@ -21,7 +21,7 @@ final class KeyLoop: @unchecked Sendable {
         while jobs.count <= request.place { jobs.append(KeyJob(self)) }
         let job = jobs[request.place]
         // Nodes of format 3 don't say at which index they have carried a call out.
-        job.staysHere = keyspace.format < FormatVersion(4)
+        job.staysHere = keyspace.format < .withPeerCalls
         if let key = request.withPlainPart({ KeyValueStore.Key(copying: $0) }) {
             let work = try KeyRequest(action, key, QueryParameters(), body: request.body)
             job.start(work, request, in: keyspace)
@@ -30,7 +30,7 @@ final class KeyLoop: @unchecked Sendable {
         let call = try KeyCall(action, request.whole)
         if case .guardedWrite = call.work,
             let objection = request.objection(
-                to: "this use of If-Match or If-None-Match", of: FormatVersion(4))
+                to: "this use of If-Match or If-None-Match", of: .withStoreEdits)
         {
             throw HTTPFault(objection) { _ in nil }
         }

@@ -176,7 +176,7 @@ final class RedisConnection: PortClient {
         guard !mustWaitForRouting() else { return regulate(needsMore: false) }
         if !stream.hasLastingLocks {
             let format = port.keyspace?.format ?? .oldest
-            stream.isUpgraded = format >= FormatVersion(4)
+            stream.isUpgraded = format >= .withStoreEdits
             stream.hasLastingLocks = format >= .withLastingLocks
         }
         while !isClosed, !stream.isRunning, mayGoOn() {

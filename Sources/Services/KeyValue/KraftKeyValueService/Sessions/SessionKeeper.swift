@@ -107,7 +107,7 @@ final class SessionKeeper: Sendable {
         _ work: SessionWork, in name: GroupName, timeout: Duration
     ) async throws(KraftError) {
         guard let keyspace = store.current else { return }
-        guard await onLoop({ $0.format < FormatVersion(4) && !$0.holds(name) }) == true else {
+        guard await onLoop({ $0.format < .withPeerCalls && !$0.holds(name) }) == true else {
             return try await keyspace.change(work.change, in: name, timeout: timeout)
         }
         try await passOn(work, to: name, timeout: timeout)
