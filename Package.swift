@@ -102,7 +102,7 @@ let package = Package(
             name: "CKraftUV", dependencies: ["CLibuv"], path: "CSources/CKraftUV",
             exclude: ["README.md"]),
 
-        .target(name: "CKraftPage", path: "CSources/CKraftPage", exclude: ["README.md", "web"]),
+        .target(name: "CKraftPage", path: "CSources/CKraftPage", exclude: ["README.md"]),
 
         .target(name: "CKraftVectors", path: "CSources/CKraftVectors", exclude: ["README.md"]),
 

@@ -3,21 +3,21 @@
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
 static const unsigned char html[] = {
-#embed "web/index.html"
+#embed "../../Sources/Server/AdminPage/index.html"
     , 0};
 
 static const unsigned char style[] = {
-#embed "web/page.css"
+#embed "../../Sources/Server/AdminPage/page.css"
     , 0};
 
 static const unsigned char script[] = {
-#embed "web/dom.js" suffix(,)
-#embed "web/api.js" suffix(,)
-#embed "web/plots.js" suffix(,)
-#embed "web/groups.js" suffix(,)
-#embed "web/services.js" suffix(,)
-#embed "web/actions.js" suffix(,)
-#embed "web/main.js" suffix(,)
+#embed "../../Sources/Server/AdminPage/dom.js" suffix(,)
+#embed "../../Sources/Server/AdminPage/api.js" suffix(,)
+#embed "../../Sources/Server/AdminPage/plots.js" suffix(,)
+#embed "../../Sources/Server/AdminPage/groups.js" suffix(,)
+#embed "../../Sources/Server/AdminPage/services.js" suffix(,)
+#embed "../../Sources/Server/AdminPage/actions.js" suffix(,)
+#embed "../../Sources/Server/AdminPage/main.js" suffix(,)
     0};
 
 const char *kraft_page_html(void) { return (const char *)html; }
