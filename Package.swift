@@ -189,7 +189,7 @@ let package = Package(
             path: "Examples/Ledger", exclude: ["README.md", "outgrow-memory"], swiftSettings: ours),
 
         // The simulator: the same engine on simulated network, disk and clock.
-        module("Sources/Testing/KraftTestKit", ["KraftCalls"]),
+        module("Sources/Testing/KraftTestKit", ["KraftCalls", "KraftBodies"]),
 
         // Runs of the simulator that need more than the engine. Users' tests don't.
         module(
