@@ -2,23 +2,53 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// What the group `kraft.directory` replicates: the table that all nodes know, and the plans.
+/// The cluster's metadata: the replicated state machine of the Raft group `kraft.directory`.
 ///
-/// It decides nothing about keys. Groups do that in their own logs, and the directory publishes it. So
-/// everything goes on while the directory is away, except new plans and new groups.
+/// The directory has the role that PD's store has for TiKV. It has two parts:
+/// - The `table` lists the nodes, the keyspaces, the groups with their key ranges, and the
+///   placement policy. Every node keeps a copy of the table, and updates its routers from that
+///   copy.
+/// - The `plans` are long-running operations, such as a split, a migration or the removal of a
+///   node. A plan stores only its goal and its outcome. Its next step is computed from what the
+///   nodes report, so any leader of the directory can continue any plan.
+///
+/// The directory does not decide who owns a key. A group commits each split, merge or move in its
+/// own log, and its epoch rises. The directory's leader sees the higher epoch in a report, and then
+/// publishes the ranges here. The table can therefore lag behind the groups. A stale table costs a
+/// retry, never safety, because a group refuses keys that it doesn't own. For the same reason,
+/// groups keep serving while the directory has no quorum. Only plans, placement and the creation of
+/// groups have to wait.
+///
+/// `apply` executes each command completely or not at all, and keeps these invariants:
+/// - The table's version rises by one with each command that changes something, and only then.
+/// - Each position of a keyspace has exactly one owner, unless the keyspace has a custom router.
+///   Groups that have exchanged keys must therefore be published in one command.
+/// - A plan's id is the version at which the plan began, so the ids ascend.
+/// - A plan doesn't begin while a running plan works on the same group.
+///
+/// The directory is a plain value that reads no clock and does no I/O. Its records are stored in
+/// pages that copies share, so a copy for a read or a rollback is cheap. Leaders, members, sizes
+/// and load change too often to be replicated. The directory's leader keeps them in memory, in
+/// `Reports`.
 public struct Directory: Hashable, Sendable {
+    /// The part of the directory that every node keeps a copy of.
     public internal(set) var table = DirectoryTable()
+    /// Ascending by id. No id is greater than `table.version`.
     private var planTable = SortedTable<Plan>()
 
     public init() {}
 
+    /// The running plans and the most recent finished plans, oldest first.
     public var plans: some Sequence<Plan> { planTable }
+    /// The plan with this id; nil if it never existed or has been forgotten.
     public func plan(_ id: PlanID) -> Plan? { planTable[id] }
 
-    /// Carries out a command. A refused one changes nothing. One that is repeated either changes nothing or
-    /// is refused.
+    /// Executes a command atomically. A refused command changes nothing.
+    ///
+    /// - Parameter command: The change to make.
+    /// - Returns: The table's version after the command, or the reason for the refusal.
     public mutating func apply(_ command: DirectoryCommand) -> DirectoryReply {
-        // Copies share their pages.
+        // This copy for the rollback is cheap, because copies share their pages.
         let before = self
         table.advance()
         do throws(Refusal) {
@@ -33,7 +63,8 @@ public struct Directory: Hashable, Sendable {
         }
     }
 
-    /// Returns whether anything has changed.
+    /// Executes a command, and returns whether anything has changed. The caller rolls back on an
+    /// error.
     private mutating func carryOut(_ command: DirectoryCommand) throws(Refusal) -> Bool {
         switch command {
         case .join(let node): return try join(node)
@@ -109,7 +140,7 @@ public struct Directory: Hashable, Sendable {
         else { throw Refusal(.badRequest, "a node needs an id from 1 and an address") }
         var node = new
         if let old = table.node(new.id) {
-            // It comes back at another address, or after it has left.
+            // A known node keeps its mode, unless it rejoins after it has left.
             node.mode = old.mode == .left ? .active : old.mode
             node.version = old.version
             if node == old { return false }
@@ -163,7 +194,9 @@ public struct Directory: Hashable, Sendable {
         try add(shape, to: nil, copies: copies, 0, isPinned: true)
     }
 
-    /// - Parameter place: which of the groups that one command adds.
+    /// Adds a group to the table, and gives it an id if it has none.
+    ///
+    /// - Parameter place: The group's index among the groups that one command adds.
     private mutating func add(
         _ shape: GroupShape, to keyspace: GroupName?, copies: Int, _ place: Int, isPinned: Bool
     ) throws(Refusal) {
@@ -194,8 +227,8 @@ public struct Directory: Hashable, Sendable {
                 copies: copies))
     }
 
-    /// Ids that nobody ever had: they come from the version of the table. The incarnation is greater than
-    /// those that nodes count by themselves.
+    /// Derives an unused group id from the table's version and the group's index in its command.
+    /// The incarnation is greater than the incarnations that nodes count by themselves.
     private static func newID(_ version: Epoch, _ place: Int) -> (id: GroupID, incarnation: UInt64)
     {
         let number = version.rawValue << 20 | UInt64(place)
@@ -228,8 +261,9 @@ public struct Directory: Hashable, Sendable {
         return true
     }
 
-    /// Takes over what groups have decided in their own logs: which keys they own since which epoch. All
-    /// groups between which keys have moved must be given together.
+    /// Records what groups have committed in their own logs: which keys they own, and since which
+    /// epoch. Stale entries are ignored. All groups that have exchanged keys must be given
+    /// together, so that each key keeps exactly one owner.
     private mutating func publish(
         _ shapes: [GroupShape], isPinned: Bool, keepsPins: Bool
     ) throws(Refusal) -> Bool {
@@ -257,10 +291,10 @@ public struct Directory: Hashable, Sendable {
                 contains(pinned, start) || isPinned && !contains(starts, start)
             }
             guard var group = table.group(shape.name) else {
-                // It has what its parent has.
+                // A group that was split off inherits its parent's number of replicas.
                 let parent = old.first { !($0.part?.isDisjoint(with: part) ?? true) } ?? first
                 try add(shape, to: name, copies: parent.copies, place, isPinned: isHeld)
-                // Nodes of format 3 don't pass the home on.
+                // Nodes of format 3 don't copy the parent's leader preference.
                 if keepsPins { _ = try carryOut(.setHome(shape.name, parent.home)) }
                 continue
             }
@@ -271,7 +305,7 @@ public struct Directory: Hashable, Sendable {
         return true
     }
 
-    /// Where the parts of some groups begin, in order: those borders that are pinned, and all.
+    /// The sorted start positions of the groups' ranges: of the pinned groups, and of all groups.
     private static func starts(of groups: [GroupRecord]) -> (pinned: [[UInt8]], all: [[UInt8]]) {
         func sorted(_ groups: [GroupRecord]) -> [[UInt8]] {
             groups.flatMap { $0.part?.starts ?? [] }.sorted { $0.lexicographicallyPrecedes($1) }
@@ -279,6 +313,7 @@ public struct Directory: Hashable, Sendable {
         return (sorted(groups.filter(\.isPinned)), sorted(groups))
     }
 
+    /// A binary search in `starts`, which must be sorted.
     private func contains(_ starts: [[UInt8]], _ start: [UInt8]) -> Bool {
         var (low, high) = (0, starts.count)
         while low < high {
@@ -294,6 +329,7 @@ public struct Directory: Hashable, Sendable {
 
     // MARK: Plans
 
+    /// Starts a plan, unless its goal is invalid or conflicts with a running plan.
     private mutating func begin(_ goal: Goal) throws(Refusal) {
         var (running, ended) = (0, 0)
         for plan in planTable {
@@ -327,6 +363,7 @@ public struct Directory: Hashable, Sendable {
         planTable.put(Plan(id: PlanID(table.version.rawValue), goal: goal))
     }
 
+    /// Throws if the current table doesn't allow a plan with this goal.
     func check(_ goal: Goal) throws(Refusal) {
         for name in goal.groups { _ = try group(name) }
         for id in goal.nodes { _ = try node(id) }
@@ -387,7 +424,7 @@ public struct Directory: Hashable, Sendable {
         guard plan.isRunning else { return false }
         plan.outcome = outcome
         planTable.put(plan)
-        // Whoever doesn't leave after all stays.
+        // If the plan has failed or was cancelled, the node becomes active again.
         if case .leave(let node) = plan.goal, table.node(node)?.mode == .leaving {
             _ = try set(outcome == .done ? .left : .active, of: node)
         }
@@ -396,7 +433,7 @@ public struct Directory: Hashable, Sendable {
 
     // MARK: From outside
 
-    /// Nil for what no sequence of commands leads to.
+    /// Builds a directory from decoded parts. Nil if no sequence of commands leads to this state.
     init?(_ table: DirectoryTable, _ plans: [Plan]) {
         guard table.isSound,
             plans.count <= DirectoryLimits.runningPlans + DirectoryLimits.endedPlans,

@@ -3,35 +3,50 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// What one node does about the directory. It tells the directory's leader about its groups, and gets the
-/// changes of the table in return. On the leader, it also says what the steward wants done.
+/// The node agent: the part of each node that works with the directory.
 ///
-/// A shell drives it in rounds, one at a time:
-/// 1. Every `tick`, give it a glance if it `needsGlances`, and ask `isDue`. If so, call `look`.
-/// 2. Carry out the effects in order, each to its end. `report` and `readDirectory` have results for `take`,
-///    which returns more effects. Ignore other failures: a later round tries again.
+/// The agent reports the node's groups to the directory's leader, much as a TiKV store sends
+/// heartbeats to PD. The answer has the changes to the table since the node's version, and hints
+/// about who leads which group. The agent then does what the table asks of this node. It creates
+/// the groups that the node is to found, deletes replicas of removed groups, closes deleted
+/// keyspaces, and applies the rate limit for migrations.
+///
+/// On the directory's leader, the agent reads the directory instead of sending a report. It also
+/// runs the scheduler (`Steward`), and returns the scheduler's commands and orders as effects. The
+/// scheduler lives for one term, and is dropped when the node no longer leads.
+///
+/// The agent is a plain value that reads no clock and does no I/O, so real nodes and the simulator
+/// run the same logic. A shell drives it in rounds, one round at a time:
+/// 1. Every `tick`, pass it a summary of the node (`Pace.Glance`) if it `needsGlances`. Then ask
+///    `isDue`, and call `look` if a round is due.
+/// 2. Execute the effects in order, and finish each effect before the next. Pass the results of
+///    `report` and `readDirectory` to `take`, which returns more effects. Ignore the failures of
+///    other effects: a later round tries again.
 /// 3. At any time, pass the reports of other nodes to `answer`.
 ///
-/// Nothing else depends on the directory: while it has no leader, only plans and placement wait.
+/// Each round starts from a fresh observation, and no effect is queued for later. A lost message or
+/// a restart therefore costs only time. While the directory has no leader, the node keeps its last
+/// table and goes on serving. Only plans and placement wait.
 package struct Conductor: Sendable {
-    /// As far as this node knows. Empty if the cluster has no directory.
+    /// This node's copy of the table, which may be stale. Empty if the cluster has no directory.
     package private(set) var table = DirectoryTable()
-    /// Only on the directory's leader.
+    /// The leader's state. Nil unless this node led the directory in its last round.
     package private(set) var office: Office?
-    /// The groups led here that have too few replicas, by name.
+    /// The under-replicated groups that this node leads, sorted by name.
     package private(set) var shortages: [Shortage] = []
     private var rates = CommandRates()
-    /// The round under way, until its result has come.
+    /// The round in flight. `look` sets it, and the `take` of its result clears it.
     private var round: (seen: Observation, news: NodeNews)?
     private var pace = Pace()
-    /// Whether somebody may be waiting for this node's reports, as the directory's leader has said.
+    /// Whether the directory's leader has asked for more frequent reports.
     private var isInHaste = false
-    /// The last changes didn't fit the table here.
+    /// The last changes couldn't be applied to `table`, so the next report asks for all of it.
     private var needsWholeTable = false
-    /// Nil until the policy's limit was applied.
+    /// The rate limit that was last applied; nil before the first.
     private var migrationBytesPerSecond: UInt64?
 
-    /// What the directory's leader knows. A new leader begins with nothing.
+    /// The state of the directory's leader during one term. Each term starts with an empty
+    /// scheduler.
     package struct Office: Sendable {
         package var term: Term
         package var directory: Directory
@@ -45,6 +60,7 @@ package struct Conductor: Sendable {
         }
     }
 
+    /// What the shell must do for the agent.
     package enum Effect: Hashable, Sendable {
         /// Send this to the directory's leader, and call `take(answer:)`.
         case report([UInt8])
@@ -53,10 +69,10 @@ package struct Conductor: Sendable {
         case propose(DirectoryCommand)
         /// Remove a node from the cluster. Propose the command only once that is durable.
         case expel(NodeID, then: DirectoryCommand)
-        /// Let a member in again that has lost its data.
+        /// Readmit a member that has lost its data.
         case readmit(NodeReport.Stranger)
-        /// Send each to a node that has its groups, where an `OrderRun` carries it out. Up to
-        /// `ordersAtOnce` may run at the same time.
+        /// Send each order to a node that has its groups, where an `OrderRun` executes it. Up to
+        /// `ordersAtOnce` orders may run at the same time.
         case order([Action.Order])
         /// Create a group on this node, with these first voters.
         case found(GroupName, keyspace: GroupName, voters: [NodeID])
@@ -64,13 +80,15 @@ package struct Conductor: Sendable {
         ///
         /// - `isReplaced`: see `Engine.mayRemove`.
         case delete(GroupName, GroupID, isReplaced: Bool)
-        /// The keyspace was deleted. If the table lists the name, that is another keyspace.
+        /// Close a keyspace that was deleted. If the table still lists the name, the name has been
+        /// reused for another keyspace.
         case close(keyspace: GroupName)
         case limitMigrations(bytesPerSecond: UInt64)
         /// The table has changed, so routers may be out of date.
         case learn(DirectoryTable)
+        /// Pass on these hints about which nodes lead which groups.
         case leaders(LeaderHints)
-        /// Why the cluster is rearranged.
+        /// Log the reason for one of the scheduler's actions.
         case log(String)
     }
 
@@ -79,10 +97,11 @@ package struct Conductor: Sendable {
 
     package init() {}
 
-    /// Whether it is time for a round. A quarter of the usual pause is enough while there is news or
-    /// plans get on, since each of their steps takes a few reports.
+    /// Whether it is time for a round. The interval drops to a quarter while the table is known to
+    /// be stale or plans are making progress, since each step of a plan takes a few reports.
     ///
-    /// - `replicaVersion`: of the table in this node's replica of the directory, if it has one.
+    /// - Parameter replicaVersion: The table's version in this node's replica of the directory; nil
+    ///   if the node has no such replica.
     package func isDue(at now: Instant, replicaVersion: Epoch?) -> Bool {
         let isUrgent = isInHaste || needsWholeTable || replicaVersion ?? Epoch(0) > table.version
         return pace.isDue(at: now, isUrgent: isUrgent, mayRest: replicaVersion != nil)
@@ -90,13 +109,14 @@ package struct Conductor: Sendable {
 
     package var needsGlances: Bool { pace.needsGlances }
 
+    /// Records a cheap summary of the node between two rounds.
     package mutating func take(_ glance: Pace.Glance, at now: Instant) {
         pace.take(glance)
         // Otherwise a node's silence would count from the last round.
         for node in glance.living { office?.steward.hear(node, at: now) }
     }
 
-    /// Begins a round.
+    /// Begins a round. Returns `readDirectory` on the directory's leader, and `report` elsewhere.
     package mutating func look(_ seen: Observation, at now: Instant) -> [Effect] {
         pace.beginRound(groupCount: seen.groups.count, at: now)
         rates.look(seen.commandsApplied, at: now)
@@ -111,7 +131,7 @@ package struct Conductor: Sendable {
         return [.report(writer.bytes)]
     }
 
-    /// Takes the answer to this node's report; nil if there was none.
+    /// Finishes a round with the answer to this node's report. Pass nil if no answer came.
     package mutating func take(answer: [UInt8]?) -> [Effect] {
         guard let seen = round?.seen else { return [] }
         (round, isInHaste) = (nil, false)
@@ -123,21 +143,22 @@ package struct Conductor: Sendable {
             var next = table
             needsWholeTable = !next.take(changes)
             (effects, isCurrent) = (adopt(next), !needsWholeTable)
-            // Earlier versions don't tell who leads, or whether there is haste.
+            // Earlier releases send neither leader hints nor the urgency flag.
             if let leaders = try? LeaderHints(from: &reader) { effects.append(.leaders(leaders)) }
             isInHaste = (try? reader.read(UInt8.self)) == 1
         }
         return effects + chores(seen, isCurrent: isCurrent)
     }
 
-    /// Takes the directory that its leader has read; nil if that has failed.
+    /// Finishes a round on the directory's leader, and runs the scheduler. Pass nil if the read of
+    /// the directory has failed.
     package mutating func take(_ directory: Directory?, at now: Instant) -> [Effect] {
         guard let (seen, news) = round, let term = seen.ledTerm else { return [] }
         round = nil
         guard let directory else { return chores(seen, isCurrent: false) }
         var effects = adopt(directory.table)
         var steward = (office?.term == term ? office?.steward : nil) ?? Steward(now: now)
-        // Otherwise each change would copy what the steward knows.
+        // Drop the second reference, or a mutation would copy the scheduler's storage.
         office = nil
         steward.take(news.node, news.groups, at: now)
         for peer in seen.peers where peer.isAlive && !peer.hasLeft {
@@ -146,7 +167,7 @@ package struct Conductor: Sendable {
         var errands = Steward.Errands()
         errands.commands = DirectoryEntries.missing(
             in: directory, seen.members(steward.reports), steward.reports, seen.router)
-        // What the steward decides depends on these.
+        // The scheduler runs only once the directory lists all nodes and the initial groups.
         if errands.commands.isEmpty {
             errands = steward.next(directory, at: now, keepsPins: seen.format >= .withKeptPins)
         }
@@ -166,9 +187,11 @@ package struct Conductor: Sendable {
         return errands.orders.isEmpty ? effects : effects + [.order(errands.orders)]
     }
 
-    /// Takes another node's report. Answers with the changes of the table that it doesn't have yet.
+    /// Records another node's report. Returns the table's changes that the node lacks, the leader
+    /// hints, and whether the node should report more often.
     ///
-    /// Throws `badRequest` for other bytes, `notFound` if this node doesn't lead the directory.
+    /// - Throws: `badRequest` if the bytes aren't a report, `notFound` if this node doesn't lead
+    ///   the directory.
     package mutating func answer(report: [UInt8], at now: Instant) throws(KraftError) -> [UInt8] {
         let told = report.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
@@ -196,6 +219,7 @@ package struct Conductor: Sendable {
         office?.steward.spare(group, at: now)
     }
 
+    /// Switches to another version of the table, and closes the keyspaces that are gone from it.
     private mutating func adopt(_ next: DirectoryTable) -> [Effect] {
         guard next.version != table.version else { return [] }
         let gone = table.keyspaces.filter { next.keyspace($0.name)?.firstEpoch != $0.firstEpoch }
@@ -203,8 +227,9 @@ package struct Conductor: Sendable {
         return gone.map { .close(keyspace: $0.name) } + [.learn(next)]
     }
 
-    /// Whether a group has taken keys over from one that the table lists. A program's own move can bring that about
-    /// while the directory removes the group as empty. Then nobody else has these keys.
+    /// Whether a group has taken over keys that the table still assigns to a group at an older
+    /// epoch. That happens if a program moves keys into a group while the directory removes that
+    /// group as empty. The group then has the only copy of these keys, and must not be deleted.
     private func hasNewestKeys(_ group: GroupStatus) -> Bool {
         guard let owned = group.owned, !owned.isEmpty else { return false }
         let keyspace = group.name.keyspaceInName ?? DirectoryEntries.keyspace
@@ -214,9 +239,11 @@ package struct Conductor: Sendable {
         }
     }
 
-    /// What the table asks of this node.
+    /// The local work that the table calls for: deleting replicas, founding groups, and setting the
+    /// rate limit for migrations.
     ///
-    /// - `isCurrent`: the table was fetched after the observation, so it lists the keyspace of each new group.
+    /// - Parameter isCurrent: The table was fetched after the observation, so it lists the keyspace
+    ///   of every observed group unless that keyspace was deleted.
     private mutating func chores(_ seen: Observation, isCurrent: Bool) -> [Effect] {
         guard table.version > Epoch(0) else { return [] }
         let gone = seen.groups.filter { group in
@@ -231,9 +258,10 @@ package struct Conductor: Sendable {
         }
         var effects = gone.map { group in
             let isDeleted = table.hasDeleted(group.name.keyspaceInName, at: group.epoch)
-            // A replica that was away during a merge can't learn from the others how that has ended, because they are
-            // gone. The table has removed the group only after its keys had arrived.
-            // But a living group that gives keys to it needs its answer.
+            // A replica that was down during a merge can't learn the outcome from its peers,
+            // because they are gone. Deleting it is safe, since the table removes a group only
+            // after its keys have arrived. The exception is a replica whose answer a live group
+            // needs to finish handing over keys.
             let isAwaited = seen.groups.contains {
                 $0.handsOver?.to == group.id && !table.isRemoved($0.id)
             }

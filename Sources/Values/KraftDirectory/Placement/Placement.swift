@@ -1,36 +1,60 @@
 import KraftRouting
 import RaftCore
 
-/// Decides which replicas, leaders and groups should change, from what is known about the cluster.
+/// Decides which replicas and leaders should move, and which groups should split or merge.
 ///
-/// The first actions restore lost replicas. Then come those that constraints demand (datacenters,
-/// maintenance), then splits and merges, and finally those that spread replicas and leaders. Each node and
-/// group has only so much to do at once, so call this again when something has been carried out.
+/// Placement does the work of PD's checkers and balancers. It is a pure function of a `ClusterView`
+/// and a `PlacementPolicy`, so the same input always gives the same actions. `actions(for:policy:)`
+/// makes these passes, the most urgent first:
+/// 1. Replace the replicas on nodes that are gone, and add missing replicas. The groups with the
+///    fewest live replicas come first.
+/// 2. Meet constraints. Move leaders off nodes in maintenance, and drain nodes that are leaving.
+///    Drop surplus replicas, give a group a replica in its preferred datacenter, and spread each
+///    group over the datacenters.
+/// 3. Move replicas off nodes that are short of memory or disk space.
+/// 4. Split groups that are large or busy, and merge neighbours that are small and quiet.
+/// 5. Balance replicas and then leaders, if the policy allows balancing.
 ///
-/// **It ends.** An action improves the cluster in one of these respects, after its own effect, and harms
-/// none of the earlier ones. Replicas and leaders move only if the sum of the squares of the nodes' burdens
-/// falls.
+/// A group gets at most one action in a call, so an earlier pass wins over a later pass. A group
+/// that is busy, or lacks a leader or a live majority, gets no action. Each node has a budget of
+/// concurrent migrations and leader transfers. One call therefore returns only the next batch of
+/// work. Call again when some of the work is done.
+///
+/// Balancing compares weights. A replica has a fixed base weight, plus its size and its load
+/// relative to the mean of all groups. A node's weight is the sum of its replicas' weights. Leaders
+/// are weighed separately, as `PlacementPolicy.LeaderWeights` describes.
+///
+/// **Placement converges.** Each action improves the cluster in one of the respects above, and
+/// harms none of the earlier ones. Balancing moves a replica or a leader only if the sum of the
+/// squares of the nodes' weights falls. A tolerance keeps replicas from following every small
+/// change in load.
 public struct Placement {
     let view: ClusterView
     let policy: PlacementPolicy
-    /// Parallel to those of the view.
+    /// Parallel to `view.nodes`. An `Int` that stands for a node is an index into both arrays.
     var nodes: [NodeState]
+    /// Parallel to `view.groups`. An `Int` that stands for a group is an index into both arrays.
     var groups: [GroupState]
     /// The replicas of all groups, one group after the other.
     private(set) var members: [Member]
-    /// Distinct, ascending.
+    /// The names of the nodes' datacenters, distinct and ascending.
     let datacenters: [String]
-    /// Of the nodes that can hold replicas.
+    /// The mean weight of the nodes that can hold replicas. At least 1.
     let meanWeight: Int
     /// How much heavier than another a node must be before it gives replicas away.
     let tolerance: Int
-    /// Whether some node may have no memory for some replica.
+    /// Whether some node may lack the memory or disk space for some replica.
     private let isSpaceLimited: Bool
     var targets: Targets
     var actions: [Action] = []
 
-    /// What should be done now, the most urgent first. Nothing until all living nodes have reported, since
-    /// a replica that nobody has mentioned yet would seem to be missing.
+    /// The actions to execute now, the most urgent first.
+    ///
+    /// - Parameters:
+    ///   - view: What is known about the cluster.
+    ///   - policy: What the cluster should look like.
+    /// - Returns: No actions until all live nodes have reported, because a replica that no report
+    ///   has mentioned yet would seem to be missing.
     public static func actions(for view: ClusterView, policy: PlacementPolicy) -> [Action] {
         guard view.nodes.allSatisfy({ $0.hasReported || $0.silence != nil || $0.mode == .left })
         else { return [] }
@@ -47,11 +71,12 @@ public struct Placement {
         return placement.actions
     }
 
+    /// A node's state during one call. It is updated as actions are chosen.
     struct NodeState {
         var datacenter: Int
         var mode: NodeMode
         var isAlive: Bool
-        /// Its replicas must be replaced.
+        /// The node has left or has been silent for too long, so its replicas must be replaced.
         var isGone: Bool
         /// Whether it may get new replicas.
         var canHold: Bool
@@ -68,15 +93,15 @@ public struct Placement {
     }
 
     struct GroupState {
-        /// The first of its members.
+        /// The index of the group's first replica in `members`.
         var start: Int
-        /// Nothing more is to be ordered for it now.
+        /// The group gets no further action in this call.
         var isTaken: Bool
-        /// What a replica of it weighs, in thousandths of a usual one without data.
+        /// The weight of one replica. A replica without data or load weighs 1,000.
         var weight: Int
         /// The leader's node; -1 if there is none.
         var leader: Int
-        /// What leading it takes away from a node's score, in thousandths of a point.
+        /// How much leading this group lowers a node's score, in thousandths of a point.
         var burden: Int
         /// The datacenter of its clients; -1 if unknown.
         var home: Int
@@ -91,7 +116,7 @@ public struct Placement {
         var isVoter: Bool { kind != .learner }
     }
 
-    // MARK: Looking
+    // MARK: Reading the view
 
     init(_ view: ClusterView, _ policy: PlacementPolicy) {
         self.view = view
@@ -146,15 +171,16 @@ public struct Placement {
         }
     }
 
-    /// How many idle groups count as one of `transfersAtOnce`. Nobody waits while they are handed over, and nodes
-    /// with thousands of groups have few rounds.
+    /// How many transfers of idle groups count as one of `transfersAtOnce`. No client waits for
+    /// such a transfer, and nodes with thousands of groups run rounds less often.
     var idlePerTransfer: Int { 1 + 32 * (members.count / max(1, nodes.count) / 1_000) }
 
+    /// The indices of a group's replicas in `members`.
     func range(of group: Int) -> Range<Int> {
         groups[group].start..<(group + 1 < groups.count ? groups[group + 1].start : members.count)
     }
 
-    /// What plans take care of isn't divided or balanced.
+    /// Excludes the groups that plans are working on from the remaining passes.
     private mutating func leaveRestToPlans() {
         for group in groups.indices where view.groups[group].isPlanned {
             groups[group].isTaken = true
@@ -168,7 +194,7 @@ public struct Placement {
     }
     func isGone(_ member: Member) -> Bool { member.node < 0 || nodes[member.node].isGone }
 
-    /// Whether the group has a leader and a majority that could carry anything out.
+    /// Whether the group has a live leader and a live majority, so that it can execute an order.
     private func canChange(_ group: Int) -> Bool {
         var (voters, living) = (0, 0)
         for place in range(of: group) where members[place].isVoter {
@@ -179,7 +205,7 @@ public struct Placement {
         return leader >= 0 && nodes[leader].isAlive && living > voters / 2
     }
 
-    /// How many of the group's replicas each datacenter has, with some changes.
+    /// The group's number of replicas in each datacenter, after the given removals and additions.
     func copies(of group: Int, without removed: [Int] = [], with added: [Int] = []) -> [Int] {
         var copies = [Int](repeating: 0, count: datacenters.count)
         for place in range(of: group) {
@@ -212,7 +238,7 @@ public struct Placement {
         for node in old { shift(node, by: -groups[group].weight) }
     }
 
-    /// Counts a migration that a node takes part in.
+    /// Charges a migration to a node's budget, and adds `weight` to the node's weight.
     mutating func shift(_ node: Int, by weight: Int) {
         let old = nodes[node].weight
         nodes[node].weight += weight
@@ -220,12 +246,14 @@ public struct Placement {
         targets.changed(node, nodes[node], from: old)
     }
 
-    /// Chooses the node for a new replica, and counts it there: the lightest in the datacenter that has the
-    /// fewest of the group. Nil if there is none, or if it is worth waiting for.
+    /// Chooses the node for a new replica, and charges the migration to that node. The choice is
+    /// the lightest node in the datacenters that have the fewest replicas of the group. Nil if no
+    /// node fits, or if the nodes that fit are busy and worth waiting for.
     ///
-    /// - `removed`: nodes that lose their replica at the same time.
-    /// - `limit`: only datacenters with fewer replicas than this.
-    /// - `only`: this datacenter or none.
+    /// - `removed`: nodes that lose their replica in the same change.
+    /// - `added`: nodes that were already chosen for the same change.
+    /// - `limit`: consider only datacenters with fewer replicas than this.
+    /// - `only`: consider only this datacenter.
     mutating func takeTarget(
         for group: Int, without removed: [Int] = [], with added: [Int] = [],
         below limit: Int = .max, in only: Int? = nil
@@ -273,7 +301,7 @@ extension Placement.NodeState {
 
 /// Weighs groups against each other.
 private struct Scale {
-    /// Below this, differences between groups are noise.
+    /// Lower bounds for the means. Below them, differences between groups are noise.
     static let quietLoad: UInt64 = 100
     static let quietSizeBytes: UInt64 = 4 << 20
 
@@ -314,6 +342,7 @@ struct Targets {
         }
     }
 
+    /// The candidates of each datacenter, in ascending order. Each has migration budget left.
     private(set) var free: [[Candidate]]
     /// How many nodes each datacenter has for replicas, whether they can take one now or not.
     private(set) var sizes: [Int]
@@ -340,7 +369,7 @@ struct Targets {
         return low
     }
 
-    /// A node got heavier or lighter than `weight`, or has no time for more.
+    /// Re-sorts a node whose weight was `weight`, or drops it if its migration budget is used up.
     mutating func changed(_ node: Int, _ state: Placement.NodeState, from weight: Int) {
         let old = Candidate(weight: weight, node: node)
         let place = place(of: old, in: state.datacenter)

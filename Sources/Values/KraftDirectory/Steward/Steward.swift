@@ -2,28 +2,51 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// What the leader of `kraft.directory` does: it compares what nodes report with what the directory wants,
-/// and says what to order.
+/// The cluster's scheduler. It runs on the leader of `kraft.directory`, compares what the nodes
+/// report with what the directory wants, and returns the actions that close the gap.
 ///
-/// It keeps nothing that matters. A new leader begins with a new steward, waits until all living nodes have
-/// reported, and goes on.
+/// The scheduler is a plain value that reads no clock and sends nothing. Its caller passes it each
+/// node's report with `take`, and each other sign of life with `hear`. About once a second, the
+/// caller calls `next` with the current directory, and executes the result. Each call of `next`
+/// does the following:
+/// 1. It marks the nodes that haven't been heard for five seconds as silent.
+/// 2. It publishes the splits, merges and moves that groups have committed in their own logs.
+/// 3. It orders the first groups of a keyspace to start tracking their keys.
+/// 4. It advances each running plan by one step, or ends the plan if it is done or has timed out.
+///    Repairs of missing replicas take priority over a plan's orders.
+/// 5. It asks `Placement` what else should change. Membership changes and leader transfers are
+///    ordered directly. Splits and merges take several steps, so they become plans.
+/// 6. It readmits members that have come back without their data.
+///
+/// Orders are not acknowledged. An order counts as in flight until the reports show its effect, or
+/// for ten seconds at most. Meanwhile no plan gives its group another order, and placement takes
+/// the order into account. If the order is still needed after the timeout, a later call gives it
+/// again. Duplicate and late orders are expected: a group refuses an order that no longer fits its
+/// state.
+///
+/// None of the scheduler's state is durable, so a failover needs no recovery. A newly elected
+/// leader starts with an empty scheduler, and rebuilds the state from reports. Placement waits
+/// until each node has reported or is silent. Timeouts and load histories start again from zero, so
+/// a failover can delay a repair, a split or a merge.
 public struct Steward: Sendable {
+    /// The best known report of each node and each group.
     public private(set) var reports = Reports()
+    /// When this scheduler started. A node that it has never heard is silent since then.
     private let began: Instant
     // ordered: looked up only
     private var heard: [NodeID: Instant] = [:]
-    /// When others last heard nodes that are silent here.
+    /// For each node that is silent here, the last time when another node may still have heard it.
     // ordered: looked up only
     private var heardByOthers: [NodeID: Instant] = [:]
     // ordered: looked up only
     private var loads: [GroupName: LoadHistory] = [:]
-    /// As it was at the last `next`.
+    /// The table that the last call of `next` saw.
     private var table = DirectoryTable()
     private var deadlines = PlanDeadlines()
-    /// The most that plans still had to move since this steward knows them.
+    /// For each plan, the most bytes that this scheduler has seen it still have to move.
     // ordered: looked up only
     private var bytesToMove: [PlanID: UInt64] = [:]
-    /// Since when groups have their present leaders, if they have changed while this steward watched.
+    /// When each group's leader last changed, if this scheduler saw the change.
     // ordered: looked up only
     private var leaderSince: [GroupName: Instant] = [:]
     /// How fast the data of groups reaches their new replicas.
@@ -31,36 +54,38 @@ public struct Steward: Sendable {
     private var arrivals: [GroupName: Arrival] = [:]
     /// Groups whose replicas placement leaves where they are for a while.
     private var spared = SortedTable<SparedGroup>()
-    /// Since when groups have another number of replicas than they should.
+    /// For each group with too many or too few replicas, when this scheduler first saw that.
     // ordered: looked up only
     private var wrongCopies: [GroupName: Instant] = [:]
-    /// When the directory has changed last, or something was ordered.
+    /// The directory's last known version, and when it last changed or an order was last given.
     private var lastNews: (version: Epoch, time: Instant)
-    /// Whether plans or many orders are under way and get on, so that somebody may be waiting for what nodes report.
+    /// Whether nodes should report more often. True while a plan is running or many orders are in
+    /// flight, unless nothing has happened for `hasteTime`.
     public private(set) var isInHaste = false
+    /// Counts the calls of `next`, so that the leader hints cycle through all groups.
     private var turn = 0
     /// When this steward first saw the plan that creates the tokens.
     private var tokensWantedSince: Instant?
-    /// For all nodes. Changes with each `next`.
+    /// The leader hints to send to all nodes. Each call of `next` replaces them.
     public private(set) var leaders = LeaderHints()
-    /// What was ordered and can't be seen in the reports yet.
+    /// The orders in flight, whose effect the reports don't show yet. At most one for each group.
     private var pending = SortedTable<PendingOrder>()
 
-    /// What is to be done, in this order.
+    /// The actions that the caller must execute, in the order of these fields.
     public struct Errands: Hashable, Sendable {
-        /// For the directory itself.
+        /// Commands to propose to the directory.
         public var commands: [DirectoryCommand] = []
-        /// For the leaders of the groups. Those that fail are given again later.
+        /// Orders for the groups' leaders. An order that fails is given again later.
         public var orders: [Action.Order] = []
-        /// Those that take the place of members who have lost their data.
+        /// Nodes to admit as replacements for members that have lost their data.
         public var readmissions: [NodeReport.Stranger] = []
-        /// Why, for logs.
+        /// The reasons for these actions, for the log.
         public var reasons: [String] = []
 
         public init() {}
     }
 
-    /// A node that wasn't heard for so long is silent.
+    /// A node counts as silent once it hasn't been heard for this long.
     static let patience = Nanoseconds.seconds(5)
     /// After this time an order without effect is given again.
     static let retry = Nanoseconds.seconds(10)
@@ -68,14 +93,14 @@ public struct Steward: Sendable {
     static let spareTime = Nanoseconds.seconds(600)
     /// How long a group has the wrong number of replicas before placement adds or removes any.
     static let copiesTime = Nanoseconds.seconds(3)
-    /// After this time without news there is no more haste. A plan may wait for long, for a node
-    /// say.
+    /// Nodes return to their usual report interval after this long without progress. A plan may
+    /// wait for a long time, for example for a node that is down.
     static let hasteTime = Nanoseconds.seconds(60)
-    /// How long a group's new leader is told again and again.
+    /// For how long after a change of leader every set of leader hints includes the group.
     static let newsTime = Nanoseconds.seconds(10)
-    /// How many splits and merges run by themselves at once.
+    /// Placement starts no split or merge while this many are running.
     static let divisionLimit = 4
-    /// With more orders than this, nodes report sooner, and not all reasons are told.
+    /// With more orders than this, nodes report sooner, and only the first reasons are logged.
     static let manyOrders = 256
 
     public init(now: Instant) {
@@ -83,22 +108,23 @@ public struct Steward: Sendable {
         lastNews = (Epoch(0), now)
     }
 
-    // MARK: News
+    // MARK: Reports
 
-    /// A node has said something, if only that it is alive.
+    /// Records that a node is alive.
     public mutating func hear(_ node: NodeID, at now: Instant) { heard[node] = now }
 
-    /// A node tells about itself and its groups. `load` is what the groups get at the moment.
+    /// Records a node's report about itself and its groups. Each group's `load.now` is its current
+    /// request rate. The scheduler derives the other load figures from its history.
     public mutating func take(_ node: NodeReport, _ groups: [GroupReport], at now: Instant) {
         hear(node.id, at: now)
-        // A node that was away may still have a removed group, whose name another one has now.
+        // A node that was down may still hold a removed group whose name has been reused.
         var groups = groups
         groups.removeAll { table.isRemoved($0.id) }
         for place in groups.indices {
             let group = groups[place]
             let keyspace = node.keyspace(of: group.name)
             groups[place].keyspace = keyspace
-            // The others don't know how busy the group is.
+            // Only the leader knows the group's load.
             if group.leader == node.id {
                 loads[group.name, default: LoadHistory(at: now)].take(
                     group.load.now, sizeBytes: group.sizeBytes, epoch: group.epoch, at: now,
@@ -121,9 +147,9 @@ public struct Steward: Sendable {
         reports.take(node, groups)
     }
 
-    // MARK: Telling
+    // MARK: Progress
 
-    /// How far a plan is. What it moved before this steward knew it isn't counted.
+    /// A plan's progress. Data that the plan moved before this scheduler started isn't counted.
     public func step(of plan: Plan, in directory: Directory) -> PlanStep {
         var step = directory.nextAction(for: plan, reports)
         guard let total = bytesToMove[plan.id], total > 0,
@@ -135,20 +161,20 @@ public struct Steward: Sendable {
         return step
     }
 
-    /// How many bytes per second a group's new replica has got on average, since this steward knows that it is
-    /// on its way. Nil if that isn't known yet.
+    /// The average rate at which a group's new replica has received data, since this scheduler
+    /// first saw the migration. Nil if the rate isn't known yet.
     public func bytesPerSecond(to group: GroupName) -> UInt64? { arrivals[group]?.bytesPerSecond }
 
     // MARK: Deciding
 
-    /// Somebody wants a group's replicas to stay where they are. Lost ones are replaced all the same, and those
-    /// on nodes that leave move away.
+    /// Keeps placement from moving a group's replicas for ten minutes. Lost replicas are still
+    /// replaced, and replicas still move off nodes that are leaving.
     public mutating func spare(_ group: GroupName, at now: Instant) {
         spared.put(SparedGroup(name: group, until: now + Steward.spareTime))
     }
 
-    /// The commands that cancel a plan. What it has done stays, so a group that was to get another
-    /// number of replicas keeps those that it has.
+    /// The commands that cancel a plan. Cancelling undoes nothing. If the plan was changing a
+    /// group's number of replicas, the group's current number becomes the wanted number.
     public func cancellation(of id: PlanID, in directory: Directory) -> [DirectoryCommand] {
         let end = DirectoryCommand.end(id, .cancelled)
         guard let plan = directory.plan(id), plan.isRunning, let name = plan.goal.replicatedGroup,
@@ -158,9 +184,13 @@ public struct Steward: Sendable {
         return [end, .begin(.copies(name, count))]
     }
 
-    /// What to do now. Call it every second or so, and when a plan has begun.
+    /// Runs one round of scheduling. Call it about once a second, and when a plan has begun.
     ///
-    /// - `keepsPins`: false while some nodes may not know `DirectoryCommand.publishKeepingPins`.
+    /// - Parameters:
+    ///   - directory: The current state of the directory.
+    ///   - now: The current time.
+    ///   - keepsPins: False while some nodes may not know `DirectoryCommand.publishKeepingPins`.
+    /// - Returns: The actions to execute.
     public mutating func next(
         _ directory: Directory, at now: Instant, keepsPins: Bool = true
     ) -> Errands {
@@ -207,7 +237,7 @@ public struct Steward: Sendable {
         return errands
     }
 
-    /// The first groups of a keyspace begin to keep track of their keys, at the epoch that is listed.
+    /// Orders the first groups of a keyspace to start tracking their keys, at the table's epoch.
     private mutating func account(at now: Instant, _ errands: inout Errands) {
         for group in table.groups where group.isUnfounded && pending[group.name] == nil {
             guard let part = group.part, let report = reports.group(group.name),
@@ -218,8 +248,8 @@ public struct Steward: Sendable {
         }
     }
 
-    /// Finds members that come back without their data. They are let in once nobody has heard the node
-    /// that had the data for as long as it takes to give up its replicas.
+    /// Readmits members that have come back without their data. Such a node is admitted only after
+    /// no node has heard the original member for the policy's replacement timeout.
     private mutating func readmit(
         _ directory: Directory, at now: Instant, _ errands: inout Errands
     ) {
@@ -234,7 +264,7 @@ public struct Steward: Sendable {
             case .maintenance: patience = policy.replaceInMaintenanceAfter
             case .leaving, .left: continue
             }
-            // Who hasn't reported may hear it.
+            // A node that hasn't reported may still hear the silent node.
             let isMissed = living.allSatisfy {
                 reports.node($0.id)?.missing.contains(node.id) ?? false
             }
@@ -253,6 +283,7 @@ public struct Steward: Sendable {
         }
     }
 
+    /// Adds the next step of each running plan, and ends the plans that are done or timed out.
     private mutating func advancePlans(
         _ directory: Directory, at now: Instant, _ errands: inout Errands
     ) {
@@ -266,7 +297,7 @@ public struct Steward: Sendable {
             }
             var step = directory.nextAction(for: plan, reports)
             if case .createKeyspace(let new) = plan.goal, new.name == .tokens {
-                // Some nodes may run without tokens for good.
+                // Some nodes may never open the tokens' keyspace, so the wait for them is bounded.
                 let since = tokensWantedSince ?? now
                 tokensWantedSince = since
                 step = directory.create(new, reports, isUrgent: now - since >= Steward.patience)
@@ -284,7 +315,7 @@ public struct Steward: Sendable {
                 if pending[order.group] == nil { wanted.append((order, plan)) }
             case (.record(.removeKeyspace(let name)), nil)
             where pending.contains(where: { table.group($0.group)?.keyspace == name }):
-                // A split that is on its way would leave a group behind.
+                // A split in flight would leave a group behind.
                 break
             case (.record(let command), nil): errands.commands.append(command)
             case (.wait, nil): break
@@ -302,6 +333,7 @@ public struct Steward: Sendable {
         }
     }
 
+    /// Adds an order to the result, and records it as in flight.
     private mutating func give(
         _ order: Action.Order, because reason: String, at now: Instant, _ errands: inout Errands
     ) {
@@ -310,7 +342,8 @@ public struct Steward: Sendable {
         pending.put(PendingOrder(order: order, since: now))
     }
 
-    /// When the time of a merge is over, slow replicas no longer keep its empty group.
+    /// The command that removes the emptied group of a merge that has timed out, without waiting
+    /// any longer for slow replicas. Nil if the group still owns keys or may be receiving some.
     private func removal(endingLate plan: Plan, _ table: DirectoryTable) -> DirectoryCommand? {
         guard case .merge(let giver, _) = plan.goal, let group = table.group(giver),
             group.part?.isEmpty ?? false, OpenHandOvers(table, reports).giver(to: group) == nil
@@ -318,7 +351,8 @@ public struct Steward: Sendable {
         return .removeGroup(giver, group.id)
     }
 
-    /// Whether the nodes of a migration take part in few enough others, including those that were just ordered.
+    /// Whether each node of a migration is below the limit of concurrent migrations. Orders in
+    /// flight count toward the limit.
     private func hasPlace(for order: Action.Order, _ limit: Int) -> Bool {
         guard case .change(_, let change) = order, !change.add.isEmpty else { return true }
         return change.nodes.allSatisfy { node in
@@ -330,18 +364,19 @@ public struct Steward: Sendable {
         }
     }
 
-    /// Placement would begin a cancelled merge again at once. Now the groups must first be small
-    /// and quiet for as long as if they were new.
+    /// Keeps placement from restarting a cancelled merge at once. Both groups lose their load
+    /// history, so they must again be small and quiet for the policy's `mergeAfter`.
     private mutating func putOff(_ goal: Goal, at now: Instant) {
         guard case .merge(let giver, let receiver) = goal else { return }
         loads[giver] = nil
         loads[receiver] = nil
-        // Until the groups' leaders have reported again.
+        // This entry blocks the merge until the groups' leaders have reported again.
         pending.put(PendingOrder(order: .merge(giver, into: receiver), since: now))
     }
 
-    /// Whoever changes a group's members by hand, or cancels that, tells the directory the new
-    /// number of replicas a moment later. Until then the group keeps those that it has.
+    /// Makes placement accept a group's current number of replicas for `copiesTime`. A manual
+    /// membership change, or its cancellation, reaches the directory a moment after the group.
+    /// Without this delay, placement would undo the change.
     private mutating func awaitCopies(in view: inout ClusterView, at now: Instant) {
         // ordered: looked up only
         var found: [GroupName: Instant] = [:]
@@ -358,7 +393,7 @@ public struct Steward: Sendable {
         wrongCopies = found
     }
 
-    /// What placement wants, after the orders that are pending.
+    /// The actions that placement wants, given the orders in flight.
     private mutating func actions(_ directory: Directory, at now: Instant) -> [Action] {
         var view = ClusterView(directory, reports)
         awaitCopies(in: &view, at: now)
@@ -374,6 +409,7 @@ public struct Steward: Sendable {
         return Placement.actions(for: view, policy: policy)
     }
 
+    /// Turns placement's actions into orders, and its splits and merges into plans.
     private mutating func place(_ directory: Directory, at now: Instant, _ errands: inout Errands) {
         var divisions = 0
         for plan in directory.plans where plan.isRunning {
@@ -445,7 +481,7 @@ private struct SparedGroup: Keyed {
     var key: GroupName { name }
 }
 
-/// How much data a new replica has got.
+/// Measures the rate at which a new replica receives data.
 private struct Arrival {
     private var began: Instant
     private var first: UInt64
@@ -469,10 +505,11 @@ private struct Arrival {
 }
 
 extension DirectoryTable {
-    /// A name for a group that is split off another one. It has the table's version instead of a number that
-    /// the other one may have, so names don't get longer with each generation.
+    /// An unused name for a group that is split off `group`; nil if the name would be too long. The
+    /// parent's numeric suffixes are replaced by a number from the table's version on, so names
+    /// don't grow with each generation.
     ///
-    /// - `place`: tells apart those that are given at the same time.
+    /// - Parameter place: Distinguishes the names that are chosen at the same version.
     package func newName(besides group: GroupName, _ place: Int) -> GroupName? {
         var parts = group.string.split(separator: ".", omittingEmptySubsequences: false)
         while parts.count > 1, parts.last.map({ $0.allSatisfy(\.isNumber) }) ?? false {
@@ -499,12 +536,13 @@ extension Action.Reason {
 }
 
 extension MembershipChange {
-    /// Those that get or lose a replica.
+    /// The nodes that gain or lose a replica.
     fileprivate var nodes: [NodeID] { add.map(\.node) + remove }
 }
 
 extension ClusterView {
-    /// Where a group is in a view of the directory; nil if it isn't listed.
+    /// A group's index in `groups`; nil if it isn't listed. The groups must be sorted by name, as
+    /// they are in a view that was built from the directory.
     fileprivate func place(of group: GroupName) -> Int? {
         var (low, high) = (0, groups.count)
         while low < high {
@@ -514,12 +552,12 @@ extension ClusterView {
         return low < groups.count && groups[low].name == group ? low : nil
     }
 
-    /// Whether a node that leaves has a replica of the group. Nobody wants to wait for it.
+    /// Whether the group has a replica on a node that is leaving. Such a move is never delayed.
     fileprivate func isLeft(_ place: Int) -> Bool {
         groups[place].replicas.contains { node($0.node)?.mode == .leaving }
     }
 
-    /// Counts an order as carried out, although the reports don't show it yet.
+    /// Updates the view for an order in flight, whose effect the reports don't show yet.
     fileprivate mutating func expect(_ order: Action.Order) {
         guard let place = place(of: order.group) else { return }
         switch order {
