@@ -1,11 +1,15 @@
-/// Which commands of a call are under way, and where each is in the call's bytes.
+/// Tracks which commands of a call are in flight, and where each is in the call's bytes.
+///
+/// Normally all commands are in flight together. A lock halves the window, and each window that
+/// completes doubles it.
 struct RedisCallProgress: Sendable {
     /// How many commands the call has.
     var count = 1
-    /// Where each of them begins. Empty until some are put off, because that is rare.
+    /// The offset of each command. Empty until commands are deferred, because that is rare.
     var starts: [Int] = []
+    /// The commands before this index have ended. `0 <= endedCount <= count`.
     private var endedCount = 0
-    /// How many of the others are under way. Nil for all of them.
+    /// The most commands in flight at once. Nil for no limit.
     private var openLimit: Int?
 
     /// The commands that are under way.
@@ -14,9 +18,9 @@ struct RedisCallProgress: Sendable {
         return endedCount..<(endedCount + min(rest, openLimit ?? rest))
     }
 
-    /// Where some of the commands are.
+    /// The byte range of some of the commands.
     ///
-    /// - `all`: where all of them are.
+    /// - `all`: the byte range of all commands.
     func place(of commands: Range<Int>, in all: Range<Int>) -> Range<Int> {
         func start(of command: Int) -> Int {
             if command == 0 { return all.lowerBound }

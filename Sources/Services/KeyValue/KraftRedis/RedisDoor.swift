@@ -1,17 +1,19 @@
-/// Decides which commands a connection may send. A stream asks it before it does anything with one.
+/// Authenticates a connection and authorizes its commands. A stream asks before it executes or
+/// queues a command.
 public protocol RedisDoor: AnyObject {
-    /// The error for the reader's command; nil if it may be carried out.
+    /// The error for the reader's command; nil if the command is allowed.
     ///
     /// - `command`: nil if it is unknown. Its number of arguments may be wrong.
     func refusal(of command: RedisCommand?, _ reader: borrowing RedisReader) -> String?
 
-    /// The error for a key that a script, `RENAME` or `COPY` reads or changes; nil if it may.
+    /// The error for a key that a script, `RENAME` or `COPY` reads or changes; nil if that is
+    /// allowed.
     func refusal(ofKey key: [UInt8], isWrite: Bool) -> String?
 
     /// Whether the token is valid. Nil if that isn't known yet: the stream asks again at its owner's next call.
     func signIn(_ token: [UInt8]) -> Bool?
 
-    /// For `RESET`.
+    /// Forgets the connection's token, for `RESET`.
     func signOut()
 
     /// Whether `shows` may return false.

@@ -8,11 +8,12 @@ struct RedisQueue: Sendable {
     /// A command was refused, so `EXEC` must refuse all.
     private(set) var isSpoilt = false
     private(set) var count = 0
-    /// What a command writes depends on what it reads, so all of them are a `RedisComputation`.
+    /// Some command's writes depend on its reads, so the whole queue runs as a `RedisComputation`.
     private(set) var isComputed = false
     /// The database of the next commands, after a `SELECT` among them.
     private(set) var database: Int?
-    /// Some key that a command writes. `EXEC` asks again whether the client may, because that may be long after.
+    /// One of the keys that the commands write. `EXEC` authorizes it again, because the client may
+    /// have lost its access since the command was queued.
     private(set) var writtenKey: [UInt8]?
     private var keyCount = 0
     /// The commands, as clients send them.
@@ -34,7 +35,7 @@ struct RedisQueue: Sendable {
     /// For `MULTI`.
     mutating func open() { isOpen = true }
 
-    /// Redis gives up a transaction if one of its commands doesn't exist or lacks arguments.
+    /// Makes `EXEC` fail, as Redis does after an unknown command or a wrong number of arguments.
     mutating func spoil() {
         guard isOpen else { return }
         isSpoilt = true

@@ -1,14 +1,18 @@
 import KraftBase
 import KraftKeyValue
 
-/// Commands of one connection that are carried out together: all of them are reads, writes, or parts
-/// of a transaction. A client that sends many commands at once therefore gets the same answers as if
-/// it had sent them one by one. The only read among writes is a `GET` of what has just been set.
+/// A batch of one connection's commands that are executed together. The commands are all reads, all
+/// writes, or all parts of one transaction. A client that pipelines commands therefore gets the
+/// same answers as if it had sent them one by one. The only read among writes is a `GET` of the key
+/// that the command before it sets.
 ///
-/// All commands on keys of one group form one call: one entry in the log, or one read of the
-/// group's state. If a lock is in the way of some, `divide` makes several of it, one after the other.
-/// Commands with keys of several groups are in one transaction, which is a single call. The owner
-/// carries out the calls, passes the replies or an error to each, and then writes the answers.
+/// All commands on the keys of one group form one call: one log entry, or one read of the group's
+/// state. If a lock blocks a call, `divide` splits the call's commands into smaller batches, which
+/// are executed in order. Commands with keys in several groups go into one transaction, which is a
+/// single call.
+///
+/// The owner executes the calls, passes the replies or an error to each, and then writes the
+/// answers. A reply is what a group returns, and an answer is what the client gets.
 public struct RedisRun: Sendable {
     public enum Kind: Sendable { case reads, writes, transaction }
 
@@ -18,7 +22,7 @@ public struct RedisRun: Sendable {
         public var group: Int
         /// Positions of keys differ between replicas, so all steps of a walk go to the leader.
         public internal(set) var isForLeader = false
-        /// What marks a key as a lock in the cluster's format.
+        /// The flags that mark a key as a lock in the cluster's current format.
         var lockFlags: EditFlags = [.isLock, .isLasting]
         /// A command of the store, for writes.
         var edits = EditWriter()
@@ -30,7 +34,7 @@ public struct RedisRun: Sendable {
         /// A sequence of `EditReply`.
         var replies = ByteWriter()
         var position = 0
-        /// Errors of single commands, each with the place in `replies` where it belongs.
+        /// Errors of single commands, each with the offset in `replies` where it belongs.
         var failures: [(position: Int, error: String)] = []
         /// All replies from the end of `replies` on are missing, because they would be too long.
         var isCut = false
@@ -128,21 +132,22 @@ public struct RedisRun: Sendable {
     private static let sizeLimitBytes = 256 << 10
     /// Longer writes of several keys go in pieces, because a group takes commands of about 1 MiB.
     private static let entryLimitBytes = 512 << 10
-    /// The limit of keys of one command. Other clients have to wait while it is taken apart.
+    /// The limit on the keys of one command. Other clients wait while a command is processed.
     static let keyLimit = Transaction.bulkKeyLimit
     /// How long the answers to the reads of a run should be together, at most.
     private static let answerSizeGoalBytes = 4 << 20
-    /// How long they can be. The connection keeps them until the client has read them.
+    /// The hard limit on the total size of a run's answers to reads. The connection keeps the
+    /// answers until the client has read them.
     public static let replyLimitBytes = 16 << 20
-    /// The same for what another node replies. Leaves room for one more value, so that it fits into a
-    /// message between servers.
+    /// The limit on the replies to a read that was forwarded to another node. With one more value,
+    /// they still fit into a message between servers.
     public static let passedReplyLimitBytes = 6 << 20
 
     /// The cluster uses format 4 or a later one, so all nodes know locks, databases and bulk transactions.
     var isUpgraded = true
     /// Whether all nodes know `EditFlags.isLasting`.
     var hasLastingLocks = true
-    /// Since the owner has last taken them.
+    /// The statistics since the owner last took them.
     var counts = RedisCounts()
     var information = ""
     public private(set) var kind: Kind?
@@ -163,9 +168,10 @@ public struct RedisRun: Sendable {
     private var replySizeBytes = 0
     /// Some replies to reads may be missing, or without their values.
     private var mayOmit = false
-    /// Reads of the last run whose values didn't fit into its answers, and all that came behind them.
+    /// The last run's reads whose values didn't fit into its answers, and all commands after them.
     private var postponed: [Postponed] = []
-    /// The first of them has a run of its own. If its values don't fit then, they never will.
+    /// The first postponed read gets a run of its own. If its values don't fit then, they never
+    /// will.
     private var isNextAlone = false
 
     public init() {}
@@ -256,7 +262,7 @@ public struct RedisRun: Sendable {
         return true
     }
 
-    /// Adds a command to a call, which stays as it is if the command is wrong.
+    /// Adds a command to a call. An invalid command leaves the call unchanged.
     mutating func append(
         _ command: RedisCommand, _ reader: borrowing RedisReader, to call: Int
     ) {
@@ -417,8 +423,9 @@ public struct RedisRun: Sendable {
         end(place)
     }
 
-    /// A lock is in the way of some of a call's commands, so none has had an effect. Puts half of them off,
-    /// so that in the end each waits only for its own keys. Returns false if only one is under way.
+    /// Handles a call that a lock has blocked, so that none of its commands in flight had an
+    /// effect. Defers half of them. Repeating this leaves each command waiting only for its own
+    /// keys. Returns false if only one command is in flight.
     public mutating func divide(call place: Int) -> Bool {
         locateCommands()
         return calls[place].progress.divide()
@@ -499,7 +506,7 @@ public struct RedisRun: Sendable {
         return calls[item.place].isOmitted(item.shape)
     }
 
-    /// Puts off the items from this one on.
+    /// Postpones the item at `first` and all later items to the next run.
     private mutating func postpone(from first: Int, _ textStart: Int) {
         locateCommands()
         var textStart = textStart

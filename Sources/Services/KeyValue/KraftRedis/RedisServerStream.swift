@@ -2,11 +2,32 @@ import KraftBase
 import KraftKeyValue
 import RaftCore
 
-/// The server's side of a connection: bytes in, calls to groups and bytes out.
+/// The server's side of one Redis connection, as a state machine without I/O. It turns received
+/// bytes into calls to Raft groups, and the groups' replies into bytes for the client.
 ///
-/// Commands are carried out in runs, one after the other. The owner calls `next` after `receive`
-/// and after each run. If that begins a run, the owner carries out its `calls` and reports how each
-/// one ended. After the last one, the answers are in `output`.
+/// The stream batches pipelined commands into runs (`RedisRun`). A run has one call for each group,
+/// so many writes share one log entry. Only one run is in progress at a time, and the client gets
+/// the same answers as if it had sent its commands one by one.
+///
+/// The owner of the stream has the socket, the routing and the clock. It drives the stream so:
+///
+/// 1. Pass received bytes to `receive`.
+/// 2. Call `next`. If it returns false, wait for more bytes.
+/// 3. Execute the run's `calls`, and report each result with `answer`, `complete` or `fail`. If the
+///    run has a `computation` instead, run it on another thread and call `computed`.
+/// 4. When `isRunning` is false, send and remove `output`, and continue with step 2. A run that
+///    needs no group ends within `next`.
+///
+/// Some commands take several runs:
+///
+/// - `SCAN` and `KEYS` visit one group after the other in short steps, so they don't block a node.
+/// - `MGET`, `EXISTS` and `TOUCH` on keys of several groups read until two rounds get the same
+///   replies. That gives a consistent snapshot without locks.
+/// - Scripts, `RENAME` and `COPY` write what depends on their reads. They run on copies of their
+///   keys, and commit only if those keys haven't changed (`RedisComputation`).
+///
+/// `MULTI` queues commands in the stream, and `EXEC` executes them as one transaction. The keys of
+/// `WATCH` become that transaction's conditions.
 public struct RedisServerStream: ~Copyable {
     private var reader = RedisReader()
     private var session = RedisSession()
@@ -21,16 +42,16 @@ public struct RedisServerStream: ~Copyable {
     private var databaseBeforeExec: Int?
     /// What was sent since `MULTI`, and what `WATCH` has read.
     private var queue = RedisQueue()
-    /// A command in progress that reads keys of several groups, and the place of each key's call.
+    /// A command in progress that reads keys of several groups, and the index of each key's call.
     private var reading: (command: RedisCommand, places: [Int])?
-    /// What the groups have replied to it the last time, and how often.
+    /// The groups' replies in the previous round of `reading`. `roundCount` counts the rounds.
     private var lastRound: [[UInt8]] = [] {
         didSet { lastRoundBytes = lastRound.reduce(0) { $0 + $1.count } }
     }
     private var lastRoundBytes = 0
     private var roundCount = 0
-    /// How often keys of several groups are read before they are locked. More keys than a transaction
-    /// can have aren't locked for a long time.
+    /// After `roundLimit` rounds that differ, a read across groups locks its keys in a transaction.
+    /// A read with more keys than `Transaction.partLimit` fails instead, after `longRoundLimit`.
     private static let (roundLimit, longRoundLimit) = (20, 1_000)
     /// Random numbers, for `RANDOMKEY`.
     private var random: UInt64
@@ -64,12 +85,13 @@ public struct RedisServerStream: ~Copyable {
         set { run.answerLimitBytes = min(newValue, RedisRun.replyLimitBytes) }
     }
 
-    /// The replies that are kept for commands without an answer.
+    /// The size of the replies that are held for commands that have no answer yet.
     package var heldBytes: Int {
         run.heldBytes + lastRoundBytes + (walk?.heldBytes ?? 0) + (computing?.copiedBytes ?? 0)
     }
 
-    /// The most that the current run returns if it writes. Such replies can't be asked for again.
+    /// An upper bound on the values that the current run's writes return. The owner must have
+    /// memory for them beforehand, because a write can't be repeated.
     package var returnedLimitBytes: Int { run.returnedLimitBytes }
 
     /// Whether a command that takes several runs has no answer yet.
@@ -89,15 +111,16 @@ public struct RedisServerStream: ~Copyable {
         _modify { yield &out.bytes }
     }
 
-    /// What the client has queued since `MULTI`, and the keys that it watches. They may stay for long.
+    /// The size of the commands queued since `MULTI` and of the watched keys. Both may stay for
+    /// long.
     public var queuedByteCount: Int { queue.sizeBytes }
 
-    /// Forgets them, because there is no memory for them. `EXEC` will refuse the transaction.
+    /// Discards the queued commands and watched keys to free memory. `EXEC` will then fail.
     public mutating func giveUpQueue() { queue.giveUp() }
 
     /// Received bytes that wait for an earlier run.
     public var waitingByteCount: Int { reader.waitingByteCount }
-    /// The same, with what has arrived of a command that isn't complete.
+    /// `waitingByteCount`, plus the received part of an incomplete command.
     public var keptByteCount: Int { reader.keptByteCount }
     /// Whether the connection ends after `output` has been sent.
     public var isEnding: Bool { session.isEnding && !isRunning && !run.hasPostponed }
@@ -105,7 +128,7 @@ public struct RedisServerStream: ~Copyable {
     public var allowsLocalReads: Bool {
         session.allowsLocalReads && reading?.command != .watch && computing == nil
     }
-    /// Whether the calls are only for `INFO`, which does without their replies if it must.
+    /// Whether the calls are only for `INFO`, which is answered even if they fail.
     public var isInforming: Bool { run.isInforming }
 
     /// The calls of the current run. Each is identified by its index here.
@@ -146,7 +169,7 @@ public struct RedisServerStream: ~Copyable {
         return true
     }
 
-    /// That of the next command.
+    /// The database of the next command.
     private var database: Int { queue.database ?? session.database }
 
     /// Reads the next command. Returns false if there is none.
@@ -209,7 +232,8 @@ public struct RedisServerStream: ~Copyable {
         return true
     }
 
-    /// Nil if the reader's command may be carried out. Otherwise, whether it has been answered.
+    /// Authorizes the reader's command. Returns nil if it may be executed, true if it was answered
+    /// with an error, and false if it must wait for its token to be looked up.
     private mutating func refuse(_ command: RedisCommand?, _ door: any RedisDoor) -> Bool? {
         var refusal: String?
         if command == .auth, queue.isOpen {
@@ -458,9 +482,11 @@ public struct RedisServerStream: ~Copyable {
 
     /// Whether a computation has begun and has no answer yet. Its first run is empty.
     public var isComputing: Bool { computing != nil }
-    /// The first key that it names. Computations with the same one would only make each other run again.
+    /// The computation's first key. Computations with the same first key would conflict and retry,
+    /// so the owner should run them one at a time.
     public var computedKey: [UInt8]? { computing?.key }
-    /// What the current run consists of, if it has no calls. The owner runs it on another thread, and calls `computed`.
+    /// The computation to run now, if any. The owner runs it on another thread and calls
+    /// `computed`.
     public var computation: RedisComputation? {
         computing?.isRunning == true ? computing?.computation : nil
     }
@@ -540,7 +566,8 @@ public struct RedisServerStream: ~Copyable {
         return run.answer(call: place, from: store, at: now)
     }
 
-    /// The same, but nil and without effect if the replies need more than `roomBytes`.
+    /// Reads what a call asks for from the store, unless the replies need more than `roomBytes`. In
+    /// that case it returns nil and has no effect.
     package mutating func answer(
         call place: Int, from store: borrowing KeyValueStore, at now: GroupTime, roomBytes: Int
     ) -> Bool? {
@@ -564,7 +591,8 @@ public struct RedisServerStream: ~Copyable {
         return run.fail(commandOf: place, error)
     }
 
-    /// See `RedisRun`.
+    /// Defers half of a call's commands in flight, after a lock has blocked the call. Returns false
+    /// if only one command is in flight.
     public mutating func divide(call place: Int) -> Bool { run.divide(call: place) }
 
     /// Passes the replies to the steps of the transaction.

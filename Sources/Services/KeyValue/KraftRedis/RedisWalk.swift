@@ -5,8 +5,8 @@ import KraftKeyValue
 public struct RedisGroups: Sendable {
     /// Their numbers, as returned by `route`.
     public var numbers: [Int]
-    /// Nearly always another one if keys have moved to another group. The same on all nodes that know
-    /// of that.
+    /// A hash that almost certainly changes when keys move to another group. Nodes with the same
+    /// routing have the same mark.
     public var mark: UInt64
 
     public init(numbers: [Int], mark: UInt64) { (self.numbers, self.mark) = (numbers, mark) }
@@ -33,11 +33,11 @@ struct RedisWalk: Sendable {
     /// The keys of other databases are left out, and this one's prefix is removed.
     private let database: Int
     private var groups: RedisGroups
-    /// The client may not know of all keys. Then the pattern is matched here, against the others only: where a step
-    /// ends would tell about hidden ones.
+    /// Whether some keys may be hidden from the client. The pattern is then matched here, against
+    /// the visible keys only. Otherwise the point where a step ends would reveal hidden keys.
     var isFiltered = false
 
-    /// The place of the current group in `groups`.
+    /// The index of the current group in `groups`.
     private var place = 0
     /// The next position in the group, and the layout in which it is valid.
     private var position: UInt32 = 0

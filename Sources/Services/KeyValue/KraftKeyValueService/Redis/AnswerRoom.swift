@@ -1,48 +1,53 @@
-/// The memory for the answers of a port's clients, from the first reply of a group until the socket has taken them.
+/// The memory budget for the answers of a port's clients. An answer counts from the first reply of
+/// a group until the socket has taken it.
 ///
-/// Short answers always fit, and long ones while the port is below its limit. Beyond that, clients wait in
-/// line. One at a time has the turn and may exceed the limit, so that clients with half of their replies can't block each other.
+/// Short answers always fit. Long answers fit while the port is below its limit, and otherwise
+/// their clients wait in a queue. One client at a time has the turn, which lets it exceed the
+/// limit. Without that, clients that each hold half of their replies could deadlock.
 struct AnswerRoom {
     /// Each client may have this much, however full the port is.
     static let freeBytes: Int = 16 << 10
 
     private let limitBytes: Int
-    /// Replies, and room that is reserved for them.
+    /// The size of all clients' replies, including the memory reserved for expected replies.
     private var heldBytes: Int = 0
+    /// The client that may exceed the limit, if any.
     private var turn: Int64?
-    /// In the order of their arrival, with the room that each needs.
+    /// The waiting clients in order of arrival, with the memory that each needs.
     private var waiting: [(client: Int64, byteCount: Int)] = []
 
     init(limitBytes: Int) { self.limitBytes = limitBytes }
 
-    /// The limit of the values in one answer. They are in memory up to four times while it is made.
+    /// The limit on the size of the values in one answer. They are in memory up to four times while
+    /// the answer is assembled.
     var answerLimitBytes: Int { limitBytes / 2 }
 
     var isContended: Bool { turn != nil || !waiting.isEmpty }
 
     /// How many more bytes of replies a client may take now.
     ///
-    /// - Parameter ownBytes: What it holds already.
-    /// - Parameter unreadBytes: What all clients haven't read yet.
+    /// - Parameter client: The connection's number.
+    /// - Parameter ownBytes: The bytes that this client holds already.
+    /// - Parameter unreadBytes: The size of all clients' unread answers.
     func room(for client: Int64, ownBytes: Int, unreadBytes: Int) -> Int {
         if turn == client { return .max }
         let shared: Int = waiting.isEmpty ? sharedRoom(unreadBytes: unreadBytes) : 0
         return max(shared, AnswerRoom.freeBytes - ownBytes, 0)
     }
 
-    /// What one client holds has changed.
+    /// Records a change in the bytes that one client holds.
     mutating func change(from old: Int, to new: Int) { heldBytes += new - old }
 
     private func sharedRoom(unreadBytes: Int) -> Int { (limitBytes - heldBytes - unreadBytes) / 2 }
 
-    /// Puts a client in line.
+    /// Puts a client at the end of the queue. The client loses its turn, if it has it.
     mutating func wait(_ client: Int64, for byteCount: Int) {
         if turn == client { turn = nil }
         waiting.append((client, byteCount))
     }
 
-    /// Takes the first client out of the line, if there is room for it or it can have the turn. It must then
-    /// count `byteCount` as held.
+    /// Removes the first client from the queue, if there is memory for it or it can have the turn.
+    /// The client must then count `byteCount` as held.
     mutating func admitNext(unreadBytes: Int) -> (client: Int64, byteCount: Int)? {
         guard let first = waiting.first else { return nil }
         if first.byteCount > sharedRoom(unreadBytes: unreadBytes) {
@@ -52,7 +57,7 @@ struct AnswerRoom {
         return waiting.removeFirst()
     }
 
-    /// A client no longer needs its turn, or no longer waits.
+    /// Ends a client's turn, or removes the client from the queue.
     mutating func leave(_ client: Int64) {
         if turn == client { turn = nil } else { waiting.removeAll { $0.client == client } }
     }

@@ -1,21 +1,24 @@
 import KraftServer
 
-/// Memory for the commands of a client that sends a whole pipeline before it reads an answer. Its answers wait for it, and
-/// its commands for the answers. If nobody read on, each side would wait for the other forever.
+/// Extra input memory for a client that sends a whole pipeline before it reads any answer.
+///
+/// The server executes no more commands until the client reads, and the client doesn't read until
+/// it has sent everything. If the server also stopped receiving, the two would deadlock.
 struct PipelineRoom {
     /// A client that has read nothing for so long is probably still sending.
     static let stallNanoseconds: UInt64 = 20_000_000
-    /// If there is no more room for it, it gets an error after so long.
+    /// A client that has stalled for this long gets an error if there is no more memory for it.
     private static let refusalNanoseconds: UInt64 = 2_000_000_000
     private static let stepBytes = 1 << 20
 
     enum Verdict { case read, wait, refuse }
 
+    /// The bytes taken from the port's budget, which `release` gives back.
     private(set) var byteCount = 0
 
-    /// What to do about a client whose waiting commands fill the room.
+    /// Decides whether to keep receiving from a client whose pending commands fill its memory.
     ///
-    /// - `stalled`: for how many nanoseconds it has read none of its answers.
+    /// - `stalled`: for how many nanoseconds the client has read none of its answers.
     mutating func grow(stalled: UInt64, _ memory: inout BodyBudget) -> Verdict {
         guard stalled >= PipelineRoom.stallNanoseconds else { return .wait }
         guard byteCount < memory.limitBytes / 2, memory.take(PipelineRoom.stepBytes) else {

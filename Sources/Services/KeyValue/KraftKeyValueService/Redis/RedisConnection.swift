@@ -4,6 +4,14 @@ import KraftRedis
 import KraftServer
 
 /// One client of the Redis port. Loop-confined.
+///
+/// The connection does the I/O for a `RedisServerStream`, which implements the protocol. `advance`
+/// takes one run of commands at a time from the stream and starts the run's calls. `callEnded`
+/// continues with the next run once all calls have ended.
+///
+/// The connection also retries calls after a stale route or a lock, runs scripts on a worker
+/// thread, and accounts for the client's share of the port's memory. It stops reading from the
+/// socket while too many commands are pending.
 final class RedisConnection: PortClient {
     /// A command that isn't complete may have this size without a share of the port's memory.
     private static let freeInputBytes = 64 << 10
@@ -18,13 +26,14 @@ final class RedisConnection: PortClient {
     let place: Int
     /// No other connection has had this number.
     let number: Int64
-    /// Unchecked, because accesses can't overlap: what `stream` calls doesn't come back to it.
+    /// Exclusivity is unchecked, because accesses can't overlap: no callback of `stream` uses it.
     @exclusivity(unchecked)
     private var stream: RedisServerStream
     private let tokens: RedisTokens?
-    /// For the stream's calls, by their numbers.
+    /// The handler for each of the stream's calls, at the call's index.
     @exclusivity(unchecked) private var jobs: [RedisJob] = []
-    /// While calls are being started. One may end at once, and then its starter goes on.
+    /// Positive while calls are being started. A call may end synchronously. `callEnded` then does
+    /// nothing, and the code that started the call continues.
     @exclusivity(unchecked) private var startDepth = 0
     private var isReading = true
     /// The client has stopped sending.
@@ -33,12 +42,13 @@ final class RedisConnection: PortClient {
     private var readingWatch = ReadingWatch()
     /// The part of `port.unread` that is this client's.
     private var countedBytes = 0
-    /// The part of `port.answers` that is this client's, and how much of that is reserved for the current run.
+    /// This client's part of `port.answers`.
     private var heldBytes = 0
+    /// How much of `heldBytes` is reserved for the replies of the current run.
     private var reservedReplyBytes = 0
     /// The calls that wait for room in `port.answers`.
     private var waitingCalls: [Int] = []
-    /// Counts the waits, so that a late timer ends no later one.
+    /// Numbers the waits for memory, so that the timer of an earlier wait can't end a later one.
     private var waitCount = 0
     private var lastRead: UInt64
     /// Whether the client has ever sent a whole command.
@@ -52,14 +62,15 @@ final class RedisConnection: PortClient {
     private var reservedBytes = 0
     /// How much has arrived of a long command that isn't complete.
     private var unfinishedBytes = 0
-    /// It will look at the received bytes again when the node may know the routing.
+    /// Whether a timer will retry the received commands, because the routing isn't known yet.
     private var isWaitingForRouting = false
     private var pipeline = PipelineRoom()
-    /// It will look again whether the client reads its answers.
+    /// Whether a timer will check again if the client reads its answers.
     private var isWatchingPipeline = false
-    /// The stream's computation: when it began, and the key whose turn it has or waits for.
+    /// The stream's computation: when it began, and its first key. Computations with the same first
+    /// key take turns, because they would conflict.
     private var computing: (start: UInt64, key: [UInt8]?, hasTurn: Bool)?
-    /// Has output for the next `flush`.
+    /// Whether the port will call `flush` at the end of this turn.
     var isTouched = false
 
     init(_ port: RedisPort, _ socket: PortSocket, place: Int, number: Int64) {
@@ -91,7 +102,7 @@ final class RedisConnection: PortClient {
         if isStuck || tokens?.isOverdue(now: now) == true { close() }
     }
 
-    /// Whether the client has said nothing for long since it connected.
+    /// Whether the client has never sent a whole command, and has sent nothing for a while.
     func isSilent(now: UInt64) -> Bool {
         !hasSpoken && !isOwing && now - min(now, lastRead) > RedisPort.silenceLimitNanoseconds
     }
@@ -105,7 +116,7 @@ final class RedisConnection: PortClient {
 
     // MARK: The socket
 
-    /// There are too many clients. Call this before any other event of the connection.
+    /// Rejects the client because there are too many. Call this before any other event.
     func refuse() {
         stream.end("ERR max number of clients reached")
         port.touch(self)
@@ -143,6 +154,7 @@ final class RedisConnection: PortClient {
         if !stream.isRunning { leave() }
     }
 
+    /// Releases the connection's remaining resources, once it is closed and its run has ended.
     private func leave() {
         endTurn()
         port.answers.change(from: heldBytes, to: 0)
@@ -171,7 +183,7 @@ final class RedisConnection: PortClient {
 
     // MARK: Commands
 
-    /// Carries out the received commands as far as possible now.
+    /// Executes the received commands, run by run, until a run has to wait.
     private func advance() {
         guard !mustWaitForRouting() else { return regulate(needsMore: false) }
         if !stream.hasLastingLocks {
@@ -199,7 +211,7 @@ final class RedisConnection: PortClient {
         regulate(needsMore: needsMore)
     }
 
-    /// Reads no faster than commands are carried out.
+    /// Pauses or resumes reading, so that commands arrive no faster than they are executed.
     ///
     /// - `needsMore`: nothing can be done before more bytes arrive.
     private func regulate(needsMore: Bool) {
@@ -218,7 +230,7 @@ final class RedisConnection: PortClient {
         switch pipeline.grow(stalled: stalled, &port.memory) {
         case .read: return true
         case .refuse:
-            // What it still sends is thrown away, so that it gets to reading.
+            // Further input is discarded, so that the client finishes sending and reads the error.
             stream.drop(
                 "ERR overloaded the pipeline is too long: read answers while you send. This command and all "
                     + "behind it were not carried out")
@@ -236,7 +248,7 @@ final class RedisConnection: PortClient {
         }
     }
 
-    /// Whether the next run may begin. Called between any two.
+    /// Whether the next run may begin. Called between runs, and records the last run's metrics.
     private func mayGoOn() -> Bool {
         let counts = stream.takeCounts()
         port.traffic.commands += counts.commands
@@ -248,14 +260,16 @@ final class RedisConnection: PortClient {
         }
         port.store.counts.note(hits: counts.hits, misses: counts.misses)
         if stream.isComputing, !takeTurn() { return false }
-        // One that has its turn must not keep others waiting for its client.
+        // A computation that has its turn goes on even if its client doesn't read, because other
+        // computations wait for it.
         if stream.isComputing { return true }
         if computing != nil { endTurn() }
         let isReading = port.unread.allowsMore(queuedBytes)
         if port.answers.isContended, !isReading || stream.heldBytes == 0 {
             port.answers.leave(number)
         }
-        // A node that stops closes the connection before a command, so that the client sends it elsewhere.
+        // A stopping node closes the connection between commands, so that the client sends the next
+        // command to another node.
         return isReading && (!port.isStopping || stream.isInCommand)
     }
 
@@ -274,9 +288,10 @@ final class RedisConnection: PortClient {
         heldBytes = bytes
     }
 
-    /// Starts a call again when there is room for its replies. It has had no effect.
+    /// Queues a call until there is memory for its replies, and fails it if the time runs out. The
+    /// call has had no effect so far.
     ///
-    /// - `byteCount`: nil for a read, whose size is only known to be more than the room that it had.
+    /// - `byteCount`: the memory needed. Nil for a read, which is only known not to have fit.
     private func waitForRoom(_ call: Int, byteCount: Int? = nil) {
         waitingCalls.append(call)
         guard waitingCalls.count == 1 else { return }
@@ -326,7 +341,8 @@ final class RedisConnection: PortClient {
 
     // MARK: Computations
 
-    /// False while another connection computes with the same key. Ends the computation if its time is over.
+    /// Returns false while another connection's computation has the turn for the same key. Ends
+    /// this computation if it has timed out.
     private func takeTurn() -> Bool {
         if computing == nil {
             let key = stream.computedKey
@@ -353,7 +369,7 @@ final class RedisConnection: PortClient {
     }
 
     private func run(_ computation: RedisComputation) {
-        // The loop's thread is the only one that uses it.
+        // Only the loop's thread uses the connection: the worker returns to the loop first.
         nonisolated(unsafe) let connection = self
         let isTaken = port.keyspace.map { [interpreter = port.interpreter] keyspace in
             // The last script that begins may take a second.
@@ -374,7 +390,7 @@ final class RedisConnection: PortClient {
 
     // MARK: Calls
 
-    /// For the next attempt of the current run.
+    /// The timeout for the next attempt of the current run.
     private var timeLeft: Nanoseconds {
         guard !stream.isInforming else { return port.attemptTimeout }
         let used = min(port.loop.now - (computing?.start ?? runStart), port.timeout.rawValue)
@@ -395,7 +411,7 @@ final class RedisConnection: PortClient {
         port.touch(self)
     }
 
-    /// A node that has just joined soon learns which group has which key.
+    /// Whether commands must wait because the node has just started and will soon know the routing.
     private func mustWaitForRouting() -> Bool {
         if isWaitingForRouting { return true }
         guard port.routing == nil, port.mayLearnRouting else { return false }
@@ -407,6 +423,8 @@ final class RedisConnection: PortClient {
         return true
     }
 
+    /// Starts the current run's computation or calls. Writes first reserve memory for their
+    /// replies, because a write can't be repeated to get its reply again.
     private func carryOut() {
         if stream.isComputing, let computation = stream.computation { return run(computation) }
         guard let kind = stream.kind else { return }
@@ -422,7 +440,9 @@ final class RedisConnection: PortClient {
         for call in stream.calls.indices { start(call, kind, in: stream.calls[call].group) }
     }
 
-    /// - `waitsForLocks`: in any case.
+    /// Starts one call of the current run.
+    ///
+    /// - `waitsForLocks`: makes the call wait for locked keys even if it has several commands.
     private func start(
         _ call: Int, _ kind: RedisRun.Kind, in group: Int, waitsForLocks: Bool = false
     ) {
@@ -443,7 +463,8 @@ final class RedisConnection: PortClient {
                 transaction, timeout: Nanoseconds(timeLeft.rawValue + UInt64(extra)), then: ended)
         }
         while jobs.count <= call { jobs.append(RedisJob(self, number: jobs.count)) }
-        // Otherwise the call is divided, so that one locked key doesn't hold up the others.
+        // A call with several commands is split instead, so that one locked key doesn't hold up the
+        // other commands.
         jobs[call].waitsForLocks = waitsForLocks || stream.calls[call].isSingle
         let hasBegun = port.start(
             stream.calls[call], kind, in: group, isLocal: stream.allowsLocalReads,
@@ -451,7 +472,8 @@ final class RedisConnection: PortClient {
         if !hasBegun { follow(call) }
     }
 
-    /// Starts a call again soon whose keys have moved to another group, so that it had no effect.
+    /// Retries a call after a short delay. Its keys have moved to another group, so it had no
+    /// effect.
     private func follow(_ call: Int) {
         guard port.loop.now - runStart < port.timeout.rawValue, let keyspace = port.keyspace
         else { return giveUp(call) }
@@ -462,7 +484,7 @@ final class RedisConnection: PortClient {
         if !isWaiting { stream.fail(call: call, "ERR unavailable the node is shutting down") }
     }
 
-    /// Starts those commands of a call that haven't ended, or as many of them as `divide` has left.
+    /// Starts a call's unfinished commands, except those that `divide` has deferred.
     private func startRest(of call: Int) {
         // A transaction finds its groups by itself.
         guard let kind = stream.kind, let group = kind == .transaction ? 0 : group(of: call) else {
@@ -481,9 +503,9 @@ final class RedisConnection: PortClient {
             ? stream.calls[call].group : stream.group(ofCall: call) { port.group(of: $0) }
     }
 
-    /// A call has been carried out.
+    /// Handles the reply to a call.
     ///
-    /// - `reply`: nil if `read` has answered it.
+    /// - `reply`: nil if `read` has answered the call from the local replica.
     func ended(_ call: Int, reply: UnsafeRawBufferPointer?) {
         if let reply, KeyValueStore.isLocked(reply: reply) {
             repeatLocked(call)
@@ -550,9 +572,10 @@ final class RedisConnection: PortClient {
         start(call, kind, in: group, waitsForLocks: true)
     }
 
-    /// A transaction has locked a command's key for too long. The commands behind it may be luckier.
+    /// Fails a command whose key a transaction has locked for too long. The commands after it are
+    /// still tried, because their keys may be free.
     private func skipLocked(_ call: Int) {
-        // But if another node has the group, each of them may wait for as long.
+        // If another node has the group, each command may wait just as long, so bound the total.
         guard
             port.loop.now - runStart < port.timeout.rawValue
                 + port.attemptTimeout.rawValue

@@ -2,12 +2,14 @@ import KraftKeyValue
 import KraftKeyValueCalls
 import KraftMultiRaft
 
-/// One of the calls of a connection's current run. Loop-confined, and used again for later runs.
+/// The completion handler for one call of a connection's current run. It passes the result to the
+/// connection. Loop-confined, and reused for later runs.
 final class RedisJob: MachineRead<KeyValueStore>, @unchecked Sendable {
     /// The port keeps a connection until its run has ended.
     private unowned let connection: RedisConnection
     private let number: Int
-    /// The replica on this node has answered, and there is no reply to be read.
+    /// Whether the local replica has answered the call directly, so that there is no reply to
+    /// decode.
     @exclusivity(unchecked) private var isAnswered = false
 
     init(_ connection: RedisConnection, number: Int) {

@@ -4,29 +4,54 @@ import KraftRedis
 import KraftRouting
 import KraftServer
 
-/// The Redis port, on the node's own loop. All commands that arrive in one turn of the loop are
-/// proposed together, and each connection gets its answers with one system call.
+/// Serves the key-value store to Redis clients. The port accepts connections, routes their commands
+/// to the groups that own the keys, and bounds the memory that all clients use together.
+///
+/// The port runs on the node's own event loop, so a command reaches its group without a change of
+/// thread. All commands that arrive in one turn of the loop are proposed together, and each
+/// connection gets its answers with one system call. A command goes this way:
+///
+/// 1. A `RedisConnection` passes the received bytes to its `RedisServerStream`. The stream parses
+///    them and batches the commands into a run, which has one call for each group.
+/// 2. The connection starts each call with `start`: a proposal for writes, a read for reads.
+///    Commands that must be atomic across groups use a transaction instead.
+/// 3. A `RedisJob` reports the result of each call. When all calls have ended, the stream writes
+///    the answers in the order of the commands.
+/// 4. The connection asks for a flush with `touch`, and `turnEnds` flushes all such connections.
+///
+/// A call that meets a stale route or a lock has had no effect, so the connection retries it until
+/// the command's `timeout`. A write whose outcome is unknown is answered with `UNKNOWNOUTCOME`.
+///
+/// Clients may send faster than they read, so three budgets bound their memory:
+///
+/// - `memory` covers input that may stay for long: commands queued after `MULTI`, long incomplete
+///   commands, and long pipelines.
+/// - `answers` covers the groups' replies while an answer is assembled.
+/// - `unread` covers answers that the clients haven't read yet.
+///
+/// A client that stops reading, or never sends a command while the port is full, is disconnected.
 final class RedisPort: PortHandler {
     /// How long a command may take. Clients give up after 3 to 5 seconds and send it again, and then an `INCR` could
     /// take effect twice without any error.
     var timeout: Nanoseconds { Nanoseconds(2_000_000_000 + 2 * extraTime.rawValue) }
-    /// What an attempt gets that begins near the end of that. With less, its outcome would often be unknown.
+    /// The shortest timeout of an attempt, even if it begins just before `timeout` is over. With
+    /// less time, the attempt's outcome would often be unknown.
     var attemptTimeout: Nanoseconds { Nanoseconds(500_000_000 + extraTime.rawValue) }
     /// A client that reads nothing of its answers for this long is disconnected. Idle clients may
     /// stay.
     static let stuckLimitNanoseconds: UInt64 = 75_000_000_000
-    /// The same while others wait for the memory that its answers take.
+    /// Replaces `stuckLimitNanoseconds` while other clients wait for memory for their answers.
     static let crowdedStuckLimitNanoseconds: UInt64 = 5_000_000_000
     /// While the port is full, clients that have sent no command this long after connecting are
     /// disconnected, to make room for new ones.
     static let silenceLimitNanoseconds: UInt64 = 1_000_000_000
-    /// Before a call is started again whose keys have moved.
+    /// The delay before a call is retried whose keys have moved, or whose routing isn't known yet.
     static let pauseMilliseconds: UInt64 = 5
     /// Commands on all keys refresh the routing if it is older than this.
     private static let routingAgeNanoseconds: UInt64 = 100_000_000
     /// How stale the state may be that a client with `READONLY` scans.
     private static let stalenessLimit = Duration.seconds(3_600)
-    /// Further clients are told that there are too many. The rest of the connections is for that.
+    /// Further clients get an error. The server's remaining connections are kept for sending it.
     private static let clientLimit = KraftServer.connectionLimit * 15 / 16
 
     let loop: ServicePort
@@ -37,25 +62,29 @@ final class RedisPort: PortHandler {
     /// Unchecked: accesses can't overlap, and each request makes several.
     @exclusivity(unchecked) var traffic = (commands: 0, receivedBytes: 0, sentBytes: 0)
     private var refusedCount = 0
-    /// Unchecked, like `touched` and `turnRouter`: accesses can't overlap, and each request makes
-    /// several.
+    /// A connection is at the index that its `place` names. The nil entries are exactly those in
+    /// `freePlaces`.
+    ///
+    /// Exclusivity is unchecked, as for `touched` and `turnRouter`: accesses can't overlap, and
+    /// each request makes several.
     @exclusivity(unchecked) private var connections: [RedisConnection?] = []
     private var freePlaces: [Int] = []
+    /// The connections to flush at the end of this turn, each at most once.
     @exclusivity(unchecked) private var touched: [RedisConnection] = []
     /// The routing for this turn, if it was needed.
     @exclusivity(unchecked) private var turnRouter: KraftRouting.Router?
-    /// Asking the store takes longer, and each request does it several times.
+    /// Caches `store.current`, which is slower and which each request needs several times.
     @exclusivity(unchecked) private var knownKeyspace: LoopKeyspace?
     /// The groups that had keys at this version of the routing.
     private var knownGroups: (routing: Epoch, groups: RedisGroups)?
     private var learnedAt: UInt64 = 0
     private(set) var isStopping = false
-    /// For what clients have queued for their transactions, and for long commands that aren't complete.
-    /// The clients may be idle for hours.
+    /// The budget for commands queued after `MULTI`, long incomplete commands and long pipelines.
+    /// Clients may hold their share while they are idle for hours.
     var memory: BodyBudget
     @exclusivity(unchecked) var unread: UnreadAnswers
     @exclusivity(unchecked) var answers: AnswerRoom
-    /// What slow links and disks add to a timeout, and when that was found.
+    /// The time that slow links and disks add to a timeout, and when it was last computed.
     @exclusivity(unchecked) private var extra: (time: Nanoseconds, at: UInt64) = (.zero, 0)
     /// The number of connections so far.
     private var acceptedCount: Int64 = 0
@@ -105,6 +134,8 @@ final class RedisPort: PortHandler {
         return silent != nil
     }
 
+    /// Disconnects stuck clients, and silent ones if new clients wait. Returns whether any
+    /// connections remain.
     func sweep() -> Bool {
         for connection in connections { connection?.closeIfStuck(now: loop.now) }
         if loop.hasWaiting {
@@ -115,6 +146,7 @@ final class RedisPort: PortHandler {
         return connectionCount > 0
     }
 
+    /// Schedules a flush of the connection for the end of this turn.
     func touch(_ connection: RedisConnection) {
         guard !connection.isTouched else { return }
         connection.isTouched = true
@@ -128,8 +160,8 @@ final class RedisPort: PortHandler {
         return extra.time
     }
 
-    /// Nil if this node doesn't know the routing yet. Used in place, because each command needs it and a
-    /// copy has many references.
+    /// Nil if this node doesn't know the routing yet. The router is borrowed, because each command
+    /// needs it and a copy would retain many references.
     private var router: KraftRouting.Router? {
         _read {
             if case .none = turnRouter { turnRouter = keyspace?.router }
@@ -140,10 +172,11 @@ final class RedisPort: PortHandler {
     /// The index of a key's group in the routing.
     func group(of key: UnsafeRawBufferPointer) -> Int? { router?.ownerIndex(key) }
 
-    /// The groups that have keys, for a run that is still empty: the numbers of all groups may change.
+    /// The groups that have keys, after refreshing an old routing. Call this only while the run is
+    /// empty, because a refresh may renumber all groups.
     func newestGroups() -> RedisGroups? {
-        // A `SCAN` may come through another node each time. It would begin again whenever one of them
-        // doesn't know yet that keys have moved.
+        // Each `SCAN` of an iteration may come through another node. The iteration would restart
+        // whenever one of these nodes doesn't know yet that keys have moved.
         if loop.now - learnedAt > RedisPort.routingAgeNanoseconds {
             learnedAt = loop.now
             store.current?.learn()
@@ -171,7 +204,7 @@ final class RedisPort: PortHandler {
     var mayLearnRouting: Bool {
         loop.isServing && loop.now - openedAt < timeout.rawValue
     }
-    /// While this stays the same, so do the groups' numbers.
+    /// The version of the routing. The groups keep their numbers while it stays the same.
     var routing: Epoch? { router?.version }
 
     /// Nil if this node doesn't know the routing yet.
@@ -180,7 +213,8 @@ final class RedisPort: PortHandler {
         return knownKeyspace
     }
 
-    /// Starts a call to the group with this number, which `job` is told the end of. False if there is no such group.
+    /// Starts a call to the group with this number, and reports the result to `job`. Returns false
+    /// if there is no such group.
     func start(
         _ call: RedisRun.Call, _ kind: RedisRun.Kind, in group: Int, isLocal: Bool,
         timeout: Nanoseconds, _ job: RedisJob
@@ -209,7 +243,7 @@ final class RedisPort: PortHandler {
         return true
     }
 
-    /// The answer for a request that failed. A read has no effect that could be unknown.
+    /// The Redis error for a failed request. Only a write can have an unknown outcome.
     static func text(_ error: KraftError, isWrite: Bool) -> String {
         // What Redis says while keys move. Clients of a cluster try again by themselves.
         if error.code == .staleRoute { return "TRYAGAIN the key's group was split" }
@@ -261,7 +295,8 @@ final class RedisPort: PortHandler {
         }
     }
 
-    /// Closes the clients that read nothing, because others wait for the memory of their answers.
+    /// Disconnects clients that don't read, to free the memory of their answers for waiting
+    /// clients.
     func closeStalledClients() {
         for connection in connections { connection?.closeIfStalled(now: loop.now) }
     }
@@ -271,5 +306,6 @@ final class RedisPort: PortHandler {
         for connection in connections where connection?.isOwing == false { connection?.close() }
     }
 
+    /// Whether any client still waits for an answer.
     var isOwing: Bool { connections.contains { $0?.isOwing == true } }
 }

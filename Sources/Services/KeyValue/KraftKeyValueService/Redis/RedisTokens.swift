@@ -2,7 +2,8 @@ import KraftMultiRaft
 import KraftRedis
 import KraftServer
 
-/// Asks the gate about the commands of one connection. Loop-confined.
+/// Authenticates one connection and authorizes its commands, by asking the node's `AccessGate`. The
+/// password of `AUTH` or `HELLO` is an access token. Loop-confined.
 final class RedisTokens: RedisDoor {
     static let missingToken = "NOAUTH Authentication required."
 
@@ -14,9 +15,10 @@ final class RedisTokens: RedisDoor {
     @exclusivity(unchecked) private(set) var isPausing = false
     /// When the client showed the token that is being looked up.
     private var pausedSince: Instant?
-    /// The answer to the `AUTH` or `HELLO` whose token may be valid, although this node doesn't know it.
+    /// The error for an `AUTH` or `HELLO` whose token this node can't verify now. The token may be
+    /// valid, so the client isn't told that its password is wrong.
     @exclusivity(unchecked) private var doubt: KraftError?
-    /// Since when the client needs a valid token, and has none.
+    /// Since when the client has lacked a valid token. Nil if it has one or needs none.
     @exclusivity(unchecked) private var strangerSince: UInt64?
     private var strangerBytes = 0
     /// Called when a token can be looked up again.
@@ -28,14 +30,15 @@ final class RedisTokens: RedisDoor {
         socket.setStranger(!gate.isOptional)
     }
 
-    /// Counts received bytes. Returns false if a stranger has sent too many.
+    /// Counts received bytes. Returns false if an unauthenticated client has sent too many.
     func allows(byteCount: Int) -> Bool {
         guard strangerSince != nil else { return true }
         strangerBytes += byteCount
         return strangerBytes <= AccessGate.strangerLimitBytes
     }
 
-    /// Call this regularly.
+    /// Whether the client has been unauthenticated for too long. Also notices that a token is no
+    /// longer valid, so call this regularly.
     func isOverdue(now: UInt64) -> Bool {
         if strangerSince == nil, !(identity?.isValid ?? gate.isOptional) {
             (strangerSince, strangerBytes) = (now, 0)
@@ -76,7 +79,8 @@ final class RedisTokens: RedisDoor {
         if doubt != nil { return doubt.take().map(RedisTokens.text) }
         guard let (role, reach) = command.map(\.needs) ?? (.read, .nothing) else { return nil }
         do throws(KraftError) {
-            // Other clients' scripts would be gone.
+            // `SCRIPT FLUSH` also removes other clients' scripts, so it needs write access to all
+            // keys.
             let isFlush = command == .script && reader.count > 1 && reader.word(1) == "flush"
             let role = isFlush ? .write : role
             let reach = isFlush ? .allKeys : reach
@@ -134,7 +138,8 @@ extension RedisCommand {
     /// Which keys a command shows or changes.
     enum Reach { case nothing, arguments, allKeys }
 
-    /// Nil if it needs no token. Without a `default`, so that each command must say it.
+    /// The access that the command needs; nil if it needs no token. The switch has no `default`, so
+    /// that no command can be forgotten.
     var needs: (role: AccessRole, reach: Reach)? {
         switch self {
         case .auth, .quit, .reset: nil

@@ -1,8 +1,8 @@
-/// The answers that all clients of a port haven't read yet.
+/// Counts the answers that a port's clients haven't read yet, and applies backpressure.
 struct UnreadAnswers {
-    /// A client that has more of its own gets no further ones.
+    /// A client with this many unread bytes gets no further answers until it reads.
     private static let clientLimitBytes = 4 << 20
-    /// If all clients together have more, only those that have read everything get further ones.
+    /// At this total, only clients that have read everything get further answers.
     private let limitBytes: Int
     private(set) var byteCount = 0
 
@@ -20,22 +20,22 @@ struct UnreadAnswers {
     }
 }
 
-/// Whether a client reads its answers, however slowly.
+/// Detects a client that has stopped reading its answers. Slow reading counts as progress.
 struct ReadingWatch {
     private var givenBytes = 0
     private var sentBytes = 0
     private var lastProgress: UInt64 = 0
 
-    /// There are new answers for the client.
+    /// Records that answers were passed to the socket.
     ///
-    /// - `unsentBytes`: what the system hadn't taken of the earlier ones.
+    /// - `unsentBytes`: the bytes of earlier answers that the kernel hasn't accepted yet.
     mutating func add(_ byteCount: Int, unsentBytes: Int, now: UInt64) {
         if unsentBytes == 0 { lastProgress = now }
         givenBytes += byteCount
     }
 
-    /// For how many nanoseconds the client has read nothing, although there is something. Only progress
-    /// since the last look counts, so look regularly.
+    /// Returns for how many nanoseconds the client has read nothing although answers wait. Progress
+    /// is noticed only here, so call this regularly.
     mutating func look(unsentBytes: Int, now: UInt64) -> UInt64 {
         let sent = givenBytes - unsentBytes
         if sent != sentBytes || unsentBytes == 0 { (sentBytes, lastProgress) = (sent, now) }

@@ -3,19 +3,36 @@ import KraftMultiRaft
 import KraftServer
 import Synchronization
 
-/// Opens sessions in all groups of the routing. When a session is used in one group, the keeper
-/// keeps it alive in all of them. If the process dies, this knowledge is lost. Then other nodes
-/// that see the session in use take over; if there are none, nobody uses it.
+/// Opens the sessions of the store's HTTP clients, and keeps them alive in all groups.
+///
+/// A session makes retries safe: a group recognizes a repeated write by its session and sequence
+/// number, and applies it only once. Each group keeps its own sessions, but a client has one token
+/// for all keys. So the keeper does two things:
+///
+/// - `begin` opens the session in every group that has keys. If any group fails, the keeper tries
+///   to close the session again, and the client doesn't get its token.
+/// - When a session is `used` in one group, `run` touches it in all groups, so that it doesn't
+///   expire in those that the client hasn't written to lately. `TouchPlan` decides when, and
+///   batches many sessions into one log entry.
+///
+/// A brief session needs neither step. Its token holds its creation time, and it is neither opened
+/// nor touched. The keeper gives out brief sessions when the client prefers them or a group's
+/// session table is full.
+///
+/// The keeper's own state is only in memory, and is lost if the process dies. Any other node that
+/// sees the session in use then takes over, because the token includes the time to live. If no node
+/// sees it, the session is unused and may expire.
 final class SessionKeeper: Sendable {
     /// The limit of groups that are asked at the same time.
     private static let parallelLimit = 64
     /// The time for closing a session again if it could not be opened in all groups.
     private static let cleanupPatience: Duration = .seconds(2)
-    /// How long a group may take to answer a touch. A group that can't answer doesn't delay the
-    /// others, because this many rounds of touches may be in flight.
+    /// How long a group may take to answer a touch.
     private static let touchPatience: Duration = .seconds(2)
+    /// The most rounds of touches in flight. They overlap, so a slow group doesn't delay the
+    /// others.
     private static let roundLimit = 16
-    /// After a group had no room for a session, the next ones are brief for this long without asking.
+    /// After a group had no room for a session, `begin` prefers brief sessions for this long.
     private static let pauseWhenFull: Duration = .seconds(1)
 
     private let server: KraftServer
@@ -35,7 +52,7 @@ final class SessionKeeper: Sendable {
         (self.server, self.store) = (server, store)
     }
 
-    /// Those that have keys. When others get some, they get the sessions, too.
+    /// The groups that have keys. A group that receives keys later receives the sessions with them.
     private var groups: [GroupName] {
         guard let router = store.current?.router else { return [] }
         return router.holders.map { router.owners[$0].group }
@@ -43,8 +60,8 @@ final class SessionKeeper: Sendable {
 
     // MARK: Opening
 
-    /// Begins a session. It is brief if the client prefers that or a group has no room, unless it must live longer
-    /// than those do or the cluster has none.
+    /// Begins a session. The session is brief if the client prefers that or a group has no room. It
+    /// is never brief if it must outlive a brief session, or if the cluster doesn't support those.
     func begin(
         ttlMilliseconds: UInt64, prefersBrief: Bool, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> SessionToken {
@@ -80,7 +97,8 @@ final class SessionKeeper: Sendable {
                 try await carryOut(.open(token), in: group, timeout: deadline - .now)
             }
             guard errors.isEmpty else { break }
-            // A group that was split before the session came to it has not passed it on.
+            // A group that split before the session was opened in it hasn't passed the session on.
+            // So repeat if the routing has changed.
             guard await onLoop({ $0.learn() }) == true else { break }
         }
         guard let error = errors.first(where: { $0.code == .overloaded }) ?? errors.first else {
@@ -94,6 +112,7 @@ final class SessionKeeper: Sendable {
             group: error.group, leader: error.leader)
     }
 
+    /// Tries to close a session that could not be opened in all groups. Otherwise it expires.
     private func takeBack(_ token: SessionToken) async {
         _ = await inAllGroups { [self] name throws(KraftError) in
             try await carryOut(
@@ -118,7 +137,7 @@ final class SessionKeeper: Sendable {
         return await keyspace.caller.onLoop(or: nil) { then in then(body(keyspace)) }
     }
 
-    /// Nodes of format 3 are asked over HTTP.
+    /// Forwards the change over HTTP to a node that has the group, as format 3 requires.
     private func passOn(
         _ work: SessionWork, to name: GroupName, timeout: Duration
     ) async throws(KraftError) {
@@ -157,7 +176,7 @@ final class SessionKeeper: Sendable {
 
     // MARK: Keeping sessions alive
 
-    /// A command of the session was carried out in one of the groups.
+    /// Records that a command of the session was executed in some group, and schedules a touch.
     func used(_ token: SessionToken) {
         if token.birth == nil { schedule { $0.used(token, now: .now) } }
     }

@@ -10,7 +10,7 @@ import KraftServer
 struct SessionToken: Hashable, Sendable {
     var id: SessionID
     var ttlMilliseconds: UInt64
-    /// Set for a brief session.
+    /// When a brief session was created; nil for other sessions.
     private(set) var birth: GroupTime?
 
     static let ttlDefaultMilliseconds: UInt64 = 60_000
@@ -19,7 +19,7 @@ struct SessionToken: Hashable, Sendable {
     var text: String { birth.map { "\(id)-b\($0.milliseconds)" } ?? "\(id)-\(ttlMilliseconds)" }
     var timeToLive: Duration { .milliseconds(Int64(ttlMilliseconds)) }
 
-    /// What `POST /v1/sessions` answers.
+    /// The response body of `POST /v1/sessions`.
     var json: JSON {
         var info = SessionInfo()
         (info.session, info.ttlMs, info.brief) = (text, ttlMilliseconds, birth == nil ? nil : true)
@@ -70,9 +70,10 @@ struct SessionUse: Hashable, Sendable {
             session: request.header("kraft-session"), sequence: request.header("kraft-sequence"))
     }
 
-    /// Read from the headers `Kraft-Session` and `Kraft-Sequence`; nil if both are missing.
+    /// Parses the headers `Kraft-Session` and `Kraft-Sequence`.
     ///
-    /// Throws `bad_request` if only one is present or one is invalid.
+    /// - Returns: Nil if both are missing.
+    /// - Throws: `bad_request` if only one is present or one is invalid.
     static func read(session: String?, sequence: String?) throws(HTTPFault) -> SessionUse? {
         guard session != nil || sequence != nil else { return nil }
         guard let session, let sequence else {

@@ -2,8 +2,8 @@ import KraftBodies
 import KraftMultiRaft
 import KraftServer
 
-/// What one node asks another to do with sessions in a group that it doesn't have itself:
-/// `{"open": token}`, `{"touch": [id, …]}` or `{"close": id}`.
+/// A change to the sessions of one group. In format 3, a node without a replica of the group
+/// forwards the change over HTTP: `{"open": token}`, `{"touch": [id, …]}` or `{"close": id}`.
 enum SessionWork: Equatable, Sendable {
     case open(SessionToken)
     case touch([SessionID])

@@ -1,21 +1,21 @@
 import KraftMultiRaft
 
-/// The sessions that a node has seen in use, and when to touch each of them in all groups. A plain
-/// value.
+/// The sessions that a node has seen in use, and when to touch each of them in all groups. The plan
+/// is a plain value that reads no clock.
 ///
-/// A session that is used in one group must stay alive in the others. After a use, it is touched
-/// there no later than a tenth of its time to live after the previous touch. It therefore stays
-/// alive everywhere for its whole time to live after its last use. It lives up to a tenth longer, since
-/// the touch counts as a use.
+/// A session that is used in one group must stay alive in the others. After a use, its next touch
+/// is due a tenth of its time to live after the previous touch. The session therefore stays alive
+/// in all groups for its whole time to live after its last use. It may live up to a tenth longer,
+/// because the touch counts as a use.
 struct TouchPlan {
     typealias Time = ContinuousClock.Instant
 
-    /// The limit of sessions. It is higher than the number that a group can have open, so expired
-    /// ones can always make room.
+    /// The most sessions in the plan. A group can't have this many open, so forgetting expired
+    /// sessions always makes room.
     static let limit = 8_192
-    /// A session may so far have been touched by another node. Then this node doesn't know when
-    /// that last happened, so it touches the session soon. It doesn't do so immediately, because
-    /// other sessions may share the log entry.
+    /// The delay before the first touch of a session that this node hasn't seen before. The delay
+    /// is short, because this node doesn't know when another node last touched the session. It
+    /// isn't zero, so that several sessions can share the log entry.
     static let patience: Duration = .milliseconds(50)
 
     private struct Entry {
@@ -38,8 +38,8 @@ struct TouchPlan {
         insert(token, now: now, nextTouch: now + token.timeToLive / 10, isUsed: false)
     }
 
-    /// A command of the session was carried out. Returns when to touch the session; nil if that was
-    /// already planned.
+    /// Records that a command of the session was executed. Returns when to touch the session; nil
+    /// if a touch is already planned or the plan is full.
     mutating func used(_ token: SessionToken, now: Time) -> Time? {
         guard let entry = entries[token.id] else {
             let next = now + TouchPlan.patience
@@ -67,8 +67,8 @@ struct TouchPlan {
     /// When to call `takeDue` next; nil if there is nothing to touch. Looks at all sessions.
     var nextDue: Time? { entries.values.filter(\.isUsed).map(\.nextTouch).min() }
 
-    /// The sessions to touch now. Those that are due soon come along, so that a group needs one log entry for
-    /// many sessions. Forgets those that must have expired since their last use.
+    /// Returns the sessions to touch now. Includes sessions that are due soon, so that many share
+    /// one log entry in each group. Forgets sessions that must have expired since their last use.
     mutating func takeDue(now: Time) -> [SessionID] {
         var due: [SessionID] = []
         for (id, entry) in entries {
@@ -83,7 +83,8 @@ struct TouchPlan {
         return due.sorted()
     }
 
-    /// Some group could not be reached. There is time for more tries.
+    /// Schedules another touch after some group could not be reached, unless the session has
+    /// expired.
     mutating func failed(_ ids: [SessionID], now: Time) {
         for id in ids {
             guard let entry = entries[id], entry.lastUse + entry.ttl >= now else { continue }

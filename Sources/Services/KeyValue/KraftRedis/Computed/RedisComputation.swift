@@ -2,11 +2,13 @@ import KraftBase
 import KraftKeyValue
 import RaftCore
 
-/// Commands whose writes depend on what they read: a script, `RENAME`, `COPY`, or all commands of an `EXEC` that has one.
+/// Commands whose writes depend on what they read: a script, `RENAME`, `COPY`, or a whole `EXEC`
+/// that contains such a command.
 ///
-/// They run on copies of their keys. Their writes then commit as one transaction, on the condition that none of these
-/// keys has changed. A run that meets a key without a copy is given up, and begins again when there is one. So nothing
-/// waits while it runs, and replicas only see ordinary edits.
+/// The commands run on copies of their keys. Their writes then commit as one transaction, on the
+/// condition that none of these keys has changed. An attempt that needs a key without a copy is
+/// abandoned, and repeated once the key is copied. So no key is locked while a script runs, and
+/// replicas see only ordinary edits.
 public struct RedisComputation: Sendable {
     enum Item: Sendable {
         /// Its keys have the prefix of their database, except those of a script.
@@ -35,15 +37,15 @@ public struct RedisComputation: Sendable {
     var isExec = false
     /// See `RedisRun.hasLastingLocks`.
     var hasLastingLocks = false
-    /// For the values that it reads, and for its answer. It may write four times as much.
+    /// The limit on the values read, and on the answer. The writes may be four times as large.
     var limitBytes = RedisRun.replyLimitBytes
     var watched: [Transaction.Condition] = []
-    /// Of the protocol.
+    /// The version of the Redis protocol.
     var version: Int
     var time: GroupTime
     var copies: [[UInt8]: Copy] = [:]  // ordered: looked up only
 
-    /// The keys that it is sure or likely to use.
+    /// The keys that the commands are sure or likely to use. They are copied first.
     var namedKeys: [[UInt8]] {
         var keys = watched.map(\.key.bytes)
         for case .command(let command, let words, let database) in items {

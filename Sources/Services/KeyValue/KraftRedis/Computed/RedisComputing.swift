@@ -2,13 +2,14 @@ import KraftBase
 import KraftKeyValue
 import RaftCore
 
-/// Takes a computation through its steps: copy its keys, run it, commit; and again if keys are missing or have changed.
-/// Each step is a run of the connection.
+/// Drives a computation with optimistic concurrency control: it copies the keys, runs the commands
+/// on the copies, and commits the writes. It starts over if the commands need a key that wasn't
+/// copied, or if a key has changed before the commit. Each step is one run of the connection.
 struct RedisComputing {
     private enum Stage {
-        /// Nothing is under way, and nothing has taken effect.
+        /// These keys must be copied next. No call is in flight, and nothing has taken effect.
         case lacking([[UInt8]])
-        /// With the place of each key's call.
+        /// The keys being copied, and the index of each key's call.
         case copying([[UInt8]], [Int])
         case ready
         case running
@@ -21,10 +22,10 @@ struct RedisComputing {
 
     private(set) var computation: RedisComputation
     private var stage: Stage
-    /// Those that have copies, in the order in which they got them.
+    /// The keys that have copies, in the order in which they were copied.
     private var keys: [[UInt8]] = []
     private(set) var copiedBytes = 0
-    /// The first key that it names.
+    /// The first key that the computation names.
     let key: [UInt8]?
 
     init(_ computation: RedisComputation) {
@@ -65,7 +66,7 @@ struct RedisComputing {
             case .lacking, .ready: stage = .running
             case .computed(let outcome):
                 let transaction = outcome.transaction
-                // One key was read at one moment.
+                // A read of a single key is atomic already, so there is nothing to commit.
                 guard transaction.partCount > 1 else {
                     return end(&run) { $0.bytes += outcome.answer }
                 }
