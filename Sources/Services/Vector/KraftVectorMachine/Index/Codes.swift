@@ -13,8 +13,10 @@ struct Codes {
     /// Vectors of the length 1 are as near by their angle as by Euclid, and only the latter allows a center.
     let measure: kraft_measure
     let rowSize: Int
-    /// What all vectors have in common would waste their bits.
+    /// Subtracted before encoding, so that no bits are spent on what all vectors have in common.
+    /// Has one number for each dimension.
     private(set) var center: [Float]
+    /// One row for each slot. `rows.count` is a multiple of `rowSize`.
     private(set) var rows: [UInt8] = []
 
     init(_ spec: VectorSpec, sample: [ArraySlice<Float>]) {
@@ -91,6 +93,7 @@ struct Codes {
     // MARK: Bytes
 
     func write(to append: (UnsafeRawBufferPointer) -> Void) {
+        precondition(rows.count.isMultiple(of: rowSize), "the codes must consist of whole rows")
         center.write(to: append)
         withUnsafeBytes(of: UInt32(count).littleEndian, append)
         rows.withUnsafeBytes(append)

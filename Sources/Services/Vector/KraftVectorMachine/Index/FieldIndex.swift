@@ -4,9 +4,9 @@ struct FieldIndex {
     private let path: PayloadPath?
     private var slotsByTerm: [Filter.Term: [UInt32]] = [:]
     private var numbers: [(value: Double, slot: UInt32)] = []
-    /// It has seen the slots below this.
+    /// The slots below `end` are indexed. It never falls, and never exceeds the number of slots.
     private(set) var end: UInt32 = 0
-    /// How often a slot has come again with another payload. Its old values stay.
+    /// How often a slot was indexed again with another payload. Its old values stay in the index.
     private(set) var staleCount = 0
 
     init(_ field: IndexedField) { (self.field, path) = (field, try? PayloadPath(field.path)) }

@@ -10,14 +10,20 @@ struct Graph {
 
     private static let levelLimit = 8
 
-    /// The most links on an upper level. The lowest has twice as many.
+    /// The most links of a slot on an upper level. The lowest level allows twice as many. 0 means
+    /// that there is no graph; otherwise `CollectionSpec.isSound` requires 4 to 128.
     private let linkCount: Int
     private let buildEffort: Int
-    /// A list for each slot, on the lowest level. A list is its count, and room for the links.
+    /// One list of links for each slot, on the lowest level. A list is its length, followed by room
+    /// for the links. `lowest.count == count * (1 + 2 * linkCount)`, and each link is below
+    /// `count`.
     private var lowest: [UInt32] = []
-    /// The lists of the upper levels, those of one slot together, and where they begin for each slot.
+    /// The lists of the upper levels, with those of one slot together. Each list takes `1 +
+    /// linkCount` numbers, and links only to slots that are on its level.
     private var upper: [UInt32] = []
+    /// Where each slot's lists begin in `upper`. Has one element for each slot.
     private var upperStarts: [UInt32] = []
+    /// Where searches begin. `entry.slot < count`, and that slot has a list on `entry.level`.
     private var entry: (slot: UInt32, level: Int)?
 
     init(_ spec: VectorSpec) { (linkCount, buildEffort) = (spec.linkCount, spec.buildEffort) }
@@ -37,7 +43,8 @@ struct Graph {
 
     /// About the `effort` nearest slots, the nearest first.
     func nearest(_ ruler: Ruler, effort: Int) -> [Neighbour] {
-        descend(ruler, to: 0).map { walk(ruler, from: $0, on: 0, effort: effort) } ?? []
+        precondition(effort > 0, "a search needs room for one candidate")
+        return descend(ruler, to: 0).map { walk(ruler, from: $0, on: 0, effort: effort) } ?? []
     }
 
     /// Goes straight towards the ruler's vector on the levels above this one.
@@ -115,6 +122,9 @@ struct Graph {
     ///
     /// - `ruler`: nil leaves it without links.
     mutating func append(_ ruler: Ruler?) {
+        precondition(
+            lowest.count == count * (1 + 2 * linkCount),
+            "each slot must have one list on the lowest level")
         let slot = UInt32(count)
         upperStarts.append(UInt32(upper.count))
         lowest += repeatElement(0, count: 1 + 2 * linkCount)
@@ -183,6 +193,7 @@ struct Graph {
     // MARK: Bytes
 
     func write(to append: (UnsafeRawBufferPointer) -> Void) {
+        precondition(entry.map { $0.slot < count } ?? true, "the entry must be a slot of the graph")
         for numbers in [
             lowest, upper, upperStarts, entry.map { [$0.slot, UInt32($0.level)] } ?? [],
         ] { numbers.write(to: append) }

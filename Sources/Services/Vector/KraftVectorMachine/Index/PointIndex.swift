@@ -14,13 +14,17 @@ struct PointIndex {
     private static let format: UInt32 = 1
 
     private let vectors: [VectorSpec]
-    /// The state that it is for.
+    /// The state of the shard that the index reflects.
     private(set) var base = Records<StoredPoint>()
+    /// Only grows. Of the slots of one key, only the last can have a point.
     private var slots: [Slot] = []
-    /// The last slot of each key.
+    /// The last slot of each key. `slots[slotsByKey[key]].key == key`.
     private var slotsByKey: [[UInt8]: UInt32] = [:]
+    /// One element for each of `vectors`, with exactly one row for each slot.
     private var codes: [Codes]
+    /// One element for each of `vectors`, with exactly one node for each slot.
     private var graphs: [Graph]
+    /// May lag behind the slots: each has `end <= slots.count`.
     private var fields: [FieldIndex] = []
 
     /// An empty one for points like these.
@@ -79,6 +83,9 @@ struct PointIndex {
 
     /// Takes a step towards having these indexes. False if it has them.
     mutating func tendFields(_ wanted: [IndexedField]) -> Bool {
+        precondition(
+            fields.allSatisfy { $0.end <= slots.count },
+            "a field's index can't be ahead of the slots")
         fields.removeAll { !wanted.contains($0.field) || $0.staleCount > slots.count }
         fields += wanted.filter { field in !fields.contains { $0.field == field } }.map(
             FieldIndex.init)
@@ -112,6 +119,9 @@ struct PointIndex {
 
     /// - `changed`: the keys that are left out.
     func run(_ search: inout Search, without changed: [[UInt8]]) {
+        precondition(codes[search.query.place].count == slots.count, "each slot must have one code")
+        precondition(
+            graphs[search.query.place].count == slots.count, "each slot must be in the graph")
         let hidden = Set(changed.compactMap { slotsByKey[$0] })
         let probe = codes[search.query.place].probe(search.query.vector[...])
         codes[search.query.place].withRuler(probe) { ruler in
@@ -195,6 +205,9 @@ struct PointIndex {
 
     /// Without points or indexes of fields.
     func write(to append: (UnsafeRawBufferPointer) -> Void) {
+        precondition(
+            codes.count == vectors.count && graphs.count == vectors.count,
+            "each vector must have its codes and its graph")
         var writer = ByteWriter()
         writer.write(PointIndex.format)
         writer.write(PointIndex.hash(of: vectors))

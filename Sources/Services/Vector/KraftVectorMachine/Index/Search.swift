@@ -1,15 +1,20 @@
 /// A search in one shard, and the nearest points that it has found so far.
 struct Search {
+    /// `query.place` is an index in `vectors`, and `query.vector` has that vector's size.
     let query: ShardQuery
     let filter: Filter?
     private let vectors: [VectorSpec]
     private let measure: VectorDistance
     /// Up to twice the limit, in any order.
     private var found: [Hit] = []
-    /// Points that are further away can't be among the nearest.
+    /// Points that are further away can't be among the nearest. Infinite until `query.limit` points
+    /// have been found.
     private(set) var bound = Float.infinity
 
     init(_ query: ShardQuery, _ filter: Filter?, _ vectors: [VectorSpec]) {
+        precondition(
+            query.vector.count == vectors[query.place].size,
+            "the shard must have checked the size of the query's vector")
         (self.query, self.filter, self.vectors, measure) = (
             query, filter, vectors, vectors[query.place].distance
         )

@@ -21,14 +21,17 @@ final class ShardCache: @unchecked Sendable {
     let vectors: [VectorSpec]
     let indexes: @Sendable () -> [IndexedField]
     private let lock = DispatchQueue(label: "kraft.vectors", attributes: .concurrent)
-    /// Unchecked: threads read it side by side.
+    /// Nil until it is loaded from the file or the shard has `leastCount` points. Then it stays set.
+    /// Exclusivity is unchecked, because threads read it concurrently.
     @exclusivity(unchecked) private var index: PointIndex?
     /// Replaces the index when a third of its slots have no points. So deletions can't wear a graph down.
     private var successor: PointIndex?
-    /// Where each goes on. They pass over all keys in turn, so that busy ones can't starve the others.
+    /// The key at which each index continues to catch up; empty at the start of a pass. A pass
+    /// visits all keys in order, so that busy keys can't starve the others.
     private var next = (index: [UInt8](), successor: [UInt8]())
     /// What the indexes of fields took after the last step.
     private let fieldBytes = Atomic(0)
+    /// Whether loading the file has been tried. That happens once, before any index is built.
     private var hasRead = false
     private var replayEnd = ContinuousClock.now
     private var saved = (slotCount: 0, next: ContinuousClock.now)
@@ -102,6 +105,7 @@ final class ShardCache: @unchecked Sendable {
 
     /// True if there is more to do.
     private func follow(_ records: Records<StoredPoint>) -> Bool {
+        precondition(index != nil, "there must be an index to bring up to date")
         let wasAtStart = next.index.isEmpty
         var changes = ShardCache.step(records, since: index?.base, from: &next.index)[...]
         let isLast = wasAtStart && next.index.isEmpty
