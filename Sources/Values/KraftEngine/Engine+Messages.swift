@@ -186,7 +186,7 @@ extension Engine {
         let isCommitAdvanced = raftEffects.isCommitAdvanced
         let isReadConfirmed = raftEffects.isReadConfirmed
         let isMembershipChanged = raftEffects.isMembershipChanged
-        if raftEffects.isRemoved { groups[slot].isLeaving = true }
+        if raftEffects.isRemoved { groups[slot].beginLeaving() }
         if raftEffects.needsInquiry { inquire(slot, at: nil) }
         if raftEffects.isContradicted { contradicted(slot, now: now) }
         raftEffects.removeAll()
@@ -213,12 +213,12 @@ extension Engine {
             .leaderChanged(
                 slot: GroupSlot(rawValue: slot), leader: leader, term: groups[slot].raft.term))
         if groups[slot].raft.isLeader != groups[slot].isCountedAsLeader {
-            groups[slot].isCountedAsLeader.toggle()
+            groups[slot].toggleCountedAsLeader()
             groupsLed += groups[slot].isCountedAsLeader ? 1 : -1
         }
-        groups[slot].divergence = nil
-        if groups[slot].raft.role == .candidate { groups[slot].elections += 1 }
-        if !leader.isNone { groups[slot].missingOn = [] }
+        groups[slot].forgetDivergence()
+        if groups[slot].raft.role == .candidate { groups[slot].countElection() }
+        if !leader.isNone { groups[slot].forgetMissingReplicas() }
         if groups[slot].raft.isLeader {
             noteUnreachable(slot)
             groups[slot].raft.checkQuorum(
@@ -230,7 +230,7 @@ extension Engine {
             }
         } else {
             // Another leader may overwrite its entry.
-            groups[slot].advance = MachineAdvance()
+            groups[slot].forgetAdvance()
             ticketsLost(slot)
         }
         transferred(slot, to: leader)

@@ -30,14 +30,14 @@ extension Engine {
 
     /// Lets a group's new proposals wait on this node, at most until `end`. Reads go on.
     package mutating func pause(_ slot: GroupSlot, until end: Instant) {
-        groups[slot.rawValue].pausedUntil = end
+        groups[slot.rawValue].pause(until: end)
         noteDeadline(end, slot.rawValue)
         touch(slot.rawValue)
     }
 
     package mutating func endPause(_ slot: GroupSlot, now: Instant) {
         guard groups[slot.rawValue].isPaused else { return }
-        groups[slot.rawValue].pausedUntil = .zero
+        groups[slot.rawValue].endPause()
         // At once, so that later proposals don't overtake those that have waited.
         unpark(slot.rawValue, now: now)
         touch(slot.rawValue)

@@ -54,10 +54,10 @@ extension Engine {
             else { throw .stale }
             guard restoration.isClosed else { return nil }
             guard restoration.phase == .whole else { throw .stale }
-            groups[slot].shape?.restoration?.phase = .open(digest: digest)
+            groups[slot].openRestoration(digest: digest)
         case .cancel:
             guard groups[slot].shape?.restoration?.isBlank == true else { throw .stale }
-            groups[slot].shape?.restoration = nil
+            groups[slot].cancelRestoration()
         }
         return nil
     }
@@ -72,7 +72,7 @@ extension Engine {
             throw .busy
         }
         // These sessions came with a backup.
-        if shape.restoration?.phase == .whole { groups[slot].sessions = nil }
+        if shape.restoration?.phase == .whole { groups[slot].dropSessions() }
         shape.restoration = Restoration(
             backup: backup, phase: .loading(attempt: attempt, pieceCount: 0))
         groups[slot].reshaped(shape)

@@ -78,14 +78,12 @@ extension Engine {
         if let divergence = known.divergence {
             if !known.isOpen { report(divergence, slot) }
         } else if known.isComplete {
-            groups[slot].divergence = nil
+            groups[slot].forgetDivergence()
         }
     }
 
     private mutating func report(_ divergence: Divergence, _ slot: Int) {
-        let isNews = groups[slot].divergence?.nodes != divergence.nodes
-        groups[slot].divergence = divergence
-        guard isNews else { return }
+        guard groups[slot].noteDivergence(divergence) else { return }
         counters.divergences += 1
         effects.notices.append(.diverged(slot: GroupSlot(rawValue: slot), divergence))
     }

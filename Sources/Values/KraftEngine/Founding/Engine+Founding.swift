@@ -141,7 +141,7 @@ extension Engine {
     /// The replica here serves no requests from now on.
     mutating func divide(_ slot: Int, _ reason: String, at place: Int) {
         guard !groups[slot].isDivided else { return }
-        groups[slot].division = reason
+        groups[slot].divided(reason: reason)
         rare.groupsDivided += 1
         effects.notices.append(
             .groupDivided(

@@ -34,9 +34,7 @@ extension Engine {
             guard !groups[slot].isLeaving else {
                 throw KraftError(.conflict, "this node was removed from the group", group: name)
             }
-            groups[slot].isOpened = true
-            groups[slot].machine = machine
-            groups[slot].deadline = deadline ?? .never
+            groups[slot].open(machine, deadline: deadline)
             complete(.local(token), .done(index: .zero, replyStart: 0, replyCount: 0))
             restore(slot)
             queueApply(slot)
@@ -63,9 +61,7 @@ extension Engine {
                 .conflict, "the id of group '\(name)' collides with another group's", group: name)
         }
         let slot = create(id, record, now: now)
-        groups[slot].isOpened = true
-        groups[slot].machine = machine
-        groups[slot].deadline = deadline ?? .never
+        groups[slot].open(machine, deadline: deadline)
         restore(slot)
         durability.wait(token, for: groups[slot].hardStateBatch)
         touch(slot)
@@ -155,7 +151,7 @@ extension Engine {
         let slot = groups.insert(
             Group(recovered, raft, beginning, serial: groups.nextSerial(), now: now))
         schedule.add(slot)
-        if groups[slot].isUnborn { groups[slot].repairDeadline = now + damageReportPause }
+        if groups[slot].isUnborn { groups[slot].setRepairTimer(to: now + damageReportPause) }
         return slot
     }
 
@@ -188,7 +184,7 @@ extension Engine {
         groups[slot].raft.stepDown(now: now, effects: &raftEffects)
         absorb(slot, now: now)
         dropWaiting(of: slot, .groupStopped)
-        groups[slot].isStopped = true
+        groups[slot].stop()
     }
 
     /// Starts a stopped group. A group that was divided serves requests again, unless the other
@@ -196,10 +192,10 @@ extension Engine {
     public mutating func startGroup(_ slot: GroupSlot, now: Instant) {
         let slot = slot.rawValue
         guard groups.isLive(slot) else { return }
-        groups[slot].division = nil
+        groups[slot].forgetDivision()
         resumeTrapped(slot)
         guard groups[slot].isStopped, !groups[slot].isDamaged else { return }
-        groups[slot].isStopped = false
+        groups[slot].start()
         // The leader may have changed in the meantime, but the old leader's lease still binds this
         // node.
         let leader = groups[slot].raft.leader

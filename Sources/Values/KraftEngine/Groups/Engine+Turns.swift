@@ -60,7 +60,7 @@ extension Engine {
         considerCapture(slot)
         if groups[slot].isLeaving { schedule.addLeaving(slot) }
         if groups[slot].isDamaged, groups[slot].repairDeadline == .never {
-            groups[slot].repairDeadline = now + damageReportPause
+            groups[slot].setRepairTimer(to: now + damageReportPause)
         }
         if groups[slot].raft.isLeader, !groups[slot].isStopped {
             if needsRepair(slot) { considerRepairs(of: slot, now: now) }

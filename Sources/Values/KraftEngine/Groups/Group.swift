@@ -21,10 +21,10 @@ struct Group: ~Copyable {
     private(set) var appliedIndex: LogIndex
 
     /// The state machine is available, so the replica may lead and apply.
-    var isOpened = false
-    var machine = MachineKind.onLoop
-    var isStopped = false
-    var isCountedAsLeader = false
+    private(set) var isOpened = false
+    private(set) var machine = MachineKind.onLoop
+    private(set) var isStopped = false
+    private(set) var isCountedAsLeader = false
     /// The state machine has commands that it hasn't replied to yet.
     private(set) var isApplying = false
     /// This replica is no longer a member. It is removed once it has applied what is committed.
@@ -58,7 +58,7 @@ struct Group: ~Copyable {
     var cold = ColdBox()
     /// When a damaged replica reports its damage again, an unreadable snapshot is retried, or a
     /// leader continues a repair.
-    var repairDeadline: Instant = .never
+    private(set) var repairDeadline: Instant = .never
 
     // Snapshots.
     var lastCapture: Instant = .zero
@@ -78,7 +78,7 @@ struct Group: ~Copyable {
     // Counters of `GroupMetrics`.
     private(set) var commandsApplied: UInt64 = 0
     private(set) var bytesApplied: UInt64 = 0
-    var elections: UInt64 = 0
+    private(set) var elections: UInt64 = 0
 
     /// The group's metadata, as recorded in the log.
     var record: GroupRecord {
@@ -100,6 +100,62 @@ struct Group: ~Copyable {
         let records = min(metadataAt, hardStateAt).segment
         return min(records, index.oldestSegment ?? records)
     }
+
+    // MARK: Life cycle
+
+    /// The application has provided the state machine. `deadline` is the machine's next deadline.
+    mutating func open(_ machine: MachineKind, deadline: GroupTime?) {
+        isOpened = true
+        self.machine = machine
+        self.deadline = deadline ?? .never
+    }
+
+    /// The replica takes no part in the group until `start`.
+    mutating func stop() { isStopped = true }
+
+    /// A stopped replica takes part in the group again.
+    mutating func start() { isStopped = false }
+
+    /// The replica was removed from the membership.
+    mutating func beginLeaving() { isLeaving = true }
+
+    /// Another group has the same name but other first members, so this one serves no requests.
+    mutating func divided(reason: String) { division = reason }
+
+    /// The group serves requests again, until it next meets the other group of its name.
+    mutating func forgetDivision() { division = nil }
+
+    /// Sets the time at which the engine calls `repairDue` for this group.
+    mutating func setRepairTimer(to deadline: Instant) { repairDeadline = deadline }
+
+    // MARK: Leadership
+
+    /// The replica has become a candidate.
+    mutating func countElection() { elections += 1 }
+
+    /// The engine has added the group to its count of led groups, or removed the group from it.
+    mutating func toggleCountedAsLeader() { isCountedAsLeader.toggle() }
+
+    /// A leader is known, so it no longer matters which nodes said that they lack the group.
+    mutating func forgetMissingReplicas() { missingOn = [] }
+
+    /// Tells the Raft replica whether it should leave leadership to others.
+    mutating func setReluctantToLead(_ isReluctant: Bool) { raft.isReluctant = isReluctant }
+
+    /// Sets the replica's priority in elections. Values above 10 count as 10.
+    mutating func setElectionPriority(_ priority: UInt8) { raft.priority = min(priority, 10) }
+
+    // MARK: Comparing replicas
+
+    /// Stores the result of a comparison. Returns whether the diverging nodes have changed.
+    mutating func noteDivergence(_ divergence: Divergence) -> Bool {
+        let isChanged = self.divergence?.nodes != divergence.nodes
+        self.divergence = divergence
+        return isChanged
+    }
+
+    /// The replicas agree again, or the leader has changed.
+    mutating func forgetDivergence() { divergence = nil }
 
     // MARK: Recording
 

@@ -50,9 +50,8 @@ extension Engine {
         let slot = slot.rawValue
         // Another replica has applied the command, and this one has its state.
         if let snapshot = groups[slot].snapshot, snapshot.name.position.index >= index { return }
-        groups[slot].halt = Halt(
-            cause: .trapped, index: index, command: checks.name(slot))
-        groups[slot].isHaltNameless = true
+        let halt = Halt(cause: .trapped, index: index, command: checks.name(slot))
+        groups[slot].haltedAtUnnamedCommand(halt)
         touch(slot)
     }
 
@@ -60,7 +59,7 @@ extension Engine {
     /// first.
     mutating func nameHalt(_ slot: Int, now: Instant) {
         guard var halt = groups[slot].halt else {
-            groups[slot].isHaltNameless = false
+            groups[slot].haltLookupEnded()
             return
         }
         if let place = groups[slot].index.place(of: halt.index) {
@@ -73,27 +72,46 @@ extension Engine {
                 halt.command = checks.describe(command, slot)
             }
         }
-        groups[slot].isHaltNameless = false
+        groups[slot].haltLookupEnded()
         self.halt(slot, halt, now: now)
     }
 
     /// Applies the command at which the machine trapped again.
     mutating func resumeTrapped(_ slot: Int) {
         guard groups[slot].halt?.cause == .trapped else { return }
-        groups[slot].halt = nil
-        groups[slot].isHaltNameless = false
+        groups[slot].clearHalt()
         queueApply(slot)
         touch(slot)
     }
 
     /// Makes another replica lead and serve the group.
     private mutating func halt(_ slot: Int, _ halt: Halt, now: Instant) {
-        groups[slot].halt = halt
+        groups[slot].halted(halt)
         counters.groupsHalted += 1
         effects.notices.append(.halted(slot: GroupSlot(rawValue: slot), halt))
         dropReads(of: slot, .unavailable)
         dropSnapshotWaiters(of: slot, .unavailable)
         stepDown(GroupSlot(rawValue: slot), now: now)
         touch(slot)
+    }
+}
+
+extension Group {
+    /// The replica applies no more commands, for this reason.
+    mutating func halted(_ halt: Halt) { self.halt = halt }
+
+    /// Like `halted`, but the command must be looked up in the log before the halt is reported.
+    mutating func haltedAtUnnamedCommand(_ halt: Halt) {
+        self.halt = halt
+        isHaltNameless = true
+    }
+
+    /// The command of the halt no longer has to be looked up.
+    mutating func haltLookupEnded() { isHaltNameless = false }
+
+    /// The replica may apply commands again.
+    mutating func clearHalt() {
+        halt = nil
+        isHaltNameless = false
     }
 }

@@ -150,7 +150,7 @@ extension Engine {
 
     mutating func burdenChanged(now: Instant) {
         for slot in groups.indices where groups.isLive(slot) {
-            groups[slot].raft.isReluctant = disk.isBurdened
+            groups[slot].setReluctantToLead(disk.isBurdened)
         }
         // Tell others at once, so that nobody hands over to a node that would hand over again.
         for place in peers.indices { peers[place].liveness.beatSoon(now: now) }

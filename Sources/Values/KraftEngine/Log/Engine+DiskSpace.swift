@@ -59,7 +59,7 @@ extension Engine {
         where byteCount < Engine.shrinkBytesPerSecond {
             // Even the smallest one costs a sync.
             byteCount += max(groups[slot].snapshot?.byteCount ?? 0, 256 << 10)
-            groups[slot].isSnapshotWanted = true
+            groups[slot].requestSnapshotToFreeLog()
             touch(slot)
         }
         disk.shrinksAt = now + .milliseconds(byteCount * 1_000 / Engine.shrinkBytesPerSecond)

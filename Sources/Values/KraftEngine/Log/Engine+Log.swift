@@ -134,7 +134,7 @@ extension Engine {
         }
         durability.wait(
             .init(batch: batch, slot: slot, serial: serial, last: first + (count - 1)))
-        groups[slot].bytesSinceCapture += payloadCount
+        groups[slot].countAppended(byteCount: payloadCount)
         counters.entriesAppended += UInt64(count)
     }
 

@@ -127,7 +127,7 @@ extension Engine {
         let held = groups[slot].index.byteCount(in: victim)
         guard held > 0 else { return }
         if reclaim.wantsSnapshot(held), !groups[slot].isSnapshotWanted {
-            groups[slot].isSnapshotWanted = true
+            groups[slot].requestSnapshotToFreeLog()
             rare.snapshotsWanted += 1
             touch(slot)
             reclaim.requestTurn()

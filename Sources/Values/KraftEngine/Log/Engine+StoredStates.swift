@@ -49,7 +49,7 @@ extension Engine {
         let reason = "\(state.snapshot.fileName) was deleted while the node was running"
         rare.snapshotsRenewed += 1
         effects.notices.append(.snapshotFailed(slot: GroupSlot(rawValue: slot), reason: reason))
-        groups[slot].isSnapshotUnreadable = true
+        groups[slot].requireFreshSnapshot()
         considerCapture(slot)
         touch(slot)
     }

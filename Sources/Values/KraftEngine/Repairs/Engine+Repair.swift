@@ -45,13 +45,9 @@ extension Engine {
     /// could begin in a cluster most of whose nodes have lost their folders one after another.
     mutating func beginAnew(_ slot: Int, with other: Replica, now: Instant) {
         guard groups[slot].isBlank, mayBeginAnew else { return }
-        var blank = groups[slot].blankMembers
-        if !blank.contains(other) { blank.append(other) }
-        groups[slot].blankMembers = blank
-        let own = groups[slot].raft.replica
-        let members = groups[slot].base.members
-        guard members.allSatisfy({ $0 == own || blank.contains($0) }) else { return }
-        groups[slot].isDamaged = false
+        groups[slot].noteBlankMember(other)
+        guard groups[slot].areOtherMembersBlank else { return }
+        groups[slot].clearDamage()
         let (position, batch) = writeGroup(
             .groupCreated, groups[slot].record, groups[slot].id)
         groups[slot].metadataRecorded(at: position, in: batch)
@@ -83,7 +79,7 @@ extension Engine {
 
     /// Called when `Group.repairDeadline` has passed.
     mutating func repairDue(_ slot: Int, now: Instant) {
-        groups[slot].repairDeadline = .never
+        groups[slot].cancelRepairTimer()
         if groups[slot].restoreFailure == .unreadable { return restore(slot) }
         if groups[slot].restoreFailure == .damaged { return askForReplacement(slot, now: now) }
         guard groups[slot].isDamaged else { return inquireIfUnborn(slot, now: now) }
@@ -94,7 +90,7 @@ extension Engine {
     /// and forgotten it, so it asks from time to time.
     mutating func inquireIfUnborn(_ slot: Int, now: Instant) {
         guard groups[slot].isUnborn else { return }
-        groups[slot].repairDeadline = now + damageReportPause
+        groups[slot].setRepairTimer(to: now + damageReportPause)
         inquire(slot, at: nil)
     }
 
@@ -153,7 +149,7 @@ extension Engine {
         }
         guard !isAnotherWanted, !isHandingLeadersOver else { return }
         guard now >= groups[slot].nextRepair else {
-            groups[slot].repairDeadline = groups[slot].nextRepair
+            groups[slot].awaitNextRepair()
             return
         }
         if !replaceDamaged(slot, now: now) { restoreVotes(slot, now: now) }
@@ -200,7 +196,7 @@ extension Engine {
                     effects: &raftEffects)
             } catch { continue }
             // If this change is abandoned, others may go first.
-            groups[slot].nextRepair = now + damageReportPause
+            groups[slot].postponeRepairs(until: now + damageReportPause)
             repairs.begun(slot, groups[slot].serial, member.node, now: now)
             return absorb(slot, now: now)
         }

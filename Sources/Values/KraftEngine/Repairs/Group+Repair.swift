@@ -71,6 +71,39 @@ extension Group {
             && raft.hardState == HardState()
     }
 
+    // MARK: Damage and repair
+
+    /// Both the state and the entries that led to it are lost, so the replica is damaged.
+    mutating func stateLost() {
+        restoreFailure = nil
+        isDamaged = true
+    }
+
+    /// Another first member has reported that it is blank.
+    mutating func noteBlankMember(_ other: Replica) {
+        var blank = blankMembers
+        if !blank.contains(other) { blank.append(other) }
+        blankMembers = blank
+    }
+
+    /// Whether all other first members have reported that they are blank.
+    var areOtherMembersBlank: Bool {
+        let (own, blank) = (raft.replica, blankMembers)
+        return base.members.allSatisfy { $0 == own || blank.contains($0) }
+    }
+
+    /// The group has turned out to be new, so this replica can't have lost anything.
+    mutating func clearDamage() { isDamaged = false }
+
+    /// The engine doesn't call `repairDue` until the timer is set again.
+    mutating func cancelRepairTimer() { setRepairTimer(to: .never) }
+
+    /// As leader, this replica takes no further step of a repair before `time`.
+    mutating func postponeRepairs(until time: Instant) { nextRepair = time }
+
+    /// Sets the repair timer to the time at which the next step of a repair is allowed.
+    mutating func awaitNextRepair() { setRepairTimer(to: nextRepair) }
+
     // MARK: Vouching
 
     /// Records in which life of its node each member of the newest configuration was added. A

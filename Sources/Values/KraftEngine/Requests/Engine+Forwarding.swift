@@ -175,7 +175,7 @@ extension Engine {
     private mutating func parkAgain(_ request: ForwardedRequest, now: Instant) {
         let slot = request.slot
         groups[slot].proposals.park(request.proposal)
-        groups[slot].parkedUntil = now + .milliseconds(20)
+        groups[slot].backOffFromLeader(now: now)
         noteDeadline(groups[slot].parkedUntil, slot)
         touch(slot)
     }

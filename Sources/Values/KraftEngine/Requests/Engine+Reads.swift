@@ -180,7 +180,7 @@ extension Engine {
         groups[slot].readAnswered(reply.request, by: peers[place].node, reply.index)
         guard reply.index > .zero else {
             // That node doesn't lead, so ask again soon.
-            groups[slot].parkedUntil = now + .milliseconds(20)
+            groups[slot].backOffFromLeader(now: now)
             noteDeadline(groups[slot].parkedUntil, slot)
             touch(slot)
             return

@@ -91,13 +91,13 @@ extension Engine {
 
     /// Ends all requests that wait for a group on this node.
     mutating func dropWaiting(of slot: Int, _ refusal: Completion.Refusal) {
-        groups[slot].pausedUntil = .zero
+        groups[slot].endPause()
         dropProposals(of: slot, refusal)
         dropReads(of: slot, refusal)
         dropChanges(of: slot, refusal)
         dropSnapshotWaiters(of: slot, refusal)
         if let transfer = groups[slot].transfer {
-            groups[slot].transfer = nil
+            groups[slot].transferEnded()
             settle(.local(transfer.token), refusal)
         }
         dropForwards(of: slot)

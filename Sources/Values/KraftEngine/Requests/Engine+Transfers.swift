@@ -22,8 +22,8 @@ extension Engine {
             return
         }
         guard groups[slot].transfer == nil else { return refuse(.local(token), .overloaded) }
-        groups[slot].transfer = WaitingTransfer(
-            to: node, token: token, deadline: deadline, now: now)
+        groups[slot].transferRequested(
+            WaitingTransfer(to: node, token: token, deadline: deadline, now: now))
         requests.admit()
         noteDeadline(deadline, slot)
         tryTransfer(slot, now: now)
@@ -54,7 +54,7 @@ extension Engine {
     mutating func expireTransfer(of slot: Int, now: Instant) -> Instant {
         guard let transfer = groups[slot].transfer else { return .never }
         guard transfer.deadline > now else {
-            groups[slot].transfer = nil
+            groups[slot].transferEnded()
             let isPossible =
                 groups[slot].raft.isLeader
                 ? groups[slot].raft.isTransferring : transfer.hasBegun
@@ -73,7 +73,7 @@ extension Engine {
     /// A group has a new leader: completes the transfer to it.
     mutating func transferred(_ slot: Int, to leader: NodeID) {
         guard let transfer = groups[slot].transfer, transfer.target == leader else { return }
-        groups[slot].transfer = nil
+        groups[slot].transferEnded()
         settle(.local(transfer.token), .done(index: .zero, replyStart: 0, replyCount: 0))
     }
 
@@ -152,6 +152,6 @@ extension Engine {
     /// else is elected.
     public mutating func setPriority(_ slot: GroupSlot, _ priority: UInt8) {
         guard groups.isLive(slot.rawValue) else { return }
-        groups[slot.rawValue].raft.priority = min(priority, 10)
+        groups[slot.rawValue].setElectionPriority(priority)
     }
 }

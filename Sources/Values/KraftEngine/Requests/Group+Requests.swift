@@ -17,6 +17,21 @@ extension Group {
         self.freshness = freshness
     }
 
+    /// The supposed leader has refused a request. Parked requests wait briefly before they retry.
+    mutating func backOffFromLeader(now: Instant) { parkedUntil = now + .milliseconds(20) }
+
+    /// Proposals wait until `end`, or until `endPause`.
+    mutating func pause(until end: Instant) { pausedUntil = end }
+
+    /// Proposals no longer wait for the end of a pause.
+    mutating func endPause() { pausedUntil = .zero }
+
+    /// A caller waits for a leadership transfer. Only one caller can wait at a time.
+    mutating func transferRequested(_ transfer: WaitingTransfer) { self.transfer = transfer }
+
+    /// The leadership transfer has succeeded or failed. The engine answers its caller.
+    mutating func transferEnded() { transfer = nil }
+
     // MARK: Invariants
 
     /// The number of requests that somebody is still waiting for.

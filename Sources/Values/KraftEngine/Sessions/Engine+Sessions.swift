@@ -139,9 +139,7 @@ extension Engine {
 
     mutating func sessions(of slot: Int) -> GroupSessions {
         if let sessions = groups[slot].sessions { return sessions }
-        let sessions = GroupSessions()
-        groups[slot].sessions = sessions
-        return sessions
+        return groups[slot].createSessions()
     }
 
     private mutating func advanceClock(

@@ -42,3 +42,15 @@ final class GroupSessions {
         return nil
     }
 }
+
+extension Group {
+    /// Gives a group that has no session table an empty one, and returns that table.
+    mutating func createSessions() -> GroupSessions {
+        let sessions = GroupSessions()
+        self.sessions = sessions
+        return sessions
+    }
+
+    /// Forgets all sessions of the group.
+    mutating func dropSessions() { sessions = nil }
+}

@@ -57,8 +57,7 @@ extension Engine {
 
     /// The state machine has packed the part.
     mutating func packed(_ slot: Int, _ content: UnsafeRawBufferPointer) {
-        let parcel = Parcel.pack(content, groups[slot].sessions?.table, groups[slot].time)
-        groups[slot].shape?.parcel = parcel
+        groups[slot].packParcel(content)
     }
 
     mutating func settle(
@@ -93,7 +92,7 @@ extension Engine {
             guard shape.staged.reduce(0, { $0 + $1.count }) <= Parcel.sizeLimitBytes else {
                 throw .notOwned
             }
-            groups[slot].shape = shape
+            groups[slot].piecesStaged(in: shape)
         }
         let incoming = shape.descriptor.incoming
         return incoming?.stream == stream ? incoming?.pieceCount ?? 0 : 0
@@ -131,7 +130,7 @@ extension Engine {
         clocks.receiver = max(stamps.receiver, groups[slot].time)
         groups[slot].clockAdvanced(to: max(clocks.giver, clocks.receiver))
         // Even a leader must count from the new time.
-        if clocks.receiverLag > 0 { groups[slot].clockLead = nil }
+        if clocks.receiverLag > 0 { groups[slot].setClockLead(nil) }
         groups[slot].sessions?.table.jump(from: clocks.receiver, by: clocks.receiverLag)
         if var arrived = parcel.sessions {
             arrived.jump(from: clocks.giver, by: clocks.giverLag)

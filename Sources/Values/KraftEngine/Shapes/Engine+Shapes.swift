@@ -99,7 +99,7 @@ extension Engine {
         guard !order.movesKeys || !groups[slot].isClosed else { throw .busy }
         switch order {
         case .restore(let order): return try applyRestore(order, slot, index).map { .exchange($0) }
-        case .confine(let part): groups[slot].rules.confinement = part
+        case .confine(let part): groups[slot].confine(to: part)
         case .skip(let time):
             groups[slot].rules.skipVersions(upTo: time, at: index)
             return .exchange(.skipIdentifiers(upTo: time))
@@ -117,7 +117,7 @@ extension Engine {
         case .safe(let child):
             let split = births.splits.first { $0.parent == groups[slot].id && $0.here == child }
             if groups[slot].shape?.child == split?.child ?? child {
-                groups[slot].shape?.child = nil
+                groups[slot].forgetChild()
             }
         case .give(let part, let giver, let receiver, let receiverEpoch, let epoch):
             return .exchange(
@@ -260,7 +260,7 @@ extension Engine {
         } else {
             rare.birthsRepeated += 1
         }
-        groups[slot].isSnapshotUnreadable = true
+        groups[slot].requireFreshSnapshot()
         resume(slot, birth.state, deadline: deadline, at: position.index, now: now)
     }
 
@@ -325,7 +325,7 @@ extension Engine {
             let isKnown = groups[parent].shape?.isChildSafe == true
             guard split.nextLook <= now, isKnown || isSafe(split) else { continue }
             if !isKnown, format >= .withGroupRules {
-                groups[parent].shape?.isChildSafe = true
+                groups[parent].markChildSafe()
                 considerCapture(parent)
                 touch(parent)
             }

@@ -69,8 +69,7 @@ extension Engine {
     }
 
     mutating func dropSnapshotWaiters(of slot: Int, _ refusal: Completion.Refusal) {
-        let dropped = groups[slot].snapshotWaiters
-        groups[slot].snapshotWaiters = []
+        let dropped = groups[slot].removeSnapshotWaiters()
         for waiter in dropped { drop(waiter, refusal) }
         for waiting in durability.takeSnapshotAnswers(of: groups[slot].id) {
             drop(waiting.waiter, refusal)
@@ -122,8 +121,7 @@ extension Engine {
         if index == groups[slot].raft.snapshot.index, !groups[slot].isSnapshotUnreadable,
             groups[slot].snapshot?.name.isStub != true
         {
-            let waiters = groups[slot].snapshotWaiters
-            groups[slot].snapshotWaiters = []
+            let waiters = groups[slot].removeSnapshotWaiters()
             for waiter in waiters { answer(waiter, groups[slot].snapshot) }
             return
         }
@@ -164,7 +162,7 @@ extension Engine {
             release(name)
             return
         }
-        groups[slot].capture = nil
+        groups[slot].captureEnded()
         if memory.isCrowded { queueApply(slot) }
         let reference = SnapshotReference(name: name, byteCount: byteCount)
         guard name.position.index >= groups[slot].raft.snapshot.index else {
@@ -218,13 +216,8 @@ extension Engine {
     private mutating func replaceLog(
         of slot: Int, by reference: SnapshotReference, now: Instant
     ) -> UInt64 {
-        let old = groups[slot].snapshot
-        let position = reference.name.position
-        groups[slot].snapshot = reference
-        let target = groups[slot].compactionTarget(
-            position.index, limits, served: snapshots.serves.oldest(of: groups[slot].id))
-        groups[slot].isSnapshotWanted = false
-        groups[slot].compact(upTo: target, position)
+        let served = snapshots.serves.oldest(of: groups[slot].id)
+        let old = groups[slot].replaceLog(by: reference, limits, served: served)
         let batch = writeCheckpoint(of: slot, isReset: false)
         if let old, groups[slot].machine == .onDisk {
             // A large copy takes long to send. It goes as soon as nobody fetches it.
@@ -239,10 +232,7 @@ extension Engine {
     private mutating func compactWitness(_ slot: Int) {
         let index = groups[slot].raft.commitIndex
         guard let term = groups[slot].raft.log.term(at: index) else { return }
-        groups[slot].bytesSinceCapture = 0
-        groups[slot].lastCapture = turnTime
-        groups[slot].isSnapshotWanted = false
-        groups[slot].compact(upTo: index, EntryPosition(index: index, term: term))
+        groups[slot].compactWitness(upTo: EntryPosition(index: index, term: term), now: turnTime)
         _ = writeCheckpoint(of: slot, isReset: false)
     }
 

@@ -22,7 +22,7 @@ extension Engine {
         // Fetching it again would give the same unusable snapshot.
         guard let reference, reference.name != groups[slot].unusable, !reference.name.isStub
         else { return }
-        groups[slot].offer = SnapshotOffer(reference: reference, source: node)
+        groups[slot].snapshotOffered(reference, by: node)
         guard let number = snapshots.fetches.number(of: slot, groups[slot].serial) else {
             snapshots.fetches.add(slot, isVoter: isVoter(in: slot))
             return startFetches(now: now)
@@ -49,7 +49,7 @@ extension Engine {
     mutating func startFetches(now: Instant) {
         while let slot = snapshots.fetches.next(limit: limits.installLimit) {
             guard let offer = groups[slot].offer else { continue }
-            groups[slot].offer = nil
+            groups[slot].forgetOffer()
             let name = offer.reference.name
             // While the offer was waiting, the log may have caught up. Or the last file of this
             // name may not have been removed yet.
@@ -120,7 +120,7 @@ extension Engine {
                 let (slot, serial) = (
                     snapshots.fetches[number].slot, snapshots.fetches[number].serial
                 )
-                if groups.holds(slot, serial) { groups[slot].unusable = name }
+                if groups.holds(slot, serial) { groups[slot].noteUnusableSnapshot(name) }
             } else {
                 rare.fetchesDamaged += 1
                 sendFetchEnd(name, .damaged, to: place)
@@ -165,7 +165,7 @@ extension Engine {
         }
         let fetch = snapshots.fetches.remove(number)
         if groups.holds(fetch.slot, fetch.serial) {
-            groups[fetch.slot].offer = nil
+            groups[fetch.slot].forgetOffer()
             install(fetch.slot, fetch.reference, state, now: now)
         } else {
             release(fetch.reference.name)
@@ -208,7 +208,7 @@ extension Engine {
             if let offer = groups[fetch.slot].offer, offer.reference != fetch.reference {
                 snapshots.fetches.add(fetch.slot, isVoter: isVoter(in: fetch.slot))
             } else {
-                groups[fetch.slot].offer = nil
+                groups[fetch.slot].forgetOffer()
             }
         }
         if fetch.writing == nil { endFetch(number, now: now) }
@@ -228,7 +228,7 @@ extension Engine {
 
     /// The group was removed from this node, or its log has caught up.
     mutating func dropFetches(of slot: Int, now: Instant) {
-        groups[slot].offer = nil
+        groups[slot].forgetOffer()
         while let number = snapshots.fetches.number(of: slot, groups[slot].serial) {
             abandon(number, reason: "the group is gone", now: now)
         }

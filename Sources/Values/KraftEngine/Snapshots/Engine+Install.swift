@@ -34,9 +34,7 @@ extension Engine {
             .snapshotInstalled(
                 slot: GroupSlot(rawValue: slot), index: position.index,
                 byteCount: reference.byteCount))
-        let old = groups[slot].snapshot
-        groups[slot].snapshot = reference
-        groups[slot].isSnapshotUnreadable = false
+        let old = groups[slot].install(reference)
         let batch = restartLog(slot, after: position)
         if let old { retire(old, after: batch, now: now) }
         if groups[slot].isOpened { restore(slot) }
@@ -58,8 +56,7 @@ extension Engine {
     @discardableResult
     mutating func restartLog(_ slot: Int, after position: EntryPosition) -> UInt64 {
         settleProposals(slot, upTo: position.index)
-        groups[slot].index = EntryIndex()
-        groups[slot].bytesSinceCapture = 0
+        groups[slot].forgetEntries()
         let serial = groups[slot].serial
         durability.forgetEntries(of: slot, serial)
         let batch = writeCheckpoint(of: slot, isReset: true)
@@ -92,7 +89,7 @@ extension Engine {
             let reason = "its state is in a folder, but its state machine is no DiskStateMachine"
             return stateMissing(slot, .refused, reason: reason, now: turnTime)
         }
-        groups[slot].restoring = snapshot.name
+        groups[slot].restoreBegan(from: snapshot.name)
         effects.snapshotRestores.append(
             SnapshotRestore(slot: GroupSlot(rawValue: slot), name: snapshot.name))
     }
@@ -113,7 +110,7 @@ extension Engine {
         guard !isFenced else { return }
         if let birth = births.end(name) { return begin(birth, deadline: deadline, now: now) }
         guard groups.isLive(slot), groups[slot].restoring == name else { return }
-        groups[slot].restoring = nil
+        groups[slot].restoreEnded()
         // Another snapshot was installed in the meantime.
         guard groups[slot].snapshot?.name == name else { return restore(slot) }
         let state: EngineState
@@ -125,7 +122,7 @@ extension Engine {
         }
         rare.snapshotsRestored += 1
         // It persists at once, so that the file can go.
-        if groups[slot].machine == .onDisk { groups[slot].isSnapshotUnreadable = true }
+        if groups[slot].machine == .onDisk { groups[slot].requireFreshSnapshot() }
         resume(slot, state, deadline: deadline, at: name.position.index, now: now)
     }
 
@@ -159,7 +156,7 @@ extension Engine {
             return
         }
         guard groups.isLive(slot), groups[slot].restoring == name else { return }
-        groups[slot].restoring = nil
+        groups[slot].restoreEnded()
         guard groups[slot].snapshot?.name == name else { return restore(slot) }
         if failure == .damaged {
             stateLost(slot, reason: reason, now: now)
@@ -181,8 +178,7 @@ extension Engine {
             rare.restoresFailed += 1
             effects.notices.append(.restoreFailed(slot: GroupSlot(rawValue: slot), reason: reason))
         }
-        groups[slot].restoreFailure = failure
-        if failure == .unreadable { groups[slot].repairDeadline = now + Engine.restorePause }
+        groups[slot].restoreFailed(failure, retry: now + Engine.restorePause)
         dropReads(of: slot, .unavailable)
         dropSnapshotWaiters(of: slot, .unavailable)
         touch(slot)
@@ -194,8 +190,7 @@ extension Engine {
         rare.statesLost += 1
         effects.notices.append(.replicaDamaged(slot: GroupSlot(rawValue: slot), reason: reason))
         stopGroup(GroupSlot(rawValue: slot), now: now)
-        groups[slot].restoreFailure = nil
-        groups[slot].isDamaged = true
+        groups[slot].stateLost()
         writeCheckpoint(of: slot, isReset: false)
         touch(slot)
         for place in peers.indices where peers[place].isReady { reportDamage(slot, to: place) }
@@ -224,11 +219,9 @@ extension Engine {
             case .begin(let other), .open(let other, _): other.rawValue == slot
             }
         }
-        groups[slot].restoring = nil
-        groups[slot].restoreFailure = nil
-        groups[slot].halt = nil
+        groups[slot].abandonRestore()
         if let snapshot = groups[slot].snapshot { retire(snapshot, after: batch, now: now) }
-        groups[slot].snapshot = nil
+        groups[slot].forgetSnapshot()
         let id = groups[slot].id
         snapshots.serves.removeAll(of: id)
     }

@@ -137,7 +137,7 @@ extension Engine {
         }
         rare.snapshotsRenewed += 1
         effects.notices.append(.snapshotFailed(slot: GroupSlot(rawValue: slot), reason: reason))
-        groups[slot].isSnapshotUnreadable = true
+        groups[slot].requireFreshSnapshot()
         considerCapture(slot)
         touch(slot)
     }

@@ -65,6 +65,75 @@ extension Group {
         return waiters
     }
 
+    /// Removes and returns everyone who is waiting for any snapshot.
+    mutating func removeSnapshotWaiters() -> [SnapshotWaiter] {
+        let waiters = snapshotWaiters
+        snapshotWaiters = []
+        return waiters
+    }
+
+    /// The snapshot that was being taken is written.
+    mutating func captureEnded() { capture = nil }
+
+    /// No capture starts before `time`, unless a caller asks for a snapshot.
+    mutating func postponeCapture(until time: Instant) { nextCapture = time }
+
+    /// Entries were appended to the log. Their size counts towards the next capture.
+    @inline(__always)
+    mutating func countAppended(byteCount: Int) { bytesSinceCapture += byteCount }
+
+    /// Asks for a snapshot that replaces all entries before it, so that log segments can be freed.
+    mutating func requestSnapshotToFreeLog() { isSnapshotWanted = true }
+
+    /// No usable snapshot holds the machine's state. A capture is due even without further entries.
+    mutating func requireFreshSnapshot() { isSnapshotUnreadable = true }
+
+    /// Sets the group's own policy. Nil selects the policy of the configuration.
+    mutating func setSnapshotPolicy(_ policy: SnapshotPolicy?) { snapshotPolicy = policy }
+
+    // MARK: Fetching and restoring
+
+    /// A node has offered a snapshot. This offer replaces any earlier one.
+    mutating func snapshotOffered(_ reference: SnapshotReference, by node: NodeID) {
+        offer = SnapshotOffer(reference: reference, source: node)
+    }
+
+    /// The offered snapshot no longer waits to be fetched.
+    mutating func forgetOffer() { offer = nil }
+
+    /// This program can't read the version of the fetched snapshot.
+    mutating func noteUnusableSnapshot(_ name: SnapshotName) { unusable = name }
+
+    /// Makes a fetched snapshot the newest one. Returns the snapshot that it replaces.
+    mutating func install(_ reference: SnapshotReference) -> SnapshotReference? {
+        let old = snapshot
+        snapshot = reference
+        isSnapshotUnreadable = false
+        return old
+    }
+
+    /// The group no longer refers to its snapshot. The caller retires the file.
+    mutating func forgetSnapshot() { snapshot = nil }
+
+    /// The state machine is being restored, and isn't used until `restoreEnded`.
+    mutating func restoreBegan(from name: SnapshotName) { restoring = name }
+
+    /// No restore is in flight any more, whatever its outcome was.
+    mutating func restoreEnded() { restoring = nil }
+
+    /// The state couldn't be restored. An unreadable snapshot is tried again at `retry`.
+    mutating func restoreFailed(_ failure: RestoreFailure, retry: Instant) {
+        restoreFailure = failure
+        if failure == .unreadable { setRepairTimer(to: retry) }
+    }
+
+    /// The replica is being removed, so it forgets any restore, failed restore or halt.
+    mutating func abandonRestore() {
+        restoring = nil
+        restoreFailure = nil
+        halt = nil
+    }
+
     // MARK: Migrations
 
     /// Whether a node fetches the group's state only because a replica moves there. There is no
@@ -134,6 +203,34 @@ extension Group {
             needed = min(needed ?? index, index)
         }
         return needed
+    }
+
+    /// Makes a snapshot taken here the newest one, and compacts the log up to `compactionTarget`.
+    /// Returns the snapshot that it replaces.
+    mutating func replaceLog(
+        by reference: SnapshotReference, _ limits: EngineConfiguration.Snapshots, served: LogIndex?
+    ) -> SnapshotReference? {
+        let old = snapshot
+        let position = reference.name.position
+        snapshot = reference
+        let target = compactionTarget(position.index, limits, served: served)
+        isSnapshotWanted = false
+        compact(upTo: target, position)
+        return old
+    }
+
+    /// Drops a witness's entries up to `position`. For a witness, this counts as a capture.
+    mutating func compactWitness(upTo position: EntryPosition, now: Instant) {
+        bytesSinceCapture = 0
+        lastCapture = now
+        isSnapshotWanted = false
+        compact(upTo: position.index, position)
+    }
+
+    /// The group's log starts over, so none of its entries in the shared log count any more.
+    mutating func forgetEntries() {
+        index = EntryIndex()
+        bytesSinceCapture = 0
     }
 
     /// Drops the entries up to `index`, which a snapshot up to `snapshot` covers.

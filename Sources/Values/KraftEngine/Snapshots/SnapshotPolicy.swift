@@ -39,7 +39,7 @@ extension Engine {
             own.sizeLimitBytes = min(own.sizeLimitBytes, 16 << 20)
             policy = own
         }
-        groups[slot.rawValue].snapshotPolicy = policy
+        groups[slot.rawValue].setSnapshotPolicy(policy)
         considerCapture(slot.rawValue)
         touch(slot.rawValue)
     }

@@ -84,7 +84,7 @@ extension Engine {
     private mutating func noteLead(_ time: GroupTime, of slot: Int, now: Instant) {
         let isAhead = clock.isBehind(time, by: ClockLead.leastMilliseconds, now: now)
         if isAhead || groups[slot].clockLead != nil {
-            groups[slot].clockLead = isAhead ? ClockLead(time: time, since: now) : nil
+            groups[slot].setClockLead(isAhead ? ClockLead(time: time, since: now) : nil)
         }
     }
 
@@ -92,25 +92,13 @@ extension Engine {
 
     /// How long to wait when an entry can't be appended now.
     private static let advancePause = Nanoseconds.milliseconds(50)
-    /// After this many advances for the same deadline, each further one waits for a pause. Either
-    /// the machine has much to do, or it never does what is due.
-    private static let hurriedAdvances = 1_000
-    private static let hurriedPause = Nanoseconds.milliseconds(5)
 
     /// The machine has reported its next deadline.
     ///
     /// - `hasAdvanced`: it has just been advanced.
     mutating func note(deadline: GroupTime?, of slot: Int, hasAdvanced: Bool, now: Instant) {
         let deadline = deadline ?? .never
-        if deadline != groups[slot].deadline {
-            groups[slot].advance.repeats = 0
-        } else if hasAdvanced, deadline <= groups[slot].time {
-            groups[slot].advance.repeats += 1
-            if groups[slot].advance.repeats > Engine.hurriedAdvances {
-                groups[slot].advance.nextTry = now + Engine.hurriedPause
-            }
-        }
-        groups[slot].deadline = deadline
+        groups[slot].machineReported(deadline: deadline, hasAdvanced: hasAdvanced, now: now)
         if deadline != .never { awaitDeadline(slot, now: now) }
     }
 
@@ -163,7 +151,7 @@ extension Engine {
         guard !disk.isReadOnly, hasLogRoom, log.waitingBytes < configuration.limits.logQueueBytes,
             let index = groups[slot].raft.propose(count: 1)
         else {
-            groups[slot].advance.nextTry = now + Engine.advancePause
+            groups[slot].postponeAdvance(until: now + Engine.advancePause)
             return nil
         }
         let time = stamp(slot, now: now)
@@ -175,8 +163,7 @@ extension Engine {
             target.storeBytes(of: EntryKind.advance.rawValue, toByteOffset: 4, as: UInt8.self)
             EntryStamp.write(time, to: target + LogFormat.entryHeaderSize)
         }
-        groups[slot].advance.index = index
-        groups[slot].advance.time = time
+        groups[slot].advanceAppended(at: index, time: time)
         rare.machinesAdvanced += 1
         touch(slot)
         return index

@@ -10,11 +10,11 @@ extension Engine {
 
     /// Without a snapshot the log has everything, and the folder may be that of an earlier group.
     mutating func openFolder(_ slot: Int) {
-        groups[slot].worker.hasFolder = true
+        groups[slot].folderOpened()
         guard let name = groups[slot].snapshot?.name else {
             return effects.machineJobs.append(.begin(GroupSlot(rawValue: slot)))
         }
-        groups[slot].restoring = name
+        groups[slot].restoreBegan(from: name)
         effects.machineJobs.append(.open(GroupSlot(rawValue: slot), name))
     }
 
@@ -26,7 +26,7 @@ extension Engine {
     ) -> Bool {
         let slot = slot.rawValue
         guard !isFenced, groups.isLive(slot), groups[slot].restoring == name else { return false }
-        groups[slot].restoring = nil
+        groups[slot].restoreEnded()
         guard let snapshot = groups[slot].snapshot?.name else { return false }
         if let found, let state = state(in: found, of: slot, atLeast: snapshot) {
             if groups[slot].raft.hadCommitted(found.index, effects: &raftEffects) {
@@ -68,7 +68,7 @@ extension Engine {
     /// Says which keys the group owns until it keeps track of them.
     package mutating func setFirstPart(_ slot: GroupSlot, _ part: KeyPart?) {
         guard groups[slot.rawValue].machine == .onDisk else { return }
-        groups[slot.rawValue].worker.firstPart = part
+        groups[slot.rawValue].setFirstPart(part)
     }
 
     /// The leader calls this before it logs a command. From the entry that it orders on, all replicas refuse
@@ -80,7 +80,7 @@ extension Engine {
             let part = groups[slot].shape?.descriptor.owned ?? groups[slot].worker.firstPart
         else { return }
         let deadline = turnTime + .seconds(1)
-        groups[slot].worker.nextConfinement = deadline
+        groups[slot].postponeConfinement(until: deadline)
         order(.confine(part), GroupSlot(rawValue: slot), .engine, deadline: deadline)
     }
 
@@ -109,7 +109,7 @@ extension Engine {
     mutating func persistLater(_ slot: Int) {
         guard groups[slot].machine == .onDisk else { return }
         let batch = writeCheckpoint(of: slot, isReset: false)
-        groups[slot].worker.persistsAfter = batch
+        groups[slot].allowPersisting(after: batch)
         durability.wait(.init(batch: batch, slot: slot, serial: groups[slot].serial, last: .zero))
     }
 
@@ -134,15 +134,14 @@ extension Engine {
         guard groups[slot].capture?.isStub != false, !groups[slot].worker.isCopyWanted else {
             return
         }
-        groups[slot].worker.isCopyWanted = true
-        groups[slot].isSnapshotUnreadable = true
+        groups[slot].requestStateCopy()
         considerCapture(slot)
         touch(slot)
     }
 
     /// The next stub replaces a copy. Whoever has asked for that gets time to begin reading it.
     mutating func keepCopy(of slot: Int, now: Instant) {
-        groups[slot].nextCapture = now + damageReportPause + damageReportPause
+        groups[slot].postponeCapture(until: now + damageReportPause + damageReportPause)
         noteDeadline(groups[slot].nextCapture, slot)
     }
 
@@ -162,7 +161,7 @@ extension Engine {
     package mutating func machineFailed(_ slot: GroupSlot, reason: String, now: Instant) {
         let place = slot.rawValue
         guard !isFenced, groups.isLive(place), !groups[place].isDamaged else { return }
-        groups[place].restoring = nil
+        groups[place].restoreEnded()
         forgetWork(of: place)
         guard groups[place].restoreFailure != .damaged else { return }
         stateMissing(place, .damaged, reason: reason, now: now)
@@ -194,7 +193,7 @@ extension Engine {
     /// Replicas that have failed together decide one after the other.
     private mutating func postponeReplacement(of slot: Int, now: Instant) {
         let position = groups[slot].raft.membership.position(of: configuration.node) ?? 0
-        groups[slot].repairDeadline = now + .seconds(2 * UInt64(1 + position))
+        groups[slot].setRepairTimer(to: now + .seconds(2 * UInt64(1 + position)))
     }
 
     // MARK: Removing

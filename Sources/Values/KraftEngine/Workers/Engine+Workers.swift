@@ -63,8 +63,7 @@ extension Engine {
         let slot = work.slot.rawValue
         let detached = DetachedWork(
             work, ownership: ownership(of: slot), serial: groups[slot].serial, begun: turnTime)
-        groups[slot].worker.lastIndex = work.lastIndex
-        groups[slot].worker.isDividing = work.division != nil
+        groups[slot].workBegan(upTo: work.lastIndex, isDividing: work.division != nil)
         // The part doesn't exist yet.
         if let birth = detached.birth { effects.snapshotRestores.removeAll { $0.name == birth } }
         effects.machineJobs.append(.apply(detached))
@@ -78,9 +77,7 @@ extension Engine {
         guard !isFenced else { return false }
         let (work, slot) = (detached.work, detached.work.slot.rawValue)
         if isAwaited(detached) {
-            groups[slot].worker.isDividing = false
-            groups[slot].worker.ran(
-                work.lastIndex - groups[slot].appliedIndex, in: now - detached.begun)
+            groups[slot].workEnded(upTo: work.lastIndex, after: now - detached.begun)
             applied(work, replies: replies, deadline: deadline, now: now)
         }
         guard let birth = detached.birth else { return false }
@@ -107,10 +104,7 @@ extension Engine {
 
     /// The group's own state is ahead of its applied index now, so it must be restored before it goes on.
     mutating func forgetWork(of slot: Int) {
-        guard groups[slot].isApplying else { return }
-        precondition(groups[slot].machine != .onLoop, "the machine is working")
-        groups[slot].applyEnded(commandCount: 0, byteCount: 0)
-        groups[slot].worker.isDividing = false
+        if groups[slot].isApplying { groups[slot].abandonWork() }
     }
 
     /// The last entry that a query sees if it is given to the group's machine now.

@@ -1,0 +1,49 @@
+import KraftRouting
+import RaftCore
+
+/// What a group tracks about a state machine that runs on a worker thread.
+extension Group {
+    /// A worker is given the entries up to `lastIndex`. `isDividing` is true if the work splits the
+    /// machine's state.
+    @inline(__always)
+    mutating func workBegan(upTo lastIndex: LogIndex, isDividing: Bool) {
+        worker.lastIndex = lastIndex
+        worker.isDividing = isDividing
+    }
+
+    /// The worker has applied the entries up to `lastIndex`. The time that it took sizes the next
+    /// run. Call this before `appliedIndex` advances.
+    @inline(__always)
+    mutating func workEnded(upTo lastIndex: LogIndex, after span: Nanoseconds) {
+        let count = lastIndex - appliedIndex
+        worker.isDividing = false
+        worker.ran(count, in: span)
+    }
+
+    /// The group no longer waits for the work in flight.
+    mutating func abandonWork() {
+        precondition(machine != .onLoop, "the machine is working")
+        applyEnded(commandCount: 0, byteCount: 0)
+        worker.isDividing = false
+    }
+
+    // MARK: Machines on disk
+
+    /// The machine is told to open its folder.
+    mutating func folderOpened() { worker.hasFolder = true }
+
+    /// The machine may persist its state once this batch of the log is durable.
+    mutating func allowPersisting(after batch: UInt64) { worker.persistsAfter = batch }
+
+    /// A follower needs the state, so the next snapshot must be a full copy and not a stub.
+    mutating func requestStateCopy() {
+        worker.isCopyWanted = true
+        requireFreshSnapshot()
+    }
+
+    /// Sets the keys that the group owns until it has a descriptor.
+    mutating func setFirstPart(_ part: KeyPart?) { worker.firstPart = part }
+
+    /// `ShapeOrder.confine` isn't proposed again before `time`.
+    mutating func postponeConfinement(until time: Instant) { worker.nextConfinement = time }
+}
