@@ -20,6 +20,18 @@ import RaftCore
 ///     _ = try await users.propose(.delete(key, ifVersion: version))  // only if nobody wrote since
 /// }
 /// ```
+///
+/// One store holds the keys of one Raft group, in a hash table in memory. Copies of the store share
+/// the table's pages until one of them changes. So holding a snapshot is cheap, and a write
+/// meanwhile copies one page and not the whole table.
+///
+/// Beside single commands, the log may hold a batch of edits (`EditWriter`), which take effect at
+/// one index. The Redis port uses those for pipelined writes. The store also takes part in
+/// transactions across groups. A command on a key that a transaction has locked has no effect, and
+/// gets `lockedReply`.
+///
+/// Eviction goes through the log too. Only the leader knows which keys were used, so it names the
+/// keys to evict, and all replicas remove the same ones.
 public struct KeyValueStore: StateMachine, Sendable {
     /// The longest key in bytes. The shortest has one byte.
     @inlinable public static var keySizeLimitBytes: Int { Key.sizeLimitBytes }

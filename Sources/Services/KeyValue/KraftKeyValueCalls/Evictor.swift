@@ -2,8 +2,19 @@ import KraftCalls
 import KraftKeyValue
 import KraftRedis
 
-/// Evicts keys from the groups that this node leads, and tells all leaders which keys its clients have read. Any
-/// replica may have answered those reads, and none of them is in a log.
+/// Evicts the least used keys when memory is short, so that the store can serve as a cache.
+///
+/// Reads are in no log, and any replica may answer them. A group's leader therefore doesn't know by
+/// itself which keys are in use. Each node has one evictor, which does two things every `interval`:
+///
+/// 1. It tells each group's leader which keys this node's clients have read. The reports have a
+///    size limit, and a lost report only makes the choice of victims worse.
+/// 2. For each group that this node leads and that must shrink, it asks the store for victims and
+///    proposes the command that removes them. All replicas thus remove the same keys.
+///
+/// The command names each victim with its version, so a key that was written meanwhile stays. A
+/// group has at most one round of eviction in flight. A short `rest` follows each round, so that
+/// the next round sees the memory that was freed.
 ///
 /// `@unchecked Sendable`: loop-confined.
 package final class Evictor: @unchecked Sendable {
@@ -11,7 +22,7 @@ package final class Evictor: @unchecked Sendable {
     private static let ticksPerRefresh: Int = 25
     /// After a round, the nodes' levels need this long to show its effect.
     private static let rest = Duration.milliseconds(15)
-    /// Of the reads that wait to be told, for each group and for all. Further ones are left out.
+    /// The limits on unreported reads, for each group and in total. Further reads aren't reported.
     private static let (groupLimitBytes, limitBytes) = (256 << 10, 4 << 20)
 
     private let keyspace: LoopKeyspace
@@ -26,9 +37,11 @@ package final class Evictor: @unchecked Sendable {
         (self.keyspace, self.count) = (keyspace, count)
     }
 
-    /// Works until the node ends. For any thread.
+    /// Starts the evictor, which then runs until the node stops. May be called on any thread.
     package func start() { keyspace.execute { [self] in tick() } }
 
+    /// Records reads for the next report to the group's leader.
+    ///
     /// - `payload`: of a `RedisRun.Call` that reads.
     package func note(reads payload: [UInt8], in route: Route) {
         guard readBytes < Evictor.limitBytes,

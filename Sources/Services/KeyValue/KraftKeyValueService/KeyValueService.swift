@@ -3,7 +3,23 @@ import KraftMultiRaft
 import KraftServer
 import Synchronization
 
-/// The key-value store as a service: its routes under `/v1`, and its Redis port.
+/// The key-value store as a service of a server: its HTTP routes under `/v1`, and its Redis port.
+///
+/// The data is in the keyspace `kv`, whose groups each run a `KeyValueStore`. A router maps each
+/// key to its group. Any node accepts any request, and forwards it if another node has the group.
+/// The two protocols show the same keys:
+///
+/// - The HTTP routes read and write single keys, scan, run transactions and open sessions. A
+///   session lets a client retry a write without applying it twice.
+/// - The Redis port speaks Redis's protocol for string keys, with `MULTI` and Lua scripts. It is
+///   open only if the service is given an address for it.
+///
+/// Requests on single keys are handled on the node's own event loop, which avoids a change of
+/// thread. Other services can add their writes to the HTTP transactions, as participants.
+///
+/// A node that joins a cluster doesn't know the routing at first. Until `settle` is called, it
+/// forwards HTTP requests to other nodes and reports that it isn't ready. While the server runs,
+/// the service keeps the sessions that are in use alive in all groups.
 public final class KeyValueService: KraftService {
     /// The name of the store's keyspace.
     static let keyspace = "kv"
@@ -16,10 +32,13 @@ public final class KeyValueService: KraftService {
     private let running = Mutex<(routes: KeyRoutes, redis: String?)?>(nil)
     private let started = AsyncStream<Never>.makeStream()
 
-    /// - `router`: maps keys to groups whose state machine is a `KeyValueStore`. Nil if this node doesn't know the
-    ///   routing yet: until `settle`, it asks other nodes.
-    /// - `redis`: where the Redis port listens, as `host:port`; nil if there is none.
-    /// - `guests`: other services whose writes its transactions may have.
+    /// Creates the service. It does nothing until a server starts it.
+    ///
+    /// - Parameter kraft: The node that has the store's groups.
+    /// - Parameter router: Maps keys to groups whose state machine is a `KeyValueStore`. Nil if
+    ///   this node doesn't know the routing yet: until `settle`, it asks other nodes.
+    /// - Parameter redis: Where the Redis port listens, as `host:port`; nil for no Redis port.
+    /// - Parameter guests: Other services whose writes may take part in the store's transactions.
     public init(
         _ kraft: KraftMultiRaft, router: Router?, redis: String? = nil,
         guests: [any TransactionGuest] = []
@@ -27,8 +46,9 @@ public final class KeyValueService: KraftService {
         (self.kraft, self.router, self.redis, self.guests) = (kraft, router, redis, guests)
     }
 
-    /// Whether a group holds keys of the store. Those may have any name, unless it is that of one of Kraft's own groups
-    /// or of a group in a keyspace of the other services: `accounts.2` or `accounts.2.5` for `accounts`.
+    /// Whether a group holds keys of the store. The store's groups may have any name, except the
+    /// names of Kraft's own groups and of the groups in other services' keyspaces. For a keyspace
+    /// `accounts`, those are names such as `accounts.2` and `accounts.2.5`.
     public static func owns(_ group: GroupName, beside others: [any KraftService]) -> Bool {
         let parts = group.string.split(separator: ".", omittingEmptySubsequences: false)
         let isNumbered =
@@ -51,7 +71,7 @@ public final class KeyValueService: KraftService {
             evicts: kraft.configuration.evicts)
     }
 
-    /// Waits until the service has started. Nil if it has no Redis port.
+    /// The address of the Redis port; nil if there is none. Waits until the service has started.
     public func redisAddress() async -> String? {
         for await _ in started.stream {}
         return running.withLock { $0?.redis }

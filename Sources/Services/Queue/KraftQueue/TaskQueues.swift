@@ -35,10 +35,18 @@ protocol QueueBackend: Sendable {
 /// ```
 ///
 /// Calls about a queue that doesn't exist throw `notFound`, except those that say otherwise.
+///
+/// A worker leases jobs, which hides them from other workers for a while. It acks a job when the
+/// work is done. If it nacks the job or its lease runs out, the job is delivered again after a
+/// backoff. A job that has used up its tries is dead, and stays until it is redriven or purged. A
+/// worker may crash after the work and before the ack, so the work should be idempotent.
+///
+/// Each queue lives in one Raft group of the queues' keyspace. `TaskQueues` reaches it either over
+/// HTTP or through a keyspace that the program has opened, and has the same calls both ways.
 public struct TaskQueues: Sendable {
     /// The name of their keyspace.
     public static let keyspace = "kraft-queues"
-    /// How that begins.
+    /// How the keyspace is divided when it is created.
     public static let division = KeyDivision.hash(groups: 8)
 
     static let visibilityLimit = Duration.seconds(12 * 3_600)
@@ -85,7 +93,10 @@ public struct TaskQueues: Sendable {
 
     // MARK: Enqueueing
 
-    /// Returns the job's id. The first job makes its queue. Throws `overloaded` if the queue is full or over its rate.
+    /// Enqueues a job, and creates the queue if it doesn't exist.
+    ///
+    /// - Returns: The job's id.
+    /// - Throws: `overloaded` if the queue is full or over its rate limit.
     @discardableResult
     public func enqueue(_ job: JobRequest, to queue: String) async throws(KraftError) -> String {
         try await enqueue([job], to: queue)[0]
@@ -103,10 +114,14 @@ public struct TaskQueues: Sendable {
 
     // MARK: Working
 
-    /// Takes due jobs. Others don't get them for the time of `visibility`, up to 12 hours.
+    /// Leases jobs that are due. A cancelled task leases none.
     ///
-    /// - `wait`: how long to wait for the first one, up to five minutes, also if the queue doesn't exist yet. A cancelled
-    ///   task takes none.
+    /// - Parameter queue: The queue's name.
+    /// - Parameter count: The most jobs to lease, up to 1,000.
+    /// - Parameter visibility: How long the jobs are hidden from other workers, up to 12 hours.
+    /// - Parameter wait: How long to wait for the first job, up to five minutes. The call also
+    ///   waits for a queue that doesn't exist yet.
+    /// - Returns: The leased jobs; empty if none became due in time.
     public func lease(
         from queue: String, count: Int = 1, visibility: Duration = .seconds(30),
         wait: Duration = .zero
@@ -128,10 +143,13 @@ public struct TaskQueues: Sendable {
         }
     }
 
-    /// The jobs are done. Throws `conflict`, and acks none, if one has been delivered again since. A second ack does no harm.
+    /// Removes jobs that are done. Acking a job twice does no harm.
+    ///
+    /// - Throws: `conflict` if one of the jobs has since been delivered again. Then none is acked.
     public func ack(_ jobs: [Job]) async throws(KraftError) { try await settle(jobs, .ack) }
 
-    /// The try has failed. Each job comes back after a backoff, or is dead.
+    /// Reports that the work on these jobs has failed. Each job is delivered again after a backoff,
+    /// or is dead if it has used up its tries.
     public func nack(_ jobs: [Job], reason: String = "") async throws(KraftError) {
         try await settle(jobs, TaskQueues.nack(reason))
     }
@@ -141,7 +159,7 @@ public struct TaskQueues: Sendable {
         .nack(reason: Array(reason.utf8.prefix(Settlement.reasonLimitBytes)))
     }
 
-    /// The leases end so long from now.
+    /// Makes the jobs' leases end `visibility` from now.
     public func extend(_ jobs: [Job], by visibility: Duration) async throws(KraftError) {
         try TaskQueues.check(visibility: visibility)
         try await settle(jobs, .extend(milliseconds: visibility.wholeMilliseconds))
@@ -161,7 +179,7 @@ public struct TaskQueues: Sendable {
 
     // MARK: Managing
 
-    /// Sorted.
+    /// The names of all queues, sorted.
     public func names() async throws(KraftError) -> [String] { try await backend.names(timeout) }
 
     public func stats(of queue: String) async throws(KraftError) -> QueueStats {
@@ -184,11 +202,12 @@ public struct TaskQueues: Sendable {
         try await backend.redrive(name(queue), timeout)
     }
 
-    /// Deletes all its jobs: waiting, leased and dead ones.
+    /// Deletes all jobs of a queue: waiting, leased and dead ones.
     public func purge(_ queue: String) async throws(KraftError) {
         try await backend.clear(name(queue), deletes: false, timeout)
     }
 
+    /// Deletes a queue with all its jobs.
     public func delete(_ queue: String) async throws(KraftError) {
         try await backend.clear(name(queue), deletes: true, timeout)
     }
@@ -197,7 +216,7 @@ public struct TaskQueues: Sendable {
         try await backend.rateLimit(of: name(queue), timeout)
     }
 
-    /// Makes the queue if it doesn't exist. Nil removes the limit.
+    /// Limits how fast jobs may be enqueued; nil removes the limit. Creates the queue if necessary.
     public func setRateLimit(of queue: String, to limit: RateLimit?) async throws(KraftError) {
         let most = Int(QueueSettings.RateLimit.limit)
         try require(

@@ -66,8 +66,8 @@ struct Queue: Sendable {
         if hasOtherRate { fillBucket(at: now) }
     }
 
-    /// Goes on with the ids that a queue would have that is created at this time, and with a version of its settings that no
-    /// client has read.
+    /// Advances the job ids to those of a queue created at this time. Also advances the settings'
+    /// version to one that no client has read.
     mutating func skipIDs(upTo time: UInt64) {
         head.version = max(head.version, time * Queue.idsPerMillisecond)
         let distance = max(head.nextID, time * Queue.idsPerMillisecond + 1) - head.nextID
@@ -105,9 +105,10 @@ struct Queue: Sendable {
         return tokens(at: now, limit) / Queue.token >= count ? nil : .overRate
     }
 
-    /// Takes all jobs or none, except that each may be a duplicate or unfit.
+    /// Adds the jobs, or refuses all of them if the queue is full or over its rate. A duplicate
+    /// gets the id of the earlier job. A job that is too large or lacks a required key is left out.
     ///
-    /// - `isAtomic`: one that is unfit keeps all out. Then it is the only one in the reply.
+    /// - `isAtomic`: one such invalid job keeps all jobs out, and the reply has only its error.
     mutating func enqueue(_ jobs: [NewJob], isAtomic: Bool, at now: UInt64) -> QueueReply {
         if isAtomic, let flaw = jobs.compactMap({ flaw(of: $0) }).first { return .enqueued([flaw]) }
         // The answer to a retry doesn't depend on the room that is left.
@@ -162,7 +163,7 @@ struct Queue: Sendable {
         }
     }
 
-    /// Nothing but its time is in the job's way.
+    /// Makes a job ready, or delayed if it isn't due yet. No other job may be blocking it.
     private static func start(_ job: inout StoredJob, at now: UInt64, followsSQS: Bool) {
         job.state = job.due > now ? .delayed : .ready
         if job.state == .ready, followsSQS { job.due = job.enqueuedAt }
@@ -221,7 +222,7 @@ struct Queue: Sendable {
             waitMilliseconds: head.settings.waitMilliseconds)
     }
 
-    /// What a worker's word on a job would do.
+    /// The outcome that an ack, nack, extension or release would have. Changes nothing.
     func outcome(of settlement: Settlement) -> Settlement.Outcome {
         guard let job = table.jobs[settlement.job] else {
             // `skipIDs` raises `firstID` above the ids of earlier jobs.

@@ -1,13 +1,36 @@
 import KraftMachines
 
-/// The queues of one group. Each queue is one key, its name, so its keyspace must place keys by their hashes.
+/// The state machine of task queues. It holds the queues of one Raft group.
+///
+/// Each queue is one key, its name, so the keyspace must place keys by their hashes. A queue lives
+/// in a single group. Enqueueing, leasing or settling a batch of its jobs is therefore one log
+/// entry.
+///
+/// A job goes through these states:
+///
+/// 1. It is enqueued, and becomes ready when it is due. In a FIFO queue it also waits for the
+///    earlier jobs of its message group.
+/// 2. A worker leases it, which hides it from other workers until the lease ends.
+/// 3. An ack removes it. After a nack or an expired lease it is retried with exponential backoff,
+///    and it is dead once it has used up its tries. Queues that follow SQS retry at once instead,
+///    and move jobs to a dead-letter queue if they have one.
+///
+/// So each job is delivered at least once. A worker settles a job with the id of its lease, so it
+/// can't settle a job that has since been delivered to another worker.
+///
+/// All times are on the group's clock, and the machine reads no other. It reports its earliest
+/// timer as `nextDeadline`, and `advance` ends leases and delays when that time has come. All
+/// replicas thus make the same changes.
 public struct QueueShard: KeyedStateMachine, Sendable {
     /// Further queues in one group are refused.
     static let queueLimit = 100_000
     private static let listLimit = 2_000
 
     private(set) var queues = Pages<String, Queue>()
+    /// The next deadline of each queue that has one, with the queue's name.
     private var deadlines = Pages<Pair<UInt64, String>, Void>()
+    /// The sums of all queues' digests and sizes. `insert`, `remove` and `change` keep them
+    /// current.
     private var sum: (digest: UInt64, size: StateSize) = (0, StateSize(keyCount: 0, byteCount: 0))
     private var keyBytes = 0
     /// Nil unless this is a part that a transaction works on. Then it has no queues.
@@ -62,7 +85,8 @@ public struct QueueShard: KeyedStateMachine, Sendable {
 
     // MARK: Commands
 
-    /// Workers go on while the memory is full.
+    /// Only commands that add jobs or create a queue count, so workers can drain queues while the
+    /// memory is full.
     public static func addsData(_ command: QueueCommand) -> Bool {
         switch command.action {
         case .enqueue, .arrive: true

@@ -5,7 +5,21 @@ import KraftServer
 import KraftTokens
 import Synchronization
 
-/// Task queues for a server: the routes under `/v1/queues`, and SQS. It has no groups until its first request.
+/// Task queues as a service of a server.
+///
+/// The service offers the same queues in three ways:
+///
+/// - Kraft's own HTTP routes under `/v1/queues`, which `TaskQueues` uses from other programs.
+/// - The protocol of Amazon SQS, for existing clients.
+/// - The write `enqueue` in the key-value store's transactions. The service takes part in them as a
+///   `TransactionGuest`, so the job exists exactly if the transaction commits.
+///
+/// All queues are in one keyspace of `QueueShard` groups. The keyspace is created on demand, so the
+/// service has no groups until its first request. The jobs and their leases are in those groups, so
+/// any node can serve any request.
+///
+/// A lease that waits for jobs is a long poll. The node watches the queue with a read, and proposes
+/// a lease only when it has seen a job. Idle workers therefore don't make the log grow.
 public final class QueueService: KraftService {
     /// So that thousands of queues don't overload a scraper.
     private static let metricsLimit = 1_000

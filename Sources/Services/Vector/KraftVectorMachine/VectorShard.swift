@@ -2,7 +2,26 @@ import KraftBodies
 import KraftMachines
 import KraftRouting
 
-/// The points of one group. Commands only store them; searches run on workers, with the help of a cache.
+/// The state machine of one shard of a vector collection. It stores the points of one Raft group,
+/// and answers searches, counts and listings on them.
+///
+/// The replicated state is only `records`: each point's key, vectors and payload. A command puts or
+/// deletes one point, or replaces its payload. It may require the payload's hash to be unchanged,
+/// which makes a read-modify-write safe. Applying a command never touches a search index, so it is
+/// cheap and gives the same result on all replicas.
+///
+/// The search index is a cache that each replica builds for itself:
+///
+/// - `tendCache` brings the `ShardCache` closer to the current state in small steps, and saves it
+///   to a file so that a restart needn't rebuild it.
+/// - The cache's `PointIndex` has 8-bit `Codes` and an HNSW `Graph` for each vector of the
+///   collection, and a `FieldIndex` for each indexed field of the payloads.
+/// - A search uses the index for the points that it has, and measures the points that have changed
+///   since one by one. So a search sees each applied write, however far the index lags.
+///
+/// The index only finds candidates; the distances in an answer are exact. A small shard has no
+/// index and is scanned. All queries count as slow, so they run on worker threads and not on the
+/// node's loop. After a split, the part that moved starts with an empty cache.
 package struct VectorShard: RecordStateMachine, CachingStateMachine {
     package typealias CommandKey = PointKey
 
@@ -25,7 +44,7 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine {
 
     package static func addsData(_ command: PointCommand) -> Bool { command.action != .delete }
 
-    /// False if the point doesn't have the expected payload.
+    /// Applies one command. Returns false, without effect, if the point lacks the expected payload.
     package mutating func apply(_ command: PointCommand, at context: ApplyContext) -> Bool {
         if let expected = command.expectedPayload, records[command.key]?.payloadHash != expected {
             return false
@@ -91,7 +110,8 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine {
         return answer
     }
 
-    /// One more than the limit, if there are so many.
+    /// The matches from `query.start` on, ordered by id. If the keys are the ids, it stops at one
+    /// match beyond the limit.
     private func list(_ filter: Filter?, _ query: ShardQuery) -> [Hit] {
         var hits: [Hit] = []
         visit(filter, query) { key, point in

@@ -4,7 +4,26 @@ import KraftVectorMachine
 @_exported import KraftVectors
 import Synchronization
 
-/// Vector search for a server: Qdrant's REST interface under `/collections`. It has no groups until its first request.
+/// Vector search as a service of a server. It offers Qdrant's REST interface under `/collections`,
+/// and `store` offers the same operations to the server's own process.
+///
+/// The service keeps its data in keyspaces, and has no groups until its first request:
+///
+/// - The `catalog` keyspace lists the collections and gives each a number that is never reused.
+/// - Each collection is a keyspace of its own, named after that number. Its groups are the
+///   collection's shards. Every node opens the keyspace when it sees the collection in the catalog.
+///
+/// Each request on a collection first reads the catalog. Otherwise a collection that has been
+/// deleted could still acknowledge a write.
+///
+/// A write proposes each point as a command of its own, so the point finds its shard even while
+/// shards split. A write of several points is therefore not atomic. If it fails after some points
+/// were changed, the error is `outcomeUnknown`.
+///
+/// A search goes to every shard that can have a match, and the node merges their nearest points. It
+/// fails unless all these shards answer, so a result never silently lacks a shard. Because each
+/// shard adds to the cost of a search, shards grow far larger than groups of keys before they
+/// split.
 public final class VectorService: KraftService {
     /// The keyspace that lists the collections. Theirs have this name, a dash and a number.
     public static let catalog = "kraft-vectors"

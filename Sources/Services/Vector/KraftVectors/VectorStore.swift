@@ -14,6 +14,14 @@ import KraftVectorMachine
 ///
 /// Calls about a collection that doesn't exist throw `notFound`. A write of several points isn't atomic: if it throws
 /// `outcomeUnknown`, some may have taken effect. After any other error none has.
+///
+/// A collection holds points, each with an id, a vector and a JSON payload. Its points are spread
+/// over shards, and each shard is a Raft group. A search asks all shards that can have a match, and
+/// merges their nearest points. Searches are approximate by default, but they see every write that
+/// has returned, unless `consistency` is lowered to `local`.
+///
+/// A store made with `init(nodes:tls:token:timeout:)` sends its calls over HTTP. A server's own
+/// process gets one from its vector service instead.
 public struct VectorStore: Sendable {
     package typealias Send =
         @Sendable (VectorOperation, _ collection: String, JSON, ReadConsistency, Duration)
@@ -76,7 +84,7 @@ public struct VectorStore: Sendable {
 
     // MARK: Collections
 
-    /// Sorted.
+    /// The names of all collections, sorted.
     public func names() async throws(KraftError) -> [String] {
         let all = try await JSONFields(call(.list, ""), known: nil).list("collections") ?? []
         return try all.map { item throws(KraftError) in
@@ -84,10 +92,14 @@ public struct VectorStore: Sendable {
         }
     }
 
-    /// Throws `conflict` if it exists.
+    /// Creates an empty collection.
     ///
-    /// - `size`: how many numbers each vector has.
-    /// - `copies`: how many replicas each shard has; nil for the cluster's policy.
+    /// - Parameter collection: The collection's name.
+    /// - Parameter size: How many numbers each vector has.
+    /// - Parameter distance: How the nearness of two vectors is measured.
+    /// - Parameter sharding: How the points are spread over shards.
+    /// - Parameter copies: How many replicas each shard has; nil for the cluster's policy.
+    /// - Throws: `conflict` if the collection exists.
     public func create(
         _ collection: String, size: Int, distance: VectorDistance = .cosine,
         sharding: Sharding = .byID(shards: 1), copies: Int? = nil
@@ -111,7 +123,9 @@ public struct VectorStore: Sendable {
             ])
     }
 
-    /// Deletes it with all its points. False if it didn't exist.
+    /// Deletes a collection with all its points.
+    ///
+    /// - Returns: False if the collection didn't exist.
     @discardableResult
     public func drop(_ collection: String) async throws(KraftError) -> Bool {
         try await call(.drop, collection) == true
@@ -128,7 +142,9 @@ public struct VectorStore: Sendable {
 
     // MARK: Writing
 
-    /// Adds points, or replaces those with their ids. When it returns, each search finds them.
+    /// Adds points, replacing any that have the same ids. Searches see them once this returns.
+    ///
+    /// - Throws: `outcomeUnknown` if some of the points may have been written.
     public func upsert(_ points: [VectorPoint], in collection: String) async throws(KraftError) {
         try await call(
             .upsert, collection,
@@ -140,6 +156,7 @@ public struct VectorStore: Sendable {
             ])
     }
 
+    /// Deletes the points that match a filter.
     public func delete(_ filter: PointFilter, in collection: String) async throws(KraftError) {
         try await call(.delete, collection, ["filter": filter.json])
     }
@@ -153,10 +170,18 @@ public struct VectorStore: Sendable {
 
     // MARK: Reading
 
-    /// The nearest points, the nearest first.
+    /// Finds the points that are nearest to a vector.
     ///
-    /// - `threshold`: only points with a better score.
-    /// - `effort`: how many candidates each shard looks for. More find more of the truly nearest; 0 finds all.
+    /// - Parameter collection: The collection's name.
+    /// - Parameter vector: Must have the size of the collection's vectors.
+    /// - Parameter limit: The most points to return.
+    /// - Parameter offset: How many of the nearest points to skip.
+    /// - Parameter filter: Only points that match it are considered.
+    /// - Parameter threshold: Only points with a better score are returned.
+    /// - Parameter effort: How many candidates each shard looks for. A higher effort finds more of
+    ///   the truly nearest points, and 0 makes the search exact.
+    /// - Parameter withVectors: Whether the points include their vectors.
+    /// - Returns: The points, nearest first.
     public func search(
         _ collection: String, near vector: [Float], limit: Int = 10, offset: Int = 0,
         filter: PointFilter? = nil,
@@ -188,6 +213,7 @@ public struct VectorStore: Sendable {
         return (try points(page["points"]), try? PointID(page["next_page_offset"] ?? .null, at: ""))
     }
 
+    /// The number of points that match a filter, or of all points.
     public func count(in collection: String, _ filter: PointFilter? = nil) async throws(KraftError)
         -> Int
     {

@@ -1,6 +1,10 @@
 import KraftMachines
 
-/// Graphs and indexes for one state of a shard. Each vector that a key has had gets a slot, for good.
+/// The search index for one state of a shard: codes and a graph for each vector, and indexes of
+/// payload fields. They refer to points by slot number.
+///
+/// A key gets a further slot whenever its vectors change. Slots are never removed, because the
+/// graphs route through them. `ShardCache` rebuilds the index when too many slots have no point.
 struct PointIndex {
     private struct Slot {
         let key: [UInt8]
@@ -27,7 +31,7 @@ struct PointIndex {
     /// May lag behind the slots: each has `end <= slots.count`.
     private var fields: [FieldIndex] = []
 
-    /// An empty one for points like these.
+    /// An empty index. `records` gives a sample for the codes' center, and the capacity to reserve.
     init(_ vectors: [VectorSpec], like records: Records<StoredPoint>) {
         let step = records.count / 256 + 1
         let sample = records.enumerated().compactMap { $0 % step == 0 ? $1.value : nil }
@@ -81,7 +85,8 @@ struct PointIndex {
     /// The records must equal `base`. Then the two share their memory.
     mutating func share(_ records: Records<StoredPoint>) { base = records }
 
-    /// Takes a step towards having these indexes. False if it has them.
+    /// Takes one step towards having exactly these field indexes. Returns false if they are
+    /// complete.
     mutating func tendFields(_ wanted: [IndexedField]) -> Bool {
         precondition(
             fields.allSatisfy { $0.end <= slots.count },
@@ -137,7 +142,7 @@ struct PointIndex {
         }
     }
 
-    /// False, with nothing found, if a scan is better.
+    /// Searches the graph. Returns false, having found nothing, if a scan would be better.
     private func walk(
         _ search: inout Search, _ hidden: Set<UInt32>, _ ruler: Ruler, _ probe: Codes.Probe
     ) -> Bool {
@@ -184,7 +189,7 @@ struct PointIndex {
         return filter.matches(slots[Int(slot)].key, point)
     }
 
-    /// Exact, although it reads only the codes of most points.
+    /// Searches these slots exactly. The codes rule out most points without reading their vectors.
     private func scan(
         _ some: [UInt32], _ search: inout Search, _ hidden: Set<UInt32>, _ ruler: Ruler
     ) {

@@ -11,7 +11,7 @@ final class ShardCache: @unchecked Sendable {
     /// Smaller shards are scanned.
     private static let leastCount = 1_000
     private static let changesInStep = 512
-    /// Searches wait for so many.
+    /// The most changes applied in one barrier, during which searches wait.
     private static let changesInBarrier = 8
     /// How soon an index of a field is begun.
     private static let restTime = Duration.seconds(2)
@@ -103,7 +103,7 @@ final class ShardCache: @unchecked Sendable {
         lock.sync(flags: .barrier) { index = other }
     }
 
-    /// True if there is more to do.
+    /// Applies some of the records' changes to the index. Returns true if there is more to do.
     private func follow(_ records: Records<StoredPoint>) -> Bool {
         precondition(index != nil, "there must be an index to bring up to date")
         let wasAtStart = next.index.isEmpty
@@ -121,7 +121,7 @@ final class ShardCache: @unchecked Sendable {
         return !isLast
     }
 
-    /// True if there is more to do.
+    /// Takes a step in rebuilding the index, if that is due. Returns true if there is more to do.
     private func renew(_ records: Records<StoredPoint>) -> Bool {
         if successor == nil {
             guard 2 * slotCount > 3 * records.count, replayEnd <= .now else { return false }
@@ -160,7 +160,7 @@ final class ShardCache: @unchecked Sendable {
         replaceIndex(by: read)
     }
 
-    /// Takes a twentieth of the time at most.
+    /// Saves the index if its slots have changed, spending at most a twentieth of the time on that.
     private func save(_ file: CacheFile) {
         let start = ContinuousClock.now
         guard let index, case let count = index.slotCount, count != saved.slotCount,
