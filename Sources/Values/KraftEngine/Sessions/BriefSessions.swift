@@ -1,17 +1,22 @@
 import DequeModule
 import RaftCore
 
-/// The brief sessions of one group. Nobody opens, touches or closes them, and they never run out: a session's first
-/// command creates it, and the oldest ones make room.
+/// The brief sessions of one group: short-lived sessions that cost no log entries of their own.
 ///
-/// Sessions end in the order of their births. So the group knows every command of a session that was born after
-/// `horizon`, and refuses all others. That holds whatever the clocks show, and after any union.
+/// Nobody opens, touches or closes a brief session. Its first command creates it. A full table
+/// never refuses a session, but evicts the oldest one.
+///
+/// Each command's tag carries its session's birth, which is the time at which the session began.
+/// Sessions end in order of birth, and `horizon` is the last session that ended. The group
+/// therefore knows every session born after `horizon` that has sent it a command, and it refuses
+/// the commands of all earlier sessions. An evicted session can't be mistaken for a new one. This
+/// holds however wrong the clocks are, and also after two groups' sessions are merged.
 struct BriefSessions: Sendable {
     typealias Session = SessionTable.Session
 
-    /// The most sessions. Beyond it, the oldest one ends.
+    /// The maximum number of sessions. Above this number, the oldest session is evicted.
     static let limit = 32_768
-    /// How long a session lives after its first command, unless it has to make room.
+    /// How long a session lives after its first command, unless it is evicted.
     static let lifeMilliseconds: UInt64 = 60_000
 
     struct Key: Hashable, Comparable, Sendable {
@@ -21,7 +26,7 @@ struct BriefSessions: Sendable {
         static func < (a: Key, b: Key) -> Bool { (a.birth, a.id) < (b.birth, b.id) }
     }
 
-    /// A command's session, and its number there.
+    /// A command's session, and the command's sequence number in that session.
     struct Command {
         let key: Key
         let number: UInt64
@@ -34,9 +39,11 @@ struct BriefSessions: Sendable {
         }
     }
 
-    /// The youngest session that has ended.
+    /// The highest key of a session that has ended. It never falls.
     private var horizon = Key(birth: 0, id: SessionID(0))
-    /// Ascending, and all above `horizon`. A session's `lastUse` is the time of its first command.
+    /// Strictly ascending by key, and all keys are above `horizon`. At most `limit` entries. A
+    /// session's `lastUse` starts as the time of its first command, and later commands don't renew
+    /// it.
     private var entries = Deque<(key: Key, session: Session)>()
 
     init() {}
@@ -64,7 +71,7 @@ struct BriefSessions: Sendable {
     }
 
     mutating func finish(_ command: Command, reply: UnsafeRawBufferPointer?) {
-        // It may have ended in the same run.
+        // The session may have ended during the same run of commands.
         guard let place = place(of: command.key) else { return }
         entries[place].session.finish(command.number, reply: reply)
     }
@@ -85,7 +92,10 @@ struct BriefSessions: Sendable {
 
     // MARK: Ending
 
-    /// A session that a wrong clock has dated ahead stays. Its end would refuse all that begin until then.
+    /// Ends the oldest sessions whose lifetime has passed.
+    ///
+    /// A session stays if a wrong clock has put its birth in the future. Ending that session would
+    /// move `horizon` into the future, and the group would refuse every session born before then.
     mutating func expire(at clock: UInt64) {
         while count > 0, entries[0].session.expiry < clock,
             entries[0].key.birth + BriefSessions.lifeMilliseconds < clock
@@ -102,7 +112,8 @@ struct BriefSessions: Sendable {
         for place in entries.indices { entries[place].session.lastUse += span }
     }
 
-    /// Adds another group's sessions. Those that either group may have forgotten have ended.
+    /// Merges another group's sessions into these. The higher horizon wins, because one of the
+    /// groups may have forgotten any session up to that horizon.
     mutating func unite(with other: BriefSessions) {
         horizon = max(horizon, other.horizon)
         let own = entries
@@ -138,7 +149,7 @@ extension BriefSessions {
         }
     }
 
-    /// - `clock`: of the table that they belong to.
+    /// - `clock`: the clock of the `SessionTable` that these sessions belong to.
     init(from reader: inout ByteReader, clock: UInt64) throws(ByteReader.Malformed) {
         horizon = Key(birth: try reader.readNumber(), id: SessionID(try reader.read()))
         let count = try reader.read(UInt32.self)
@@ -155,13 +166,14 @@ extension BriefSessions {
 }
 
 extension FormatVersion {
-    /// The first format with brief sessions, and in which a new leader doesn't renew sessions in full.
+    /// The first format with brief sessions. From this format on, a leader change extends sessions
+    /// by the time between two session entries, and doesn't restart their time to live.
     static var briefSessions: FormatVersion { FormatVersion(4) }
 }
 
 extension Engine {
-    /// The birth of a brief session that begins now. Nil if there can be none, because the cluster's format is too old
-    /// or this node doesn't know the time.
+    /// The birth time for a brief session that begins now. Nil if brief sessions are unavailable,
+    /// because the cluster's format is too old or this node doesn't know the time.
     package func sessionBirth(now: Instant) -> GroupTime? {
         let time = clock.time(at: now)
         return format >= .briefSessions && clock.isSettled && time < SessionTag.birthLimit

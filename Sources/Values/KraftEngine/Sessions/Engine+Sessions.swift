@@ -7,18 +7,19 @@ import RaftCore
 extension Engine {
     // MARK: Proposing
 
-    /// Like `propose`, but within a session of the group. Of all entries with this tag only one
-    /// takes effect. The others get the same reply and index.
+    /// Like `propose`, but within a session of the group. Of all entries with this tag, only one
+    /// takes effect. The other entries get the same reply and index.
     ///
-    /// Refused with `sessionExpired` if the session isn't open when the entry is applied.
-    /// `forgotten` if the sequence is too old to tell, within the limits of `SessionTable`. A
-    /// `staleRoute` isn't remembered, so the same command may be retried with the same sequence.
+    /// The proposal is refused with `sessionExpired` if the session isn't open when the entry is
+    /// applied. It ends as `forgotten` if `SessionTable` no longer has the sequence or its reply.
+    /// The session doesn't remember a `staleRoute` refusal, so the caller may retry that command
+    /// with the same sequence.
     public mutating func propose(
         _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, session tag: SessionTag,
         route: Epoch? = nil, token: RequestToken, deadline: Instant, now: Instant
     ) {
         guard tag.isSound else { return refuse(.local(token), .malformed) }
-        // Whoever is refused like this opens a session instead.
+        // The format has no brief sessions. This refusal makes the client open a session instead.
         guard tag.isValid || format >= .briefSessions else {
             return refuse(.local(token), .sessionExpired)
         }
@@ -52,7 +53,7 @@ extension Engine {
             take(
                 slot.rawValue, kind, payload, route: 0, origin: .local(token), deadline: deadline)
         }
-        // Memory beyond the usual size is freed.
+        // An unusually large buffer is freed and not kept for reuse.
         if writer.count <= 64 << 10 { swap(&writer, &sessionScratch) }
     }
 
@@ -208,7 +209,7 @@ extension Engine {
 }
 
 extension EntryKind {
-    /// The size of what such an entry holds in addition to a client's command.
+    /// How many bytes an entry of this kind may hold in addition to a client's command.
     var proposalHeaderSize: Int {
         switch self {
         case .sessionCommand: SessionEntry.commandHeaderSize

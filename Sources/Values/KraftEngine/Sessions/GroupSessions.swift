@@ -1,9 +1,11 @@
 import RaftCore
 
-/// A group's sessions on this node: the replicated table and this node's own state for it.
+/// A group's sessions on this node: the replicated table, and local notes about the batch that the
+/// state machine is applying.
 final class GroupSessions {
     var table: SessionTable
-    /// What the current batch of work for the state machine contains for sessions, in log order.
+    /// What to do for each session entry of the current batch once the machine replies. In log
+    /// order, and empty between batches.
     var notes: [Note] = []
 
     enum Note {
@@ -14,7 +16,8 @@ final class GroupSessions {
         /// The outcome of the entry at `index` is known.
         case ended(index: LogIndex, Ending)
 
-        /// Whether the reply that it waits for exists.
+        /// Whether the machine got far enough for this note to be handled. The machine has given
+        /// `replyCount` replies and has applied the entries up to `last`.
         func isSettled(by replyCount: Int, upTo last: LogIndex) -> Bool {
             switch self {
             case .carriedOut(_, let position): position < replyCount

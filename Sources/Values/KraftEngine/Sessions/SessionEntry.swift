@@ -59,7 +59,7 @@ enum SessionEntry {
 
     // MARK: Reading
 
-    /// For a sound change.
+    /// Whether the change switches the table to the rules of format 4. The payload must be valid.
     static func isUpgrading(_ payload: UnsafeRawBufferPointer) -> Bool {
         payload[changeHeaderSize - 1] == upgradingOpen
     }

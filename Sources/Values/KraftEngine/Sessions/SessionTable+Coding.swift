@@ -32,7 +32,7 @@ extension SessionTable {
         return writer.bytes.withUnsafeBytes { LogFormat.checksum($0, seed: 0) }
     }
 
-    /// - `isEarly`: it was written in format 2, which renewed no sessions.
+    /// - `isEarly`: the table was written in format 2, which has no byte of flags.
     init(from reader: inout ByteReader, isEarly: Bool = false) throws(ByteReader.Malformed) {
         clock = try reader.readNumber()
         let flags = isEarly ? 0 : try reader.read(UInt8.self)

@@ -1,21 +1,26 @@
 import DequeModule
 import RaftCore
 
-/// What becomes of two groups' sessions when keys go from one group to the other. Whatever took effect
-/// in either group is known afterwards, so that no retry takes effect again.
+/// Merges two groups' sessions when keys move from one group to the other.
+///
+/// A client may retry a command after its key has moved. The merged table recognizes or refuses
+/// every command that took effect in either group, so no retry takes effect again.
 extension SessionTable {
-    /// Adds another group's sessions, for a backup or a hand-over of format 3. All get their whole time to live
-    /// again.
+    /// Merges in another group's sessions, from a backup or from a hand-over in format 3. Every
+    /// open session gets its whole time to live again.
     ///
-    /// - `time`: what the group's clock shows.
+    /// - `time`: the group's clock.
     mutating func unite(with other: SessionTable, at time: GroupTime) {
         clock = max(clock, max(other.clock, time.milliseconds))
         add(other)
         renewAll()
     }
 
-    /// Without the opened sessions; nil if nothing is left. A group refuses commands of opened sessions that it doesn't
-    /// know, but would carry out those of brief ones. So these must go wherever their keys go.
+    /// A table with only the brief sessions; nil if this table has no `brief`.
+    ///
+    /// A group refuses a command of an opened session that it doesn't know. It would execute a
+    /// command of an unknown brief session, even a retry. Brief sessions must therefore move
+    /// wherever their keys move.
     var onlyBrief: SessionTable? {
         guard let brief else { return nil }
         var table = SessionTable()
@@ -23,8 +28,8 @@ extension SessionTable {
         return table
     }
 
-    /// The group's clock shows `time`, and now jumps ahead by `lag`. Each session keeps the time that it has left.
-    /// Call `advance` before the table is stored.
+    /// Moves the table's clock to `time`, and then ahead by `lag`. The jump by `lag` costs no
+    /// session any of its remaining time. Call `advance` before the table is stored.
     mutating func jump(from time: GroupTime, by lag: UInt64) {
         upgrade()
         catchUp(to: time.milliseconds)
@@ -32,9 +37,12 @@ extension SessionTable {
         extendLives(by: lag)
     }
 
-    /// Adds the sessions that came with a part. Both tables must have jumped to the same clock. Sessions that are new
-    /// here get their whole time to live, because their clients could not use them for the keys under way. No later
-    /// part renews them.
+    /// Merges in the sessions that arrived with a key range. Both tables must have jumped to the
+    /// same clock.
+    ///
+    /// A session that this group didn't know gets its whole time to live, because its client
+    /// couldn't use it for the keys in transit. Key ranges that arrive later don't renew it in this
+    /// way.
     mutating func absorb(_ other: SessionTable) {
         let own = Set(ids)  // ordered: only for look-ups
         clock = max(clock, other.clock)
@@ -43,7 +51,7 @@ extension SessionTable {
         findQuietTime()
     }
 
-    /// A session that has ended in either group has ended.
+    /// Merges the tables. A session that has ended in either group has ended in the result.
     private mutating func add(_ other: SessionTable) {
         if let theirs = other.brief {
             upgrade()
@@ -52,7 +60,7 @@ extension SessionTable {
         let known = Set(ended)  // ordered: only for look-ups
         let news = other.ended.filter { !known.contains($0) }
         let over = known.union(news)  // ordered: only for look-ups
-        // Neither group's may push out all of the other's.
+        // Neither group's ended ids may push out all of the other group's.
         ended.append(contentsOf: news.suffix(SessionTable.endedLimit / 2))
         var united: [(id: SessionID, session: Session)] = []
         var (mine, theirs) = (0, 0)
@@ -69,7 +77,7 @@ extension SessionTable {
             if !over.contains(id) { united.append((id, session)) }
         }
         if united.count > SessionTable.sessionLimit {
-            // Those that weren't used for the longest time end.
+            // The least recently used sessions end.
             united.sort { ($0.session.lastUse, $0.id) > ($1.session.lastUse, $1.id) }
             ended.append(contentsOf: united[SessionTable.sessionLimit...].map(\.id))
             united.removeLast(united.count - SessionTable.sessionLimit)
@@ -82,7 +90,7 @@ extension SessionTable {
 }
 
 extension SessionTable.Session {
-    /// Adds the commands that the session has carried out in another group. The higher floor wins.
+    /// Adds the commands that the session has executed in another group. The higher floor wins.
     mutating func unite(with other: SessionTable.Session) {
         lastUse = max(lastUse, other.lastUse)
         floor = max(floor, other.floor)
@@ -96,8 +104,8 @@ extension SessionTable.Session {
             } else if mine == own.count {
                 next = other.records[theirs]
             } else if own[mine].sequence == other.records[theirs].sequence {
-                // It came here with other keys before. Replies are dropped in one group earlier than
-                // in another.
+                // Both groups have the record, from an earlier move of keys. One group may have
+                // dropped the reply while the other still has it.
                 next = own[mine].reply == .dropped ? other.records[theirs] : own[mine]
             } else {
                 next =
@@ -114,8 +122,9 @@ extension SessionTable.Session {
         countReplies()
     }
 
-    /// Counts the replies anew, as if the commands had been carried out in the order of their sequences
-    /// after many others.
+    /// Recomputes the reply offsets, as if the commands had been executed in sequence order.
+    /// Offsets start above `replyLimitBytes`, so that dropped replies, at offset 0, count as too
+    /// old.
     private mutating func countReplies() {
         replyBytes = SessionTable.replyLimitBytes + 1
         for place in records.indices {

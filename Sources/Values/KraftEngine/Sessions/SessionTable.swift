@@ -1,17 +1,33 @@
 import DequeModule
 import RaftCore
 
-/// The sessions of one group. This is replicated state beside the user's machine: only committed
-/// entries change it, and it is the same on every replica (dissertation section 6.3).
+/// The client sessions of one group. They make a retried command take effect only once.
 ///
-/// Time is the group's clock, in milliseconds.
-/// All limits are constants of the format, because per-node limits would make replicas differ.
+/// A client that gets no answer can't know whether its command was committed, so it retries, and
+/// the log may hold the command twice. The client therefore tags each command with a session and a
+/// sequence number. The table remembers the tags that it has seen, with their replies. A repeated
+/// command gets the stored reply and never reaches the state machine (dissertation section 6.3).
 ///
-/// For each command, call `advance` with its stamp, then `fate`, then `record` if it is new, and
-/// `finish` once the machine has replied. Machines apply whole runs, so several commands may be
-/// between `record` and `finish`. How the log is split into runs doesn't affect the table.
+/// The table is replicated state beside the user's machine. Only committed entries change it, and
+/// it is the same on every replica. For that reason, time is the group's clock, in milliseconds,
+/// and all limits are constants of the format. A node's own clock or limits would make replicas
+/// differ.
+///
+/// There are two kinds of session. A client opens an ordinary session with a log entry, and that
+/// session expires when it is unused for its time to live. A brief session needs no such entry: see
+/// `BriefSessions`. A session of either kind remembers a bounded window of commands. The table
+/// reports a command below that window as `forgotten` and doesn't risk executing it twice.
+///
+/// For each command, the engine calls:
+/// 1. `advance` with the group's clock, which expires sessions.
+/// 2. `fate`, which tells whether the command is new.
+/// 3. `record`, if the command is new and goes to the state machine.
+/// 4. `finish`, once the machine has replied.
+///
+/// Machines apply runs of commands, so several commands may be between `record` and `finish`. How
+/// the log is divided into runs doesn't affect the table.
 struct SessionTable: Sendable {
-    /// The most open sessions. Further ones are refused.
+    /// The maximum number of open sessions. The table refuses to open more.
     static let sessionLimit = 4_096
     /// How many commands a session remembers. It keeps those with the highest sequences.
     static let windowLimit = 256
@@ -22,17 +38,17 @@ struct SessionTable: Sendable {
 
     /// What the group's clock showed at the last session entry.
     var clock: UInt64 = 0
-    /// Ascending. `sessions` has the same order.
+    /// The ids of the open sessions, strictly ascending. `sessions[i]` belongs to `ids[i]`.
     var ids: [SessionID] = []
     var sessions: [Session] = []
-    /// The ids of the sessions that ended last.
+    /// The ids of the sessions that ended most recently, oldest first. At most `endedLimit`.
     var ended = Deque<SessionID>()
-    /// No session expires before the clock has passed this.
+    /// A lower bound of the open sessions' expiry times. It saves `advance` a scan.
     private var quietUntil: UInt64 = .max
     /// The leader has changed since the last session entry.
     var isRenewalDue = false
-    /// Nil until the group has applied something about sessions that came with format 4. Until then, the table
-    /// keeps the bytes and the rules of format 3.
+    /// Nil until the group applies an entry that needs format 4 for its sessions. While this is
+    /// nil, the table keeps the encoding and the rules of format 3.
     var brief: BriefSessions?
 
     struct Session: Sendable {
@@ -43,7 +59,7 @@ struct SessionTable: Sendable {
         var floor: UInt64 = 0
         /// The total size of all replies so far.
         var replyBytes: UInt64 = 0
-        /// Ascending by sequence.
+        /// Strictly ascending by sequence. At most `windowLimit` records.
         var records = Deque<Record>()
         /// No stored reply starts before this.
         var oldestKept: UInt64 = 0
@@ -72,9 +88,9 @@ struct SessionTable: Sendable {
     /// What should happen to a command.
     enum Fate: Hashable {
         case new
-        /// It was already committed at `index`.
+        /// The command was already committed at `index`.
         case repeated(index: LogIndex, Reply)
-        /// It has left the window, so it's unknown whether it was carried out.
+        /// The sequence is below the window, so nobody knows whether the command was executed.
         case forgotten
         /// The session doesn't exist or has ended.
         case expired
@@ -82,7 +98,7 @@ struct SessionTable: Sendable {
 
     init() {}
 
-    /// How many sessions are open. Brief ones don't count.
+    /// The number of open sessions, not counting brief sessions.
     var count: Int { ids.count }
     var isEmpty: Bool { ids.isEmpty && brief?.count ?? 0 == 0 }
 
@@ -116,11 +132,14 @@ struct SessionTable: Sendable {
         return expired
     }
 
-    /// A new leader has begun. While there was none, no client could use its session. So the time between the last
-    /// session entry and the next one doesn't count. In format 3, each session gets its whole time to live again.
+    /// Notes that a new leader's term has begun.
+    ///
+    /// No client could use its session while the group had no leader. The time between the last
+    /// session entry and the next therefore doesn't count towards expiry. In format 3, each session
+    /// gets its whole time to live again instead.
     mutating func leaderChanged() { isRenewalDue = !isEmpty }
 
-    /// Sets the clock, but ends no session.
+    /// Advances the clock and performs a renewal that is due. Expires no session.
     mutating func catchUp(to time: UInt64) {
         let before = clock
         clock = max(clock, time)
@@ -130,7 +149,7 @@ struct SessionTable: Sendable {
         extendLives(by: clock - before)
     }
 
-    /// The clock must have moved on by as much.
+    /// Delays every session's expiry by `span`. The caller has advanced `clock` by at least `span`.
     mutating func extendLives(by span: UInt64) {
         guard span > 0 else { return }
         for place in sessions.indices { sessions[place].lastUse += span }
@@ -182,7 +201,7 @@ struct SessionTable: Sendable {
         return .opened(index)
     }
 
-    /// False if the session isn't open.
+    /// Restarts the session's time to live. Returns false if the session isn't open.
     mutating func touch(_ id: SessionID) -> Bool {
         guard let place = place(of: id) else { return false }
         sessions[place].lastUse = clock
@@ -221,7 +240,7 @@ struct SessionTable: Sendable {
         return sessions[place].fate(of: tag.sequence)
     }
 
-    /// Records a new command that is about to be carried out. Pass the ticket to `finish`.
+    /// Records a new command that is about to be executed. Pass the ticket to `finish`.
     mutating func record(_ tag: SessionTag, at index: LogIndex) -> Ticket {
         if let command = BriefSessions.Command(tag) {
             upgrade()
@@ -282,8 +301,9 @@ extension SessionTable.Session {
         floor = records.removeFirst().sequence
     }
 
-    /// Counts every reply, even if its record has left the window in the meantime. What is kept
-    /// therefore doesn't depend on how many commands the machine got at once.
+    /// Stores a reply. Its size counts even if its record has left the window in the meantime.
+    /// Which replies are kept therefore doesn't depend on how many commands the machine got at
+    /// once.
     mutating func finish(_ sequence: UInt64, reply: UnsafeRawBufferPointer?) {
         let start = replyBytes
         replyBytes += UInt64(reply?.count ?? 0)
@@ -295,7 +315,8 @@ extension SessionTable.Session {
         if replyBytes - oldestKept > SessionTable.replyLimitBytes { dropReplies() }
     }
 
-    /// Many replies only say that the command was carried out. They share their memory.
+    /// Copies a reply for storage. Many replies only report success, so a reply that equals the
+    /// previous record's shares its memory.
     private func kept(_ reply: UnsafeRawBufferPointer, at position: Int) -> SessionTable.Reply {
         guard position > 0, case .kept(let last) = records[position - 1].reply,
             last.count == reply.count, last.elementsEqual(reply)

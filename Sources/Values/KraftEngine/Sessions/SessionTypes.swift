@@ -1,10 +1,10 @@
 extension SessionTag {
-    /// Whether both parts are within their bounds.
+    /// Whether the session id and the sequence are within their bounds.
     public var isValid: Bool {
         session.rawValue != 0 && (1..<ByteReader.numberLimit).contains(sequence)
     }
 
-    /// Whether it is valid, or that of a brief session.
+    /// Whether the tag is valid for an opened session, or belongs to a brief session.
     package var isSound: Bool { isValid || brief != nil }
 }
 
