@@ -1,14 +1,19 @@
 import KraftRouting
 import RaftCore
 
-/// Groups that were split off from groups on this node.
+/// Tracks the pending splits on this node. A split creates a child group from keys of a parent
+/// group.
 ///
-/// A new group serves as soon as its state machine has its first state, which may take long to write
-/// to disk. Until then a restart makes it again from the parent's log: see `Engine.keepsForChild`.
+/// A child serves as soon as its state machine has its first state, but writing that state to disk
+/// may take long. Until the state is durable, a restart rebuilds it from the parent's log: see
+/// `Engine.keepsForChild`. Three lists track what a split still waits for:
+/// - `births`: the child's state machine is being given its first state.
+/// - `children`: the child's first snapshot isn't durable on this node yet.
+/// - `splits`: the parent's log doesn't say yet that a majority has the child's first state.
 struct Births {
     /// The driver is giving the first state to the new group's state machine.
     struct Birth {
-        /// What the driver calls the part that was taken out of the parent's state machine.
+        /// The name by which the driver knows the part taken out of the parent's state machine.
         var name: SnapshotName
         var state: EngineState
     }
@@ -19,10 +24,11 @@ struct Births {
         var parent: GroupID
     }
 
-    /// A split for which all replicas of the parent keep their logs, until a `safe` entry ends that.
+    /// A split for which all replicas of the parent keep their logs, until a `safe` entry ends
+    /// that.
     struct Split: Hashable {
         var parent: GroupID
-        /// As all replicas of the parent derive it.
+        /// The child's id, as all replicas of the parent derive it.
         var child: GroupID
         /// The child's id on this node. It differs if the parent was recovered from one replica.
         var here: GroupID
@@ -43,7 +49,8 @@ struct Births {
 
     mutating func begin(_ birth: Birth) { births.append(birth) }
 
-    /// Removes and returns a birth. Nil if the name is that of a snapshot.
+    /// Removes and returns the first state with this name. Nil if there is none, as for the name of
+    /// an ordinary snapshot.
     mutating func end(_ name: SnapshotName) -> Birth? {
         births.firstIndex { $0.name == name }.map { births.remove(at: $0) }
     }

@@ -1,27 +1,39 @@
 import KraftRouting
 import RaftCore
 
-/// What a group of a keyspace replicates about itself: the keys that it owns, and what it is giving
-/// to or taking from another group.
+/// A group's replicated record of the keys that it owns, and of any keys that it is giving to or
+/// receiving from another group.
 ///
-/// Only entries of the group's log change it, and each names the epoch that it expects. An order that
-/// arrives late, twice, or from a coordinator that has been replaced therefore has no effect.
+/// A keyspace is divided among groups, and at most one group may serve a key at any time. Routers
+/// work from cached tables that may be stale, so the group itself has the last word. Its epoch
+/// rises whenever its keys change, and it refuses requests that were routed at another epoch.
 ///
-/// A hand-over moves a part from a giver to a receiver. The giver cuts the part off and sends it in
-/// pieces; meanwhile nobody serves it. The receiver either absorbs or declines the part, never both.
-/// Once the giver knows which, it forgets the part or takes it back. `HandOverSearchTests` explores
-/// every order of events.
+/// Only entries of the group's log change the descriptor (see `ShapeOrder`). Each entry names the
+/// epoch or the hand-over that it expects. An entry therefore has no effect if it arrives late,
+/// twice, or from a coordinator that has been replaced.
+///
+/// Keys move in two ways. A split cuts off a part, which is a set of key ranges, and makes it a new
+/// group on the same nodes. A hand-over moves a part from a giver to an existing receiver:
+/// 1. `give`: the giver cuts the part off. Nobody serves those keys until the hand-over is decided.
+/// 2. `stage`: the receiver stores the part's data, piece by piece.
+/// 3. `absorb` or `decline`: the receiver decides. Either raises its epoch, which rules out the
+///    other.
+/// 4. `settle`: the giver learns the decision, and forgets the part or takes it back.
+///
+/// The descriptor holds no data and sends nothing, so `HandOverSearchTests` can explore every order
+/// of these events.
 struct Descriptor: Hashable, Sendable {
     private(set) var owned: KeyPart
-    /// Rises with every change of `owned`, and when a hand-over is declined.
+    /// Never falls. Rises with every change of `owned`, and when a hand-over is declined or
+    /// settled.
     private(set) var epoch: Epoch
     private(set) var outgoing: Outgoing?
     private(set) var incoming: Incoming?
-    /// The last hand-over that was absorbed from each group, ascending by group. A group gives away one
-    /// part at a time, so nobody asks about earlier ones.
+    /// The last hand-over that was absorbed from each giver, strictly ascending by giver. A group
+    /// gives away one part at a time, so nobody asks about earlier hand-overs.
     private(set) var taken: [HandOverID] = []
-    /// Added to log indexes to get versions, so that a key's version doesn't fall when the key moves to a
-    /// group with a shorter log.
+    /// Added to log indexes to get versions, so that a key's version doesn't fall when the key
+    /// moves to a group with a shorter log.
     private(set) var versionBase: UInt64 = 0
 
     /// How many different groups one group can ever take parts from.
@@ -41,8 +53,8 @@ struct Descriptor: Hashable, Sendable {
     /// A part of which some pieces have arrived. The group doesn't own it yet.
     struct Incoming: Hashable, Sendable {
         var id: HandOverID
-        /// The term of the giver's leader that sends the pieces. The next leader starts again from the
-        /// first piece, because it may cut them to a different size.
+        /// The term of the giver's leader that sends the pieces. The next leader starts again from
+        /// the first piece, because it may use a different piece size.
         var stream: Term
         var pieceCount: Int
     }
@@ -51,8 +63,8 @@ struct Descriptor: Hashable, Sendable {
     enum Answer: UInt8, Hashable, Sendable {
         case staged, taken, declined
 
-        /// How the giver ends the hand-over; nil if it must go on. The part may be taken back only once
-        /// the receiver can no longer absorb it.
+        /// How the giver ends the hand-over; nil if it must go on. The part may be taken back only
+        /// once the receiver can no longer absorb it.
         var settlement: Settlement? {
             switch self {
             case .staged: nil
@@ -68,9 +80,9 @@ struct Descriptor: Hashable, Sendable {
     enum Obstacle: Error, Hashable, Sendable {
         /// The group isn't at the epoch that the order expects.
         case stale
-        /// Another part is on its way.
+        /// Another change, such as a hand-over or a split, is in progress.
         case busy
-        /// The group doesn't own the part, or it is empty.
+        /// The group doesn't own the part, or the part is empty.
         case notOwned
     }
 
@@ -85,7 +97,8 @@ struct Descriptor: Hashable, Sendable {
         epoch = max(epoch, later)
     }
 
-    /// Owns these keys from a later epoch on. Returns the keys that it no longer owns.
+    /// Replaces the owned keys with `part`, and moves to the epoch `later`. Returns the keys that
+    /// the group no longer owns.
     mutating func reassign(
         _ part: KeyPart, at expected: Epoch, to later: Epoch
     ) throws(Obstacle) -> KeyPart {
@@ -114,7 +127,7 @@ struct Descriptor: Hashable, Sendable {
         }
         owned = owned.subtracting(part)
         epoch = epoch.next
-        // It can't be absorbed at the new epoch.
+        // A partly staged part can't be absorbed at the new epoch.
         incoming = nil
     }
 
@@ -134,7 +147,8 @@ struct Descriptor: Hashable, Sendable {
             receiverEpoch: receiverEpoch, version: version)
     }
 
-    /// Ends a hand-over that the receiver has absorbed or declined. False if it isn't under way.
+    /// Ends a hand-over that the receiver has absorbed or declined. Returns false if that hand-over
+    /// isn't in progress.
     mutating func settle(_ id: HandOverID, _ settlement: Settlement) -> Bool {
         guard let outgoing, outgoing.id == id else { return false }
         if settlement == .takeBack { owned = owned.union(outgoing.part) }
@@ -183,8 +197,8 @@ struct Descriptor: Hashable, Sendable {
             part.placement == owned.placement, part.isDisjoint(with: owned)
         else { return nil }
         owned = owned.union(part)
-        // Also above the giver's epoch. Whoever hears of several owners of a key can then tell which is
-        // the latest.
+        // The epoch also rises above the giver's. If several groups are reported to own a key, the
+        // highest epoch then identifies the latest owner.
         epoch = max(epoch, id.epoch).next
         incoming = nil
         raiseVersions(above: version, at: index)
@@ -193,7 +207,7 @@ struct Descriptor: Hashable, Sendable {
         return .taken
     }
 
-    /// Entries after `index` get higher versions than this one.
+    /// Makes sure that entries after `index` get versions above `version`.
     mutating func raiseVersions(above version: UInt64, at index: LogIndex) {
         if version > index.rawValue { versionBase = max(versionBase, version - index.rawValue) }
     }

@@ -10,13 +10,13 @@ import RaftCore
 /// | receiver | `absorb` | the receiver owns the part |
 /// | giver | `settle` | the giver forgets the part |
 ///
-/// The giver's leader drives this. If the receiver can't take the part, the leader sends it `decline`,
-/// and then the giver takes the part back. The part is never both absorbed and taken back:
-/// `HandOverSearchTests` explores every order of events.
+/// The giver's leader drives this. If the receiver can't take the part, the leader sends it
+/// `decline`, and then the giver takes the part back. The part is never both absorbed and taken
+/// back: `HandOverSearchTests` explores every order of events.
 extension Engine {
-    /// Gives a part of a group's keys to another group. Completes when the part is cut off. The rest
-    /// happens in the background, until `status` no longer shows a hand-over. If the receiver couldn't
-    /// take the part, the group owns it again.
+    /// Gives a part of a group's keys to another group. Completes when the part is cut off. The
+    /// rest happens in the background, until `status` no longer shows a hand-over. If the receiver
+    /// couldn't take the part, the group owns it again.
     ///
     /// Refused with `staleRoute` if the group isn't at `epoch`; `badChange` if it doesn't own the
     /// part; `conflict` while it gives another part away or its last split isn't over.
@@ -80,7 +80,8 @@ extension Engine {
 
     // MARK: The receiver
 
-    /// Returns how many pieces from this leader of the giver are staged.
+    /// Stages one piece of an incoming part. Returns how many pieces are staged from the giver's
+    /// leader of term `stream`.
     mutating func stagePiece(
         _ slot: Int, _ number: Int, _ bytes: [UInt8], of id: HandOverID, stream: Term,
         at epoch: Epoch
@@ -121,7 +122,7 @@ extension Engine {
         return (answer, .unpack(parcel.content))
     }
 
-    /// Brings the group and the part to the later of their clocks, and unites their sessions.
+    /// Brings the group and the part to the later of their clocks, and merges their sessions.
     private mutating func takeIn(
         _ parcel: Parcel, by stamps: HandOverClocks, _ slot: Int
     ) -> PartExchange {
@@ -152,8 +153,8 @@ extension Engine {
         return answer
     }
 
-    /// Why the group's state machine can't take the part that an order is about; nil if it can. The receiver's
-    /// leader checks this before the order goes into the log.
+    /// Why the group's state machine can't take the part that an order is about; nil if it can. The
+    /// receiver's leader checks this before the order goes into the log.
     func objection(toOrder order: UnsafeRawBufferPointer, _ slot: Int) -> Completion.Refusal? {
         guard case .absorb(let absorption) = ShapeOrder.decode(order) else { return nil }
         let machine = checks.machine(slot)
@@ -239,8 +240,8 @@ extension Engine {
         writer.bytes.withUnsafeBytes { send($0, to: receiver, next, now: now) }
     }
 
-    /// The id that a part's receiver has now, as far as this node knows. A group that is recovered
-    /// from one replica keeps its log, so it answers for the old one.
+    /// The current id of a part's receiver, as far as this node knows. A group that is recovered
+    /// from one replica gets a new id but keeps its log, so it can answer for its former id.
     func receiver(of outgoing: Descriptor.Outgoing, from giver: GroupID) -> GroupID {
         groups.latestID(of: handOvers.successor(for: giver) ?? outgoing.receiver)
     }
@@ -283,7 +284,7 @@ extension Engine {
 
     private var handOverTimeout: Nanoseconds { HandOvers.timeout.extended(for: roundTime) }
 
-    /// An order to a receiver has ended.
+    /// Handles the outcome of an order that was sent to a receiver.
     mutating func handOverAnswered(
         _ request: UInt64, _ outcome: Completion.Outcome, now: Instant
     ) {

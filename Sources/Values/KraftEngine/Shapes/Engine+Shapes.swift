@@ -1,21 +1,29 @@
 import KraftRouting
 import RaftCore
 
-/// Groups that keep track of their keys, and splits. A split is one entry in the group's log.
+/// Key ownership and splits. `Descriptor` has the rules, and this extension proposes and applies
+/// the entries.
 ///
-/// Each replica that applies the entry takes the part out of its state machine. That is the first state of
-/// the new group's replica on this node, so no data crosses the network. The new group serves at once,
-/// and its first snapshot is written meanwhile. Until that is durable, a restart repeats the split.
+/// A split is one entry in the parent group's log. Each replica that applies the entry takes the
+/// part out of its state machine. That part is the first state of the child group's replica on the
+/// same node, so no data crosses the network. The child serves at once, while its first snapshot is
+/// being written. Until that snapshot is durable, a restart repeats the split from the parent's
+/// log.
+///
+/// A `safe` entry in the parent's log ends the split, once a majority has the child's first state.
+/// The parent can't split again or give keys away before then.
 extension Engine {
     // MARK: Orders
 
-    /// Makes a group keep track of the keys that it owns. From then on it refuses requests that
-    /// don't name the epoch at which it was chosen. Changes nothing if it already owns exactly these.
+    /// Makes a group track the keys that it owns. From then on, the group refuses requests that
+    /// don't name the epoch at which they were routed. Changes nothing if the group already owns
+    /// exactly `part`.
     ///
-    /// Refused with `staleRoute` if the group isn't at `epoch`, `badChange` if it owns others.
+    /// Refused with `staleRoute` if the group isn't at `epoch`, and with `badChange` if it owns
+    /// other keys.
     ///
-    /// - `least`: the group continues at this epoch, if that is later. Refused with `conflict` in
-    ///   format 3, and while keys are on their way.
+    /// - `least`: the group continues at this epoch, if that is later than `epoch`. Such a jump is
+    ///   refused with `conflict` in format 3, and during a hand-over.
     package mutating func own(
         _ part: KeyPart, _ slot: GroupSlot, at epoch: Epoch, atLeast least: Epoch = .first,
         token: RequestToken, deadline: Instant, now: Instant
@@ -27,12 +35,14 @@ extension Engine {
         order(.raise(part, at: epoch, to: least), slot, .local(token), deadline: deadline)
     }
 
-    /// Splits a group: a new one gets these keys, with the same members and sessions. Both groups
-    /// continue at the next epoch.
+    /// Splits a group. A new group gets the keys in `part`, with the same members and sessions.
+    /// Both groups continue at the next epoch.
     ///
-    /// Refused with `staleRoute` if the group isn't at `epoch`; `badChange` if it doesn't own the
-    /// part, or nothing else; `conflict` if the name is in use, the last split isn't over, or the
-    /// members are being changed. A group with witnesses or learners can't be split yet: `conflict`.
+    /// Refused with:
+    /// - `staleRoute` if the group isn't at `epoch`.
+    /// - `badChange` if the group doesn't own the part, or owns nothing else.
+    /// - `conflict` if the name is in use, the last split isn't over, the members are being
+    ///   changed, or the group has witnesses or learners.
     package mutating func split(
         _ part: KeyPart, off slot: GroupSlot, into name: GroupName, at epoch: Epoch,
         token: RequestToken, deadline: Instant, now: Instant
@@ -59,7 +69,8 @@ extension Engine {
 
     // MARK: Applying
 
-    /// Returns what the state machine has to do, if anything.
+    /// Applies an entry that holds a `ShapeOrder`, and answers its proposer. Returns what the state
+    /// machine has to do, if anything.
     mutating func applyShape(
         _ slot: Int, _ index: LogIndex, _ payload: UnsafeRawBufferPointer
     ) -> ApplyWork.Division? {
@@ -72,7 +83,7 @@ extension Engine {
             let refusal = handOvers.refusal(of: groups[slot].id)
             let work = try carryOut(order, slot, index, reply: &reply)
             if let origin = takePending(slot, at: index) {
-                // Only the leader that has ordered this is here.
+                // Only the leader that appended the entry has a pending request for it.
                 let change = KeyChange(
                     order, before: before, hasTaken: work != nil, refusal: refusal)
                 if let change {
@@ -178,7 +189,7 @@ extension Engine {
             isBirthDue(child, record, now: turnTime)
         {
             var first = Shape(descriptor: descriptor)
-            // A restore that is run again must find that these keys have the backup.
+            // A repeated restore must see that these keys were already loaded from the backup.
             first.restoration = shape.restoration
             let state = EngineState(
                 name: record.name, incarnation: record.incarnation, epoch: descriptor.epoch,
@@ -195,7 +206,8 @@ extension Engine {
         groups.slot(of: child).map { groups[$0].base }
     }
 
-    /// A parent that was recovered from one replica no longer knows the members with which the child began.
+    /// The id of the child, if it is already on this node. The id depends on the child's first
+    /// members, and a parent that was recovered from one replica no longer knows those members.
     private func knownChild(_ record: GroupRecord) -> GroupID? {
         guard let slot = groups.slot(named: record.name),
             groups[slot].beginning.origin == record.origin,
@@ -204,7 +216,8 @@ extension Engine {
         return groups[slot].id
     }
 
-    /// Whether this node needs the first state of a child. Creates the child's replica if necessary.
+    /// Whether this node needs the first state of a child. Creates the child's replica if
+    /// necessary.
     private mutating func isBirthDue(
         _ child: GroupID, _ record: GroupRecord, now: Instant
     ) -> Bool {
@@ -215,13 +228,13 @@ extension Engine {
                 && !groups[slot].isDamaged && !groups[slot].isLeaving && !births.isUnderWay(child)
         }
         if groups.slot(named: record.name) != nil {
-            // Another group has got the name in the meantime. The child lives on other nodes, and comes
-            // here when that group is gone.
+            // Another group has taken the name in the meantime. The child runs on other nodes, and
+            // comes to this node when that group is gone.
             rare.childrenHomeless += 1
             effects.notices.append(.nameTaken(record.name))
             return false
         }
-        // The child is new here: a node that had forgotten it would have a damaged parent, too.
+        // The child is new here. If this node had lost the child, the parent would be damaged too.
         touch(create(child, record, now: now))
         return true
     }
@@ -241,10 +254,10 @@ extension Engine {
 
     // MARK: Births
 
-    /// The child's state machine has its first state. The child serves from now on, although a restart
-    /// must make this state again until a snapshot is durable.
+    /// The child's state machine has its first state, and the child serves from now on. Until a
+    /// snapshot is durable, a restart must rebuild that state.
     mutating func begin(_ birth: Births.Birth, deadline: GroupTime?, now: Instant) {
-        // It may have been removed meanwhile.
+        // The child may have been removed meanwhile.
         guard let slot = groups.slot(of: birth.name.group), groups[slot].isOpened,
             !groups[slot].isLeaving, !groups[slot].isDamaged
         else { return }
@@ -264,9 +277,11 @@ extension Engine {
         resume(slot, birth.state, deadline: deadline, at: position.index, now: now)
     }
 
-    /// Whether the state of a group that was split off can be made again only by this replica, because it
-    /// isn't in a snapshot here yet. Until it is, this replica takes and installs no snapshot, and stays
-    /// on the node. So whatever a child acknowledges can be restored from the node's own disk.
+    /// Whether this replica's log is the only local source of a child's state, because the child
+    /// has no snapshot here yet.
+    ///
+    /// While that is so, this replica takes and installs no snapshot, and stays on the node.
+    /// Whatever the child acknowledges can therefore be restored from the node's own disk.
     func keepsForChild(_ slot: Int) -> Bool {
         guard !births.children.isEmpty, !groups[slot].isDamaged else { return false }
         let id = groups[slot].id
@@ -278,8 +293,8 @@ extension Engine {
         return groups[slot].isUnsaved || births.isUnderWay(child)
     }
 
-    /// Finds the children whose states were only in memory when the node stopped. Their parents carry out
-    /// the splits again.
+    /// Finds the children whose states were only in memory when the node stopped. Their parents
+    /// apply the splits again.
     mutating func awaitFirstStates(now: Instant) {
         for slot in groups.indices where groups.isLive(slot) && groups[slot].isStateAwaited {
             guard let origin = groups[slot].beginning.origin, !groups[slot].isDamaged else {
@@ -298,7 +313,8 @@ extension Engine {
         }
     }
 
-    /// Ends the last split of a group whose state comes from a snapshot, unless that is over.
+    /// Resumes tracking a group's unfinished split, if it has one, after its state was restored
+    /// from a snapshot.
     mutating func watchSplit(_ slot: Int, now: Instant) {
         guard let child = groups[slot].shape?.child else { return }
         births.watch(
@@ -337,18 +353,21 @@ extension Engine {
         births.updateDeadline(now: now)
     }
 
-    /// How long to wait for the entry that ends a split before it is ordered again.
+    /// How long to wait for the entry that ends a split before proposing it again.
     private static let safetyPause = Nanoseconds.seconds(1)
 
     /// Whether the group may be removed from this node.
     ///
-    /// Not before a majority has the first state of the group that was split off last, because any replica
-    /// may have to repeat the split. Also not while keys are on their way to or from another group, because
-    /// that group waits for this one.
+    /// The group must stay until a majority has the first state of its latest child, because any
+    /// replica may have to repeat the split. It must also stay while keys move to or from another
+    /// group, because that group waits for this one.
     public func mayRemove(_ slot: GroupSlot) -> Bool { mayRemove(slot, isReplaced: false) }
 
-    /// - `isReplaced`: another group has its name or its keys by now, or its keyspace is deleted. So no group
-    ///   waits for its splits and hand-overs, even if this replica can never learn how they end.
+    /// Like `mayRemove(_:)`, for a caller that may know that the group is obsolete.
+    ///
+    /// - `isReplaced`: another group has taken this group's name or keys, or the keyspace is
+    ///   deleted. No group then waits for this group's splits and hand-overs, even if this replica
+    ///   can never learn how they end.
     package func mayRemove(_ slot: GroupSlot, isReplaced: Bool) -> Bool {
         guard !keepsForChild(slot.rawValue) else { return false }
         guard let shape = groups[slot.rawValue].shape, !isReplaced else { return true }
@@ -368,15 +387,17 @@ extension Engine {
         groups[slot.rawValue].shape.map { ($0.descriptor.owned, $0.descriptor.epoch) }
     }
 
-    /// Whether the group serves requests that a router sent to it at this epoch; nil for requests without
-    /// a router. For reads that don't go through the engine.
+    /// Whether the group serves requests that a router sent to it at this epoch; nil for requests
+    /// without a router. For reads that don't go through the engine.
     public func serves(_ route: Epoch?, _ slot: GroupSlot) -> Bool {
         groups[slot.rawValue].routes.contains(route?.rawValue ?? 0)
     }
 
-    /// Whether a majority is known to have the child's first state on disk, as a snapshot or in the parent's
-    /// log (see `keepsForChild`): replicas without it acknowledge nothing, and the child has committed an
-    /// entry. A child that was removed doesn't need its first state any more.
+    /// Whether a majority is known to have the child's first state on disk, as a snapshot or in the
+    /// parent's log (see `keepsForChild`).
+    ///
+    /// A committed entry of the child proves this, because a replica without the first state
+    /// acknowledges nothing. A child that was removed no longer needs its first state.
     private func isSafe(_ split: Births.Split) -> Bool {
         guard let child = groups.slot(of: split.here) else {
             return groups.formerReplica(of: split.here) != nil
@@ -384,8 +405,8 @@ extension Engine {
         return groups[child].raft.commitIndex > split.index
     }
 
-    /// Called when a child has its first state here. If this node leads the parent, it campaigns for the
-    /// child at once, so that the keys are soon served again.
+    /// Called when a child has its first state here. If this node leads the parent, it campaigns
+    /// for the child at once, so that the keys are soon served again.
     mutating func campaignIfFirst(_ slot: Int, now: Instant) {
         guard let origin = groups[slot].beginning.origin,
             groups[slot].appliedIndex == origin.index, groups[slot].raft.leader.isNone,

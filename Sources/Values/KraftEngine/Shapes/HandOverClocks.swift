@@ -1,29 +1,32 @@
-/// What the clocks of two groups show when a part goes from one to the other.
+/// The clocks of the giver and the receiver when a part moves between them.
 ///
-/// The receiver goes on with the later clock, so that time goes back for no key. What comes from the earlier clock is
-/// postponed by the difference, so that it keeps the time that it has left.
+/// The receiver continues with the later clock, so that time never goes back for any key. Deadlines
+/// from the group with the earlier clock are postponed by the difference, so that each keeps its
+/// remaining time.
 struct HandOverClocks: Hashable {
     /// What the giver knows about the times in the part's state.
     enum Deadlines: UInt8 {
-        /// The state machine can't postpone any, and the part has none.
+        /// The state machine can't postpone deadlines, and the part has none.
         case absent
-        /// The state machine can't postpone them.
+        /// The part may have deadlines, and the state machine can't postpone them.
         case fixed
-        /// It is a `PostponableStateMachine`.
+        /// The state machine is a `PostponableStateMachine`.
         case postponable
     }
 
     var deadlines: Deadlines
-    /// When the giver's leader sent the order. The order's way only lengthens lives.
+    /// The giver's time when its leader sent the order. A delay in transit makes this clock seem
+    /// further behind, which can only make the part's deadlines later.
     var giver: GroupTime
-    /// The stamp of the receiver's leader.
+    /// The receiver's time, which its leader stamps on the order.
     var receiver = GroupTime.zero
 
-    /// How far each is behind the other, in milliseconds.
+    /// How far each clock is behind the other, in milliseconds.
     var giverLag: UInt64 { HandOverClocks.lag(of: giver, behind: receiver) }
     var receiverLag: UInt64 { HandOverClocks.lag(of: receiver, behind: giver) }
 
-    /// Clocks that are right differ a little, too. Their keys keep their times.
+    /// Even correct clocks differ a little. A small difference counts as zero and moves no
+    /// deadline.
     private static func lag(of time: GroupTime, behind other: GroupTime) -> UInt64 {
         guard other.milliseconds > time.milliseconds + ClockLead.leastMilliseconds else { return 0 }
         return other.milliseconds - time.milliseconds

@@ -3,12 +3,13 @@ import RaftCore
 
 /// Progress of the hand-overs whose givers are on this node.
 ///
-/// Only the giver's leader acts. It sends the receiver one order at a time and waits for the answer. If
-/// none comes, it repeats the order. A new leader starts again from the first piece.
+/// Only the giver's leader acts. It sends the receiver one order at a time and waits for the
+/// answer. If none comes, it repeats the order. A new leader starts again from the first piece.
 struct HandOvers {
     /// What the leader orders next.
     enum Step: Hashable {
-        /// Send the next piece; the receiver has this many. If it has all, tell it to absorb the part.
+        /// Send the next piece. The value is the number of pieces that the receiver has. If the
+        /// receiver has all pieces, tell it to absorb the part.
         case deliver(Int)
         /// Make sure that the receiver never absorbs the part.
         case decline
@@ -30,9 +31,10 @@ struct HandOvers {
     /// An order that is due.
     struct Order {
         var step: Step
-        /// Identifies the answer.
+        /// The request number, which the answer repeats.
         var request: UInt64
-        /// The node that leads the receiver, according to the last answer; `none` if that isn't known.
+        /// The node that leads the receiver, according to the last answer; `none` if that isn't
+        /// known.
         var target: NodeID
         /// How many orders in a row had no effect.
         var failureCount: Int
@@ -50,9 +52,10 @@ struct HandOvers {
         var due: Instant
         var target = NodeID.none
         var failureCount = 0
-        /// When to stop waiting for a receiver that is busy with another part; nil if it never was.
+        /// When to stop waiting for a receiver that is busy with another part. Nil until the
+        /// receiver is first found busy.
         var patience: Instant?
-        /// Why the receiver is not to take the part.
+        /// Why the hand-over is being abandoned, if it is.
         var refusal: Completion.Refusal?
         /// The receiver's id, if another node has said that it has a new one.
         var successor: GroupID?
@@ -71,7 +74,8 @@ struct HandOvers {
     /// How long to wait for a receiver that is busy. Meanwhile, nobody serves the keys.
     static let patience = Nanoseconds.seconds(1)
 
-    /// A group on this node has just cut off a part. Forgets the progress of its previous hand-over.
+    /// A group on this node has just cut off a part. Forgets the progress of its previous
+    /// hand-over.
     mutating func begin(_ giver: GroupID, mayHaveDeadlines: Bool = true, now: Instant) {
         forget(giver)
         watch(giver, now: now)
@@ -124,8 +128,9 @@ struct HandOvers {
                 giver: giver, mayHaveDeadlines: all[place].mayHaveDeadlines, stream: stream,
                 due: now)
             if byteCount > limitBytes {
-                // No receiver ever takes more than the last limit, so there is no need to ask. Below it, a leader
-                // that knows a later format may have delivered the part.
+                // No receiver in any format takes more than `Parcel.sizeLimitBytes`, so the giver
+                // takes such a part back without asking. A smaller part must be declined first,
+                // because a leader that knows a later format may have delivered it.
                 all[place].step = byteCount > Parcel.sizeLimitBytes ? .settle(.takeBack) : .decline
                 all[place].refusal = .tooLarge
             }
@@ -144,7 +149,7 @@ struct HandOvers {
             failureCount: all[place].failureCount)
     }
 
-    /// Ignores answers to earlier orders.
+    /// Handles the answer to the order in flight. Ignores answers to earlier orders.
     mutating func answered(_ request: UInt64, _ answer: Answer, now: Instant) {
         guard let place = all.firstIndex(where: { $0.request == request }) else { return }
         all[place].take(answer, now: now)
@@ -162,8 +167,8 @@ extension HandOvers.HandOver {
             if let settlement = said.settlement {
                 step = .settle(settlement)
             } else if case .deliver(let count) = step, pieceCount <= count {
-                // The receiver has pieces from a leader with a higher term. If that one doesn't go on, it
-                // was lost, and this group was recovered from another replica.
+                // The receiver has pieces from a leader with a higher term. If that leader doesn't
+                // continue, it was lost, and this group was recovered from another replica.
                 wait(now: now)
             } else {
                 step = .deliver(pieceCount)
@@ -190,7 +195,7 @@ extension HandOvers.HandOver {
         }
         switch refusal {
         case .staleRoute, .badChange, .malformed, .tooLarge, .clocksDiffer:
-            // The receiver won't take the part. This is final only once it is in the receiver's log.
+            // The receiver won't take the part. That is final only once a `decline` is in its log.
             step = .decline
             self.refusal = refusal
             due = now
@@ -199,7 +204,7 @@ extension HandOvers.HandOver {
         }
     }
 
-    /// The receiver can't take the next piece now. Gives up after a while.
+    /// The receiver can't take the next piece now. Retries until the timeout, then declines.
     private mutating func wait(now: Instant) {
         due = now + HandOvers.pause
         let end = patience ?? now + HandOvers.patience
@@ -211,7 +216,8 @@ extension HandOvers.HandOver {
 }
 
 extension Completion.Refusal {
-    /// The receiver refuses a part because a deadline would come early. Programs switch over the public cases, so this
-    /// borrows one that no order gets otherwise.
+    /// The receiver refuses a part because a deadline would come early. This reuses a case that no
+    /// order gets otherwise, because a further public case would break programs that switch over
+    /// `Refusal`.
     static var clocksDiffer: Completion.Refusal { .sessionExpired }
 }

@@ -3,10 +3,10 @@ import RaftCore
 
 /// What happened to the keys of a group, as its leader reports it.
 ///
-/// Large parts move slice by slice, and each slice is reported. New cases may be added: switch with a
-/// `default`.
+/// Large parts move slice by slice, and each slice is reported. New cases may be added: switch with
+/// a `default`.
 public enum KeyChange: Hashable, Sendable {
-    /// A new group has got these keys.
+    /// These keys were split off into a new group.
     case split(KeyPart, into: GroupName)
     /// The split is over: a majority has the new group's first state.
     case splitEnded(GroupID)
@@ -21,18 +21,19 @@ public enum KeyChange: Hashable, Sendable {
 }
 
 extension KeyChange {
-    /// What an order has changed. Nil for steps in between.
+    /// Describes what an applied order has changed. Nil if the order changed nothing worth
+    /// reporting, such as an intermediate step of a hand-over.
     ///
-    /// - `before`: the group's shape without it.
+    /// - `before`: the group's `Shape` before the order was applied.
     /// - `hasTaken`: whether keys have arrived.
-    /// - `refusal`: why another group didn't take its part, if that is known.
+    /// - `refusal`: why the receiver didn't take the part, if that is known.
     init?(
         _ order: ShapeOrder, before: Shape?, hasTaken: Bool, refusal: Completion.Refusal?
     ) {
         switch order {
         case .split(let part, _, let name, _, _): self = .split(part, into: name)
         case .safe(let child):
-            // Several nodes may order this.
+            // Several nodes may propose this order. Only the first one is reported.
             guard before?.child == child else { return nil }
             self = .splitEnded(child)
         case .give(let part, _, let receiver, _, _): self = .leaving(part, to: receiver)

@@ -1,6 +1,7 @@
 import RaftCore
 
-/// The state of a part that moves from one group to another, as it was when the giver cut the part off.
+/// The state of a part that moves from one group to another, as it was when the giver cut the part
+/// off.
 ///
 /// It travels in pieces, and the receiver unpacks it when all have arrived.
 struct Parcel {
@@ -11,8 +12,9 @@ struct Parcel {
     /// What the giver's state machine packed: see `PartExchange`.
     var content: [UInt8]
 
-    /// Receivers refuse larger ones. Parts should be far smaller, because nobody serves them while they
-    /// travel, but a single key can't be divided. Senders keep to `FormatVersion.partLimitBytes`.
+    /// Receivers refuse larger parcels. Parts should be far smaller, because nobody serves their
+    /// keys in transit, but a single key can't be divided. Senders keep to
+    /// `FormatVersion.partLimitBytes`.
     static let sizeLimitBytes = 2 << 30
 
     static func pack(
@@ -26,10 +28,10 @@ struct Parcel {
         return writer.bytes
     }
 
-    /// Writes packed bytes of any length into a snapshot, in chunks of which only the last isn't full.
+    /// Writes packed bytes of any length into a snapshot. Every chunk but the last is full.
     ///
-    /// Even a part that no receiver takes must fit, because the entry that takes it back may need a replica that
-    /// first needs a snapshot.
+    /// Even a part that is too large for any receiver must fit. Committing the entry that takes the
+    /// part back may need a follower that first needs a snapshot.
     static func encode(
         _ bytes: [UInt8], chunkSizeBytes: Int = Int(UInt32.max), into writer: inout ByteWriter
     ) {

@@ -1,20 +1,24 @@
 import KraftRouting
 import RaftCore
 
-/// The replicated state of a group that keeps track of the keys that it owns.
+/// The state of a group that tracks which keys it owns: its descriptor, and the data of any split,
+/// hand-over or restore in progress. All fields but `isChildSafe` are replicated.
 struct Shape {
     var descriptor: Descriptor
     /// The group that was split off last; nil once a majority of its members has its first state.
     ///
-    /// Until then, replicas keep the snapshot from before the split and the log since. A replica that
-    /// loses the new group's first state can then repeat the split.
+    /// Until then, replicas keep the snapshot from before the split and the log since. A replica
+    /// that loses the new group's first state can then repeat the split.
     var child: GroupID?
-    /// This replica knows that a majority has the child's first state, although no entry has said so yet. That
-    /// entry may need a replica that first needs a snapshot.
+    /// This replica knows that a majority has the child's first state, although no `safe` entry has
+    /// said so yet. The replica may then take snapshots again. It can't wait for the entry, because
+    /// committing the entry may need a follower that first needs a snapshot.
     var isChildSafe = false
-    /// The state of the part in `descriptor.outgoing`, as `Parcel` packs it; empty if there is none.
+    /// The data of the keys in `descriptor.outgoing`, packed by `Parcel`. Empty if no keys are
+    /// leaving.
     var parcel: [UInt8] = []
-    /// The pieces that have arrived of the part in `descriptor.incoming`.
+    /// The pieces received so far for `descriptor.incoming`. Their number equals its `pieceCount`,
+    /// or 0 if no keys are arriving.
     var staged: [[UInt8]] = []
     /// Nil unless a backup is or was restored into the group.
     var restoration: Restoration?
@@ -25,7 +29,7 @@ struct Shape {
     }
 }
 
-/// For snapshots. `EngineState` stores `child`.
+/// The encoding in snapshots. It leaves out `child`, which `EngineState` stores.
 extension Shape: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         descriptor.encode(into: &writer)
@@ -47,14 +51,14 @@ extension Shape: BinaryCodable {
     }
 }
 
-/// The epochs by which requests may have chosen a group.
+/// Decides whether a group serves a request, from the epoch at which a router chose the group.
 ///
-/// A router at the group's own epoch knew the same borders. A group that keeps track of its keys refuses
-/// requests without an epoch, because it can't tell which keys they are about.
+/// A router that knew the group's current epoch also knew its current key ranges. A group that
+/// tracks its keys refuses requests without an epoch, because it can't tell which keys they touch.
 struct ServedRoutes {
     var epoch: UInt64
     var mustBeGiven: Bool
-    /// None is served while a backup is being restored.
+    /// No request is served while a backup is being restored.
     var isClosed = false
 
     /// - `route`: 0 if no router chose the group.

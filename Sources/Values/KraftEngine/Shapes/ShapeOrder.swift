@@ -3,16 +3,17 @@ import RaftCore
 
 /// The payload of a `shape` entry: changes which keys a group owns.
 ///
-/// `split` and `give` contain the group's id at that time. A group that is recovered from one replica gets
-/// a new id but applies the same log, and must come to the same children and hand-overs.
+/// `split` and `give` contain the group's id at that time. A group that is recovered from one
+/// replica gets a new id but applies the same log, and must come to the same children and
+/// hand-overs.
 enum ShapeOrder: Hashable {
     /// The group keeps track of its keys from now on, and owns these.
     case own(KeyPart, at: Epoch)
-    /// The same, and its epoch jumps to a later one. Needs format 4.
+    /// Like `own`, and the group's epoch also jumps to a later one. Needs format 4.
     case raise(KeyPart, at: Epoch, to: Epoch)
     /// These keys get a group of their own.
     case split(KeyPart, of: GroupID, to: GroupName, incarnation: UInt64, at: Epoch)
-    /// A majority of a child's members has its first state.
+    /// A majority of the child's members has the child's first state. This ends the split.
     case safe(child: GroupID)
 
     // A hand-over to another group. `give` and `settle` are in the giver's log, the others in the
@@ -34,14 +35,16 @@ enum ShapeOrder: Hashable {
 
     // These need `FormatVersion.withGroupRules`.
 
-    /// Later commands may write only keys that the group owns: these, until it keeps track of its keys.
+    /// Later commands may write only keys that the group owns. Until the group has a descriptor, it
+    /// owns the keys given here.
     case confine(KeyPart)
-    /// The group was recovered at this time. It skips the versions and ids that lost entries may have given out.
+    /// The group was recovered at this time. It skips the versions and ids that lost entries may
+    /// have given out.
     case skip(upTo: GroupTime)
     /// The group owns these keys from a later epoch on, and forgets any others. See `Reassignment`.
     case reassign(KeyPart, at: Epoch, to: Epoch)
 
-    /// Whether it would move keys into or out of the group.
+    /// Whether the order would move keys into or out of the group.
     var movesKeys: Bool {
         switch self {
         case .raise, .split, .give, .piece, .absorb, .reassign: true
@@ -56,10 +59,12 @@ enum ShapeOrder: Hashable {
         var pieceCount: Int
         /// No key in the part has a higher version.
         var version: UInt64
-        /// The type of the giver's state machine. A leader refuses the order if its own is another.
+        /// The type of the giver's state machine. The receiver's leader refuses the order if its
+        /// own machine has a different type.
         var machine: String
         var epoch: Epoch
-        /// Nil in format 3. Then the receiver takes the later clock, postpones nothing, and renews all sessions.
+        /// Nil in format 3. Then the receiver takes the later clock, postpones nothing, and renews
+        /// all sessions.
         var clocks: HandOverClocks?
     }
 
@@ -79,7 +84,7 @@ extension ShapeOrder: BinaryCodable {
         case restore = 16
     }
 
-    /// Writes the leader's time into an encoded order, if it has a place for that.
+    /// Writes the leader's time into an encoded order, if the order has a field for it.
     @inline(never)
     static func stamp(_ order: UnsafeMutableRawPointer, count: Int, _ time: GroupTime) {
         guard order.load(as: UInt8.self) == Kind.absorbWithClocks.rawValue else { return }
@@ -87,7 +92,7 @@ extension ShapeOrder: BinaryCodable {
     }
 
     func encode(into writer: inout ByteWriter) {
-        /// How orders begin that say which keys a group owns.
+        /// Writes the common prefix of the orders that say which keys a group owns.
         func begin(_ kind: Kind, _ part: KeyPart, at epoch: Epoch) {
             writer.write(kind.rawValue)
             writer.write(epoch.rawValue)
