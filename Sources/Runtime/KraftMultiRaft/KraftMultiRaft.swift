@@ -6,9 +6,25 @@ import Synchronization
 /// One node with many named Raft groups. They share one event loop, one log and one connection per
 /// peer, or several of each (`KraftConfiguration.adapters`).
 ///
-/// Open it with `run` (as a service) or with `start` and `shutdown`. New, restarted and joining
-/// nodes are opened in the same way: what is on disk takes precedence. A started node must be shut
-/// down; releasing the object doesn't stop it.
+/// Each group replicates one `StateMachine` and elects its own leader. Because the groups share the
+/// log and the connections, one disk sync and one socket write serve many groups at a time. A
+/// program can use the node at three levels:
+///
+/// - `createGroup` returns a `Group`, which proposes commands to one Raft group and reads from it.
+/// - `keyspace` returns a `Keyspace`, which divides keys among several groups and routes each
+///   request to the group that owns its key.
+/// - `cluster` manages nodes, replicas and splits. With automatic placement, a Raft group called
+///   the directory records which groups exist and which keys they own, much as PD does in TiKV.
+///
+/// This object may be used from any thread. A request goes through a queue to the event loop of its
+/// group. The loop appends a command to the log and replicates it. Once the command is committed
+/// and applied, the caller resumes with the state machine's reply. An event loop with its log and
+/// its connections is called an adapter. Every node has one shared adapter, and may have dedicated
+/// adapters besides.
+///
+/// Open the node with `run` (as a service) or with `start` and `shutdown`. New, restarted and
+/// joining nodes are opened in the same way: what is on disk takes precedence over the
+/// configuration. A started node must be shut down; releasing the object doesn't stop it.
 ///
 /// Methods that need the running node, such as `createGroup`, wait until it has started. A service
 /// that uses them can therefore be in the same `ServiceGroup` and start at the same time.
@@ -41,7 +57,10 @@ public final class KraftMultiRaft: Service, Sendable {
     /// The fence of the node that runs, or ran; nil before the first start.
     private let fence = Mutex<Fence?>(nil)
 
-    /// Checks the configuration, without side effects. Throws `configuration`.
+    /// Checks the configuration, without side effects.
+    ///
+    /// - Parameter configuration: The node's identity, data folder, addresses and limits.
+    /// - Throws: `configuration` if a setting is invalid.
     public init(_ configuration: KraftConfiguration) throws(KraftError) {
         try configuration.validate()
         var configuration = configuration
@@ -59,8 +78,10 @@ public final class KraftMultiRaft: Service, Sendable {
         }
     }
 
-    /// Starts the node, serves until graceful shutdown or cancellation, and shuts it down. Throws
-    /// what `start` throws, and `storage` if the node fenced itself.
+    /// Starts the node, serves until graceful shutdown or cancellation, and shuts the node down.
+    ///
+    /// - Throws: The errors of `start`, and `storage` if the node fenced itself because its disk
+    ///   failed.
     public func run() async throws {
         try await start()
         let fence = fence.withLock { $0 }
@@ -81,11 +102,12 @@ public final class KraftMultiRaft: Service, Sendable {
         }
     }
 
-    /// Locks the data folder, recovers and listens. Does nothing if the node is running. Throws
-    /// `unavailable` after `shutdown`.
+    /// Locks the data folder, recovers from it and listens for peers. Does nothing if the node is
+    /// running.
     ///
-    /// Throws `conflict` if the folder is in use or belongs to another node or cluster, `storage`
-    /// if its content can't be trusted, `configuration` if the node can't listen on the address.
+    /// - Throws: `conflict` if the folder is in use or belongs to another node or cluster;
+    ///   `storage` if its content can't be trusted; `configuration` if the node can't listen on the
+    ///   address; `unavailable` after `shutdown`.
     public func start() async throws(KraftError) {
         guard try await enterStart() else { return }
         let result: Result<RunningNode, KraftError>
@@ -127,7 +149,7 @@ public final class KraftMultiRaft: Service, Sendable {
         }
     }
 
-    /// Waits until a start in progress has ended. Another may have begun by then.
+    /// Waits until a start in progress has ended. Another start may have begun by then.
     private func whileStarting() async {
         await withUnsafeContinuation { continuation in
             let isOver = lifecycle.withLock { lifecycle in
@@ -156,8 +178,8 @@ public final class KraftMultiRaft: Service, Sendable {
         startWaiters.end(result)
     }
 
-    /// The running node. If it hasn't started yet, waits for the end of a start in progress, or up
-    /// to `requestTimeout` for one to begin. Throws what that start throws.
+    /// Returns the running node. If the node hasn't started yet, waits for the end of a start in
+    /// progress, or up to `requestTimeout` for a start to begin. Throws the error of that start.
     func started(_ group: GroupName? = nil) async throws(KraftError) -> RunningNode {
         if let running { return running }
         let waiter = startWaiters.add()
@@ -259,9 +281,9 @@ public final class KraftMultiRaft: Service, Sendable {
     /// The events of this node from now on.
     public var events: KraftEvents {
         KraftEvents { [self] in
-            // The snapshot is taken on the loop, so that no event is lost between it and the next
-            // one. Events of a dedicated adapter from before its own part was taken are repeated
-            // after it.
+            // The snapshot is taken on the loop, so that no event is lost between the snapshot and
+            // the first event. A dedicated adapter adds its part of the snapshot later, so its
+            // events may repeat what the snapshot already shows.
             let begun = await running?.shared.run { [hub] driver in
                 (subscription: hub.subscribe(), snapshot: driver.snapshot())
             }

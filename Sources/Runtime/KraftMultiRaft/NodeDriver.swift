@@ -1,8 +1,29 @@
 import KraftLoop
 import Logging
 
-/// Drives one engine on one loop: turns input from sockets, files, timers and callers into events,
-/// and carries out the engine's effects. It decides nothing about the protocol.
+/// Connects one `Engine` to the outside world, on one event loop.
+///
+/// The engine makes all decisions of the protocol, but reads no clock and does no I/O, so the
+/// simulator can run the same code. The driver turns input from sockets, files, timers and callers
+/// into the engine's events, and executes the engine's effects. The driver decides nothing about
+/// the protocol. Its role is that of the `Ready` loop around etcd's raft library, for all groups of
+/// one adapter at once.
+///
+/// Work is batched by turns of the event loop. During a turn, callbacks pass events to the engine
+/// with `step`. When the turn ends, `loopTurnEnds` does the following:
+///
+/// 1. It takes the requests that other threads have put into the `SubmissionQueue`.
+/// 2. It ends the engine's turn. The engine calls back to apply committed entries to the state
+///    machines that run on the loop.
+/// 3. It executes the effects, such as log writes, messages to peers and replies to callers.
+/// 4. It repeats steps 2 and 3 while the effects give the engine further input, up to `roundLimit`
+///    times.
+/// 5. It flushes the transport, lets the servers send their answers, and arms the timer for the
+///    earliest deadline.
+///
+/// The loop must never block. Log writes, snapshots and slow state machines therefore run on other
+/// threads, and their results come back to the loop as events. Each extension of this class handles
+/// one subject, such as requests, members, snapshots, splits or workers.
 ///
 /// `@unchecked Sendable`: loop-confined; other threads only pass it to the loop.
 package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
@@ -10,8 +31,9 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     private static let roundLimit = 8
 
     package let loop: EventLoop
-    /// Unchecked, like the others below: the methods of these values don't know the driver, so
-    /// accesses can't overlap. A check on each request would cost too much.
+    /// Exclusive access isn't checked, here and for the fields below that are marked alike. The
+    /// methods of these values don't know the driver, so accesses can't overlap. A check on each
+    /// request would cost too much.
     @exclusivity(unchecked) var engine: Engine
     let transport: any Transport
     let files: LogFiles
@@ -24,9 +46,9 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     let registry = GroupRegistry()
     /// The name of a dedicated adapter; nil means the shared one.
     let adapter: String?
-    /// Which group is on which adapter, and this adapter's place among them. Nil if there are no
-    /// others.
+    /// Which group is on which adapter. Nil if the node has only the shared adapter.
     let places: GroupPlaces?
+    /// This adapter's index among the node's adapters.
     let place: Int
     var logger: Logger
     /// Called when the engine fences itself.
@@ -34,6 +56,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
 
     /// The groups that have a state machine, by slot.
     @exclusivity(unchecked) var groups: [DrivenGroup?] = []
+    /// By slot: whether `TransactionSweeper` should check the group for unfinished transactions.
     @exclusivity(unchecked) package var isUnswept: [Bool] = []
     /// The groups that are being opened.
     var opening: [GroupName: OpenCall] = [:]
@@ -41,9 +64,11 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     private(set) var machines: MachineProvider?
     /// Membership changes that were begun through this node, the newest last.
     var begunChanges: [ChangeID] = []
-    /// What groups that were split have lost, until the new groups use it.
+    /// The state that splits have taken out of their parent groups, until the child groups adopt
+    /// it.
     var parts: [SnapshotName: MachineBox] = [:]
     let delays: Delays
+    /// Reads that were passed to a worker. `workerReadTimer` fails them at their deadline.
     var workerReads: [Call] = []
     var workerReadTimer: LoopTimer?
     /// Groups into which a backup is being restored.
@@ -62,9 +87,10 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     var whenDown: @Sendable () -> Void = {}
     var meter: NodeMeter
 
-    /// The other half of a double buffer. Effects are carried out from here, so that the engine can
-    /// be called meanwhile. Unchecked: only `carryOutEffects` writes it. The completions that read
-    /// it may make requests, but they end no turn, so they can't re-enter `carryOutEffects`.
+    /// The other half of a double buffer. Effects are executed from here, so that the engine can be
+    /// called meanwhile. Exclusive access isn't checked: only `carryOutEffects` writes this field.
+    /// The completions that read it may make requests, but they end no turn, so they can't re-enter
+    /// `carryOutEffects`.
     @exclusivity(unchecked) var effects = Effects()
     /// Why a group whose requests just failed can't serve.
     var hindrance: (group: GroupName, refusal: Completion.Refusal?, reason: String?)?
@@ -73,6 +99,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     private var inbound = SubmissionQueue.Batch()
     /// Whether the engine has received any input since its last turn ended.
     private var hasNews = false
+    /// The latest reading of the clock, in nanoseconds.
     private var latest: UInt64 = 0
     private var nextWallReport: UInt64 = 0
     private var nextInbound: UInt64 = 1
@@ -120,7 +147,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         machines = machines.map { provider.or($0) } ?? provider
     }
 
-    /// Never goes back, not even within a turn.
+    /// The time on the loop's monotonic clock. It never goes back, not even within a turn.
     package var now: Instant {
         latest = max(latest, loop.now)
         return Instant(nanoseconds: latest)
@@ -208,7 +235,8 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         inbound.removeAll()
     }
 
-    /// Returns the machine's next deadline.
+    /// Applies committed entries to a state machine on the loop. Returns the machine's next
+    /// deadline.
     private func apply(_ work: ApplyWork, _ replies: inout ReplyBuffer) -> GroupTime? {
         let slot = work.slot.rawValue
         guard let box = groups[slot]?.box, let id = groups[slot]?.id else {
@@ -245,7 +273,7 @@ struct DrivenGroup {
     var name: GroupName
     var box: MachineBox
     var leader = NodeID.none
-    /// The leader before the present wait for one.
+    /// The group's previous leader and why it was lost, while the group waits for a leader.
     var lostLeader = (node: NodeID.none, cause: Loss.start)
     var contradictions: UInt32 = 0
     var term = Term.zero
@@ -254,8 +282,8 @@ struct DrivenGroup {
 
     enum Loss: UInt8 { case start, node, quorum, disk, choice }
 
-    /// Keys are on their way between this group and another. Returns whether that is new: a large part
-    /// moves in many slices, one soon after the other.
+    /// Records that keys are moving between this group and `other`. Returns whether a move has
+    /// begun, as opposed to continuing: a large part moves in many slices, in quick succession.
     mutating func meets(_ other: GroupID, now: Instant) -> Bool {
         defer { partner = (other, now) }
         guard let partner, partner.group == other else { return true }

@@ -1,8 +1,13 @@
 import KraftDirectory
 
-/// What a node is asked about the cluster, by its own program or by another node.
+/// A request to manage or inspect the cluster, from the node's own program or from another node.
 ///
-/// It is encoded as `docs/value-format.md` describes, so cases and labels keep their names.
+/// Any node accepts any call. The node first tries to answer by itself. If it lacks the replica or
+/// the role that the call needs, it forwards the call to the `Addressee`. `DirectoryCalls` and
+/// `HolderCalls` answer most calls.
+///
+/// Calls are encoded as `docs/value-format.md` describes, so the names of cases and labels must not
+/// change.
 enum ClusterCall: Codable, BinaryCodable {
     // For the directory's leader.
     case report([UInt8])
@@ -34,8 +39,8 @@ enum ClusterCall: Codable, BinaryCodable {
     case currentChange(String)
     case keyCount(String)
 
-    // For the node that the id leads to.
-    /// - `isFinal`: the node must not ask yet another one.
+    // For the node that the plan's id leads to.
+    /// - `isFinal`: the node must not forward the call.
     case status(ClusterPlan.ID, isFinal: Bool)
     case cancel(ClusterPlan.ID)
 
@@ -52,7 +57,7 @@ enum ClusterCall: Codable, BinaryCodable {
         case emptied
     }
 
-    /// Whether it can be repeated when its answer is lost.
+    /// Whether the call can safely be repeated when its answer is lost.
     var isRead: Bool {
         switch self {
         case .report, .check, .migrations, .policy, .currentChange, .keyCount, .status, .plans,
@@ -78,7 +83,7 @@ private enum ClusterAnswer: Codable, BinaryCodable {
     case failed(code: String, message: String, group: String?, leader: NodeID?)
 }
 
-/// Puts a value with an encoding of its own into a `Codable` one.
+/// Wraps a `BinaryCodable` value, so that a `Codable` type can contain it.
 struct Coded<Value: BinaryCodable>: Codable {
     private var bytes: [UInt8]
 
@@ -99,9 +104,10 @@ private func decode<Value: BinaryCodable>(
 }
 
 extension KraftError.Code {
-    /// Nothing was done, and another node may be able to. Never leaves this module.
+    /// The call had no effect here, and should be forwarded to another node. This code never leaves
+    /// the module.
     static let elsewhere = KraftError.Code(rawValue: "elsewhere")
-    /// Nothing was done, because only a node that isn't upgraded yet may be able to.
+    /// The call had no effect. The only nodes that might answer it run an earlier release.
     public static let earlierRelease = KraftError.Code(rawValue: "earlier_release")
 }
 
@@ -110,8 +116,8 @@ extension KraftCluster {
     static let pause = Duration.milliseconds(100)
     static let backoff: Backoff = Backoff(every: pause)
 
-    /// Makes a call, here or on another node. As requests about keys wait for a leader, calls wait
-    /// until the directory can answer them.
+    /// Makes a call, on this node or another. Retries while the directory is unavailable, just as
+    /// requests about keys wait for a leader.
     @discardableResult
     func call<Answer: Codable & Sendable>(
         _ call: ClusterCall, _ addressee: Addressee, _ deadline: ContinuousClock.Instant,
@@ -213,7 +219,8 @@ extension KraftCluster {
         await search(for: name, deadline)?.code != .notFound
     }
 
-    /// Why no node has said that it has the group; nil if one has.
+    /// Looks for a node that has the group. Returns nil if a node has it, or else the error that
+    /// ended the search.
     func search(for name: GroupName, _ deadline: ContinuousClock.Instant) async -> KraftError? {
         do throws(KraftError) {
             _ =
@@ -223,27 +230,29 @@ extension KraftCluster {
         } catch { return error }
     }
 
-    /// Waits up to two seconds until no node has a group any more that the directory has removed.
+    /// Waits up to two seconds until all nodes have deleted their replicas of a group that the
+    /// directory has removed.
     package func awaitRemoval(of name: GroupName, until deadline: ContinuousClock.Instant) async {
         let end = min(deadline - KraftCluster.pause, .now + kraft.extended(.seconds(2)))
         await KraftCluster.backoff.poll(until: end) { await !exists(name, end) }
     }
 
-    /// The living nodes that don't know these calls.
+    /// The live nodes that run an earlier release, which doesn't understand these calls.
     package func earlierNodes() async -> [NodeID] {
         await kraft.peers().filter { $0.isAlive && !$0.hasLeft && $0.isEarlierRelease }.map(\.node)
     }
 
-    /// Carries out an order of the directory's leader. Throws `notFound` unless its groups are here.
+    /// Executes an order of the directory's leader. Throws `notFound` unless its groups are on this
+    /// node.
     package func carryOut(_ order: Action.Order, timeout: Duration) async throws(KraftError) {
         try await kraft.carryOut(
             order, firstPart: { kraft.keyspaces.table(of: $0)?.firstPart(of: $0) }, timeout: timeout
         )
     }
 
-    /// Answers another node. Throws `notFound` if it is to ask the next one.
+    /// Answers a forwarded call. Throws `notFound` if the sender should try the next node.
     ///
-    /// - `group`: nil if it asks this very node.
+    /// - `group`: the group that the call is addressed to; nil if it is addressed to this node.
     func answer(
         _ bytes: [UInt8], about group: GroupName?, _ timeout: Duration
     ) async throws(KraftError) -> [UInt8] {
@@ -251,7 +260,8 @@ extension KraftCluster {
         do throws(KraftError) {
             reply = .done(try await answer(try decode(bytes, as: .command), .now + timeout))
         } catch {
-            // The other node knows that the cluster has a directory.
+            // The sender knows that the cluster has a directory, even if this node doesn't know
+            // yet.
             let isUninformed = group == .directory && error.code == .notImplemented
             if isUninformed || error.isElsewhere(group.map(Addressee.holder) ?? .node(kraft.node)) {
                 throw KraftError(.notFound, error.message)
@@ -276,7 +286,7 @@ extension KraftCluster {
         return encode(result)
     }
 
-    /// Calls without a result answer true.
+    /// Executes a call on this node. A call that has no result returns true.
     private func carryOut(
         _ call: ClusterCall, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> any Codable & Sendable {
@@ -330,7 +340,8 @@ extension KraftCluster {
 }
 
 extension KraftError {
-    /// The directory's own `notFound` is final. Another group's means that this node doesn't have it.
+    /// Whether another node should be tried. A `notFound` from the directory is final. From any
+    /// other group, `notFound` only means that this node has no replica.
     fileprivate func isElsewhere(_ addressee: Addressee) -> Bool {
         guard case .holder(let group) = addressee, group != .directory else {
             return code == .elsewhere

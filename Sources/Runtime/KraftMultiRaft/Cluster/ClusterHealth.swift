@@ -87,7 +87,8 @@ public struct ClusterHealth: Hashable, Sendable {
         for group in status.groups where !group.name.isInternal {
             count(group, absent: absent, named: &named)
         }
-        // They were found a moment ago. Since then this node may have stopped leading.
+        // The shortages were found a moment ago. This node may have stopped leading those groups
+        // since.
         let led = Set(status.groups.filter { $0.role == .leader }.map(\.name))
         let shortages = shortages.filter { !$0.group.isInternal && led.contains($0.group) }
         count(shortages, now, unixMilliseconds)
@@ -103,7 +104,7 @@ public struct ClusterHealth: Hashable, Sendable {
         if let tlsFault { worsen(to: .degraded, "this node can't use its TLS files: \(tlsFault)") }
     }
 
-    /// A cluster is as open as its most open node.
+    /// Checks the protection of the ports. A cluster is only as safe as its least protected node.
     private mutating func judgeProtection(_ status: NodeStatus) {
         guard let own = Protection(info: status.info) else { return }
         for peer in status.peers where peer.isAlive && !peer.hasLeft {
@@ -180,7 +181,7 @@ public struct ClusterHealth: Hashable, Sendable {
         incompleteSinceUnixMilliseconds = unixMilliseconds - min(age, unixMilliseconds)
     }
 
-    /// Only a leader knows which replicas live. The others go by the members.
+    /// Only a leader knows which replicas are alive. Other nodes judge by the list of members.
     private mutating func judgeCopies(
         _ status: NodeStatus, _ shortages: [Shortage], _ table: DirectoryTable
     ) {
@@ -192,9 +193,9 @@ public struct ClusterHealth: Hashable, Sendable {
             short.append((group.name, group.members.count, wanted))
         }
         short.removeAll { $0.group.isInternal }
-        // Whoever runs a single node knows that.
+        // A single node isn't reported as short of replicas: its operator knows that.
         guard let first = short.first, !status.peers.isEmpty else { return }
-        // Another node doesn't help until the missing ones are back.
+        // Adding a node doesn't help until the missing nodes are back.
         let peers = status.peers.filter { !$0.hasLeft }
         let lacksNode =
             peers.count + 1 < first.wanted && leaderless == 0 && peers.allSatisfy(\.isAlive)

@@ -21,7 +21,8 @@ extension ClusterPlan {
         public var waitsFor: String?
         /// Why the plan has failed.
         public var error: String?
-        /// Nil if the node that carried the plan out has restarted since, or no longer leads the directory.
+        /// When the plan began. Nil if the node that executed the plan has restarted since, or no
+        /// longer leads the directory.
         public var begunUnixMilliseconds: UInt64?
         public var endedUnixMilliseconds: UInt64?
 
@@ -68,7 +69,7 @@ extension ClusterPlan.Status {
             }
     }
 
-    /// A running plan of the directory, while no leader tells how far it is.
+    /// The status of a running plan of the directory, while no leader reports its progress.
     init(unled plan: Plan) {
         self.init(
             .init(.directory(plan.id)), kind: plan.goal.kind.rawValue, group: plan.goal.subject,
@@ -76,7 +77,8 @@ extension ClusterPlan.Status {
         waitsFor = "the directory's leader"
     }
 
-    /// A split, which is applied: does the new group serve its keys?
+    /// The status of a split that is already applied. What remains is for the child group to serve
+    /// its keys.
     init(split parent: GroupName, into child: GroupName, isSafe: Bool, isLed: Bool) {
         self.init(
             .init(.split(parent, into: child)), kind: "split", group: parent, step: "first_state")
@@ -117,15 +119,16 @@ extension ClusterPlan.Status {
 }
 
 extension [ClusterPlan.Status] {
-    /// Those that are running, and the last ones that have ended.
+    /// The running plans, and the last plans that have ended.
     var recent: Self {
         filter { $0.state == .running } + filter { $0.state != .running }.suffix(Element.endedLimit)
     }
 
-    /// What several nodes have said, with each plan once: those that are running first, and the newest first.
+    /// Merges the lists of several nodes, so that each plan occurs once. Running plans come first,
+    /// and newer plans before older ones.
     ///
-    /// A node that lags behind may not know yet that a plan has ended. How much was moved is known only
-    /// to one node, and so is that a change was cancelled.
+    /// The lists may disagree. A node that lags may not know yet that a plan has ended. Only one
+    /// node knows how much was moved, or that a change was cancelled.
     package var merged: Self {
         var (plans, places) = (Self(), [ClusterPlan.ID: Int]())
         for plan in self {
@@ -172,7 +175,7 @@ extension KraftCluster {
 
         /// Nil if the group gets no new replica now.
         ///
-        /// - `plans`: those that are running.
+        /// - `plans`: the running plans.
         init?(_ report: GroupReport, _ plans: [Plan], _ office: Conductor.Office) {
             group = report.name.string
             (bytesMoved, bytesTotal) = (report.arrival.count, report.arrival.total)

@@ -1,7 +1,7 @@
 import KraftDirectory
 
-/// A change of the cluster's shape that takes time. It goes on without this value, and any node
-/// finds it by its id (`KraftCluster.plan`).
+/// A handle for a change that takes time, such as a drain, a migration or a merge. The change
+/// continues without this value, and any node finds it by its id (`KraftCluster.plan`).
 ///
 /// <!-- snippet: let kraft: KraftMultiRaft -->
 /// ```swift
@@ -10,15 +10,19 @@ import KraftDirectory
 /// try await plan.wait()
 /// ```
 public struct ClusterPlan: Sendable {
+    /// The id by which any node finds the plan.
     public var id: ID { begun.id }
-    /// The group that a split makes. Only the call that begins a plan knows this.
+    /// The group that a split creates. Set only on the value returned by the call that began the
+    /// plan.
     public var newGroup: String? { begun.newGroup }
-    /// The groups that a drain leaves with too few replicas. Only the call that begins a plan knows them.
+    /// The groups that a drain leaves with too few replicas. Set only on the value returned by the
+    /// call that began the plan.
     public var warnings: [String] { begun.warnings }
 
     private let begun: Begun
     private let cluster: KraftCluster
-    /// In the end no other node answers this one any more.
+    /// Whether the plan drains this node. Once the node has left, no other node answers it, so
+    /// `status` has to infer that the plan is done.
     var emptiesOwnNode = false
 
     /// The answer to a call that begins a plan.
@@ -30,7 +34,9 @@ public struct ClusterPlan: Sendable {
 
     init(_ begun: Begun, of cluster: KraftCluster) { (self.begun, self.cluster) = (begun, cluster) }
 
-    /// How far the plan is. Throws `notFound` if there is no such plan, or it ended long ago.
+    /// Returns the plan's progress.
+    ///
+    /// - Throws: `notFound` if there is no such plan, or it ended long ago.
     public func status(timeout: Duration? = nil) async throws(KraftError) -> Status {
         if emptiesOwnNode, await cluster.kraft.status().hasLeft {
             return Status(id, kind: "leave", group: nil, step: "complete").ended(.done)
@@ -41,7 +47,8 @@ public struct ClusterPlan: Sendable {
         return status
     }
 
-    /// Each change of the status, up to the last. Ends early where `wait` throws for another reason.
+    /// A stream of the plan's statuses, one for each change, up to the final status. The stream
+    /// ends early if the status can't be fetched for a reason that retrying won't cure.
     public var progress: AsyncStream<Status> {
         AsyncStream(bufferingPolicy: .bufferingNewest(64)) { continuation in
             let watching = Task {
@@ -52,23 +59,29 @@ public struct ClusterPlan: Sendable {
         }
     }
 
-    /// Returns when the plan is done. Throws `conflict` if it has failed or was cancelled, and
-    /// `outcomeUnknown` if it is still running after `timeout`.
+    /// Waits until the plan is done.
+    ///
+    /// - Parameter timeout: How long to wait; nil for no limit.
+    /// - Throws: `conflict` if the plan has failed or was cancelled; `outcomeUnknown` if it is
+    ///   still running after `timeout`.
     public func wait(timeout: Duration? = nil) async throws(KraftError) {
         let end = try await watch(until: timeout.map { .now + $0 }) { _ in }
         guard end.state != .done else { return }
         throw KraftError(.conflict, end.error ?? "plan \(id) was cancelled")
     }
 
-    /// Orders nothing more for the plan. What it has done stays. Throws `conflict` if it has ended or
-    /// is too far, `notImplemented` for a split that has taken effect.
+    /// Stops the plan. The steps that it has completed are not undone.
+    ///
+    /// - Throws: `conflict` if the plan has ended or has gone too far; `notImplemented` for a split
+    ///   that has taken effect.
     public func cancel(timeout: Duration? = nil) async throws(KraftError) {
         try await cluster.call(
             .cancel(id), id.addressee, cluster.deadline(timeout),
             answer: Bool.self)
     }
 
-    /// Returns the last status.
+    /// Polls the status until the plan ends, and passes each change to `changed`. Returns the final
+    /// status.
     private func watch(
         until deadline: ContinuousClock.Instant?, _ changed: (Status) -> Void
     ) async throws(KraftError) -> Status {
@@ -83,7 +96,7 @@ public struct ClusterPlan: Sendable {
                 guard status.state == .running else { return .done(status) }
                 last = status
             } catch {
-                // Those that know the plan may be away for a while.
+                // The nodes that know the plan may be unreachable for a while.
                 let mayPass = [.unavailable, .overloaded, .earlierRelease].contains(error.code)
                 guard mayPass, cluster.kraft.running != nil else { throw error }
                 if !emptiesOwnNode, await cluster.kraft.status().hasLeft { throw error }
@@ -96,7 +109,7 @@ public struct ClusterPlan: Sendable {
 extension ClusterPlan {
     /// Identifies a plan. Its text is the same on every node, and in the HTTP interface.
     public struct ID: Hashable, Sendable, LosslessStringConvertible, Codable {
-        /// Each says all that is needed to find out how far the plan is.
+        /// Each case carries all that is needed to look up the plan's progress.
         enum Form: Hashable {
             case directory(PlanID)
             case members(ChangeID)
@@ -104,13 +117,13 @@ extension ClusterPlan {
             case handOver(HandOver)
         }
 
-        /// A merge or move that one node carries out.
+        /// A merge or move that one node executes, in a cluster without a directory.
         struct HandOver: Hashable {
             var isMerge: Bool
             var giver: GroupName
             var receiver: GroupName
             var node: NodeID
-            /// Tells apart those of one node.
+            /// Distinguishes the merges and moves of one node.
             var number: UInt64
 
             var kind: String { isMerge ? "merge" : "move" }

@@ -2,12 +2,18 @@ import KraftDirectory
 import KraftLoop
 import Synchronization
 
-/// Holds this node's `Conductor`, and what the program has given to placement. `DirectoryRound`
-/// carries out what the conductor says.
+/// Runs this node's part of automatic placement.
 ///
-/// Nothing else depends on the directory: while it has no leader, only plans and placement wait.
+/// The node agent (`Conductor`) is a value that makes the decisions and does no I/O. This class
+/// holds it under a lock, along with the keyspaces and groups that the program has given to
+/// placement. One task checks at every tick whether a round is due. A `DirectoryRound` then passes
+/// the node's status to the node agent and executes the resulting effects, such as a report to the
+/// directory's leader.
+///
+/// Reads and writes don't depend on the directory. While it has no leader, only plans and placement
+/// wait.
 package final class DirectoryAgent: Sendable {
-    /// What nodes of format 3 are sent. They only understand their server's HTTP requests.
+    /// A message for a node of format 3. Such nodes only understand their server's HTTP requests.
     package enum Message: Sendable {
         case report([UInt8])
         case order(Action.Order)
@@ -21,7 +27,8 @@ package final class DirectoryAgent: Sendable {
 
     /// A keyspace or a group that the program has given to placement.
     struct Placed {
-        /// What enters it in the directory. Nil once it is listed, so that it can be deleted.
+        /// What to register in the directory. Nil once the directory lists it, so that a deleted
+        /// keyspace or group isn't registered again.
         var entry: Entry?
         /// Opens one of its groups with these first voters.
         var open: @Sendable (GroupName, [NodeID]) async -> Void = { _, _ in }
@@ -39,7 +46,7 @@ package final class DirectoryAgent: Sendable {
         var placed: [GroupName: Placed] = [:]
         var courier: Courier?
         var task: Task<Void, Never>?
-        /// How many rounds have ended, and how many somebody waits for.
+        /// How many rounds have ended. While `ended < wanted`, a round runs at every tick.
         var rounds = (ended: 0, wanted: 0)
     }
 
@@ -64,16 +71,17 @@ package final class DirectoryAgent: Sendable {
         }
     }
 
-    /// Placement leaves a group's replicas where they are for a while.
+    /// Keeps the scheduler from moving a group's replicas for a while.
     func spare(_ group: GroupName) { state.withLock { $0.conductor.spare(group, at: .loopClock) } }
 
-    /// Does nothing if the name was given before.
+    /// Gives a keyspace or a group to placement. Does nothing if the name was given before.
     func place(_ name: GroupName, _ placed: Placed) {
         state.withLock { if $0.placed[name] == nil { $0.placed[name] = placed } }
     }
 
-    /// Lets the next rounds follow at once. Returns how many will have ended when one has begun after this
-    /// call: a round that is under way may have asked too early.
+    /// Makes the next two rounds due at once. Returns the value that `rounds.ended` has after them.
+    /// Two are needed, because a round that is under way may have fetched the table before this
+    /// call.
     @discardableResult
     func hurry() -> Int {
         state.withLock { state in
@@ -82,7 +90,8 @@ package final class DirectoryAgent: Sendable {
         }
     }
 
-    /// Returns when the table is as new as it can be, or at the deadline.
+    /// Refreshes the table. Returns when a round that began after this call has ended, or at the
+    /// deadline.
     func catchUp(until deadline: ContinuousClock.Instant) async {
         let wanted = hurry()
         await DirectoryAgent.backoff.poll(until: deadline) {
@@ -90,8 +99,8 @@ package final class DirectoryAgent: Sendable {
         }
     }
 
-    /// Lets rounds follow at once while `isWaiting` holds, until the deadline at most. Throws
-    /// `cancelled` only if there is something to wait for.
+    /// Runs a round at every tick while `isWaiting` holds, but not beyond the deadline. Throws
+    /// `cancelled` if the task is cancelled while `isWaiting` still holds.
     func hurry(until deadline: ContinuousClock.Instant, while isWaiting: () async -> Bool)
         async throws(KraftError)
     {
@@ -123,8 +132,8 @@ package final class DirectoryAgent: Sendable {
 
     func stop() { state.withLock { $0.task.take() }?.cancel() }
 
-    /// Gives the program a few seconds to open something. Plans that bring replicas here fail if this
-    /// node reports that it can open none.
+    /// Waits up to three seconds for the program to open a keyspace. If this node reported earlier
+    /// that it serves none, plans that bring replicas here would fail.
     private func awaitProgram(_ kraft: KraftMultiRaft) async {
         let end = ContinuousClock.now + .seconds(3)
         await DirectoryAgent.backoff.poll(until: end) {
@@ -140,6 +149,8 @@ package final class DirectoryAgent: Sendable {
         }
     }
 
+    /// Passes a cheap summary of the node to the node agent, which uses it to decide when a round
+    /// is due.
     private func glance(at kraft: KraftMultiRaft) async {
         let loops = await kraft.running?.all { driver in
             (
@@ -171,7 +182,8 @@ extension KraftCluster {
         return await kraft.peers().contains { !$0.hasLeft && $0.info.part("directory") == "1" }
     }
 
-    /// The directory's table. Newer than the agent's if this node has a replica of the directory.
+    /// The newest table that this node has: from its own replica of the directory, or from the node
+    /// agent.
     package func table() async -> DirectoryTable {
         let told = kraft.agent.table
         let own = try? await kraft.directory?.read((), .local).table
@@ -206,8 +218,9 @@ extension KraftMultiRaft {
         }
     }
 
-    /// The nodes that founded the cluster, if the configuration says that this is one of them. A node
-    /// that has joined must begin nothing, whatever it is told at a later start.
+    /// The nodes that founded the cluster, if the configuration says that this node is among them;
+    /// otherwise empty. A node that has joined must never bootstrap groups, whatever its
+    /// configuration says at a later start.
     func founders() async -> [NodeID] {
         let named = configuration.founding?.members ?? configuration.nodes
         guard configuration.join.isEmpty, named.contains(node),

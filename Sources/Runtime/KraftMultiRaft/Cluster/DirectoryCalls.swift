@@ -1,7 +1,10 @@
 import KraftDirectory
 
-/// Answers one call with this node's replica of the directory. Throws `elsewhere` if there is none,
-/// or if the call needs what only the directory's leader knows.
+/// Answers a `ClusterCall` that is addressed to the directory, with this node's replica of it.
+///
+/// Most calls read the directory, check the request and propose a command or a plan. A call throws
+/// `elsewhere` if this node has no replica, or if the call needs what only the directory's leader
+/// knows. The caller then forwards the call to another node.
 struct DirectoryCalls {
     let cluster: KraftCluster
     let deadline: ContinuousClock.Instant
@@ -23,7 +26,8 @@ struct DirectoryCalls {
         switch (node.mode, isOn) {
         case (.active, true):
             _ = try await begin(.maintenance(id))
-            // If it was switched off a moment ago, the earlier plan hasn't ended yet.
+            // If maintenance was switched off a moment ago, the earlier plan is still running, and
+            // `begin` has changed nothing. So set the mode explicitly.
             try await propose(.setMode(id, .maintenance))
         case (.maintenance, false): try await propose(.setMode(id, .active))
         case (.active, false), (.maintenance, true): break
@@ -54,6 +58,8 @@ struct DirectoryCalls {
 
     // MARK: Keys
 
+    /// Begins a plan that moves keys from one group to another.
+    ///
     /// - `part`: nil for all keys.
     func give(
         _ part: KeyPart?, _ giver: GroupName, _ receiver: GroupName
@@ -62,7 +68,7 @@ struct DirectoryCalls {
         do throws(KraftError) {
             table = try await directory(listing: [giver, receiver]).table
         } catch {
-            // Somebody repeats a merge.
+            // If the giver was removed, the caller is probably repeating a merge that has finished.
             guard error.code == .notFound, error.group == giver,
                 try await read().table.wasRemoved(giver)
             else { throw error }
@@ -72,7 +78,8 @@ struct DirectoryCalls {
             throw KraftError(
                 .conflict, "only groups of a keyspace give and take keys", group: giver)
         }
-        // Until then, a group's name can't be used again.
+        // A merge removes the emptied group. Before format 4 the name of a removed group can't be
+        // used again, so the keys are only moved.
         if part == nil, await kraft.format >= .withReusedNames {
             return try await begin(.merge(giver, into: receiver))
         }
@@ -99,7 +106,8 @@ struct DirectoryCalls {
         return try await begin(goal)
     }
 
-    /// Returns nil after a trial.
+    /// Begins a plan that deletes a group. In the mode `trial`, only checks the deletion and
+    /// returns nil.
     func delete(
         _ name: GroupName, _ mode: ClusterCall.Deletion
     ) async throws(KraftError) -> ClusterPlan.Begun? {
@@ -127,8 +135,9 @@ struct DirectoryCalls {
         try await propose(.setHome(name, datacenter))
     }
 
-    /// The directory, once it lists these groups. That takes a moment after they were split off, or after
-    /// the cluster has begun.
+    /// Returns the directory if it lists all these groups. Throws `unavailable`, which the caller
+    /// retries, for a group that may exist but isn't listed yet. That happens for a moment after a
+    /// split, and after the cluster was founded.
     private func directory(listing groups: [GroupName]) async throws(KraftError) -> Directory {
         let directory = try await read()
         guard let missing = groups.first(where: { directory.table.group($0) == nil }) else {
@@ -170,7 +179,8 @@ struct DirectoryCalls {
         let change: ClusterPlan.ID? = try await cluster.attempt(
             .currentChange(name.string), .holder(name), deadline)
         guard let change else { throw KraftError(.notFound, "the migration has ended") }
-        // First, because placement would begin the same migration again at once.
+        // Exempt the group before cancelling, or the scheduler would begin the same migration again
+        // at once.
         kraft.agent.spare(name)
         try await cluster.plan(change).cancel(timeout: deadline.timeLeft)
         return change
@@ -178,6 +188,7 @@ struct DirectoryCalls {
 
     // MARK: Plans
 
+    /// Throws if the directory would refuse a plan with this goal. Changes nothing.
     func check(_ goal: Goal) async throws(KraftError) {
         var directory = try await read()
         try await require(DirectoryCommand.begin(goal).format, for: "this change")
@@ -188,7 +199,8 @@ struct DirectoryCalls {
         throw KraftError(refusal)
     }
 
-    /// Begins a plan, unless one with the same goal is running. Cancels the one that it replaces.
+    /// Begins a plan, or returns the running plan that has the same goal. Cancels any plan that
+    /// this goal replaces.
     func begin(_ goal: Goal) async throws(KraftError) -> ClusterPlan.Begun {
         var isRepeated = false
         while true {
@@ -209,7 +221,7 @@ struct DirectoryCalls {
                     try await propose(.end(old, .cancelled))
                     continue
                 }
-                // The one that was in the way may have ended since.
+                // The conflicting plan may have ended since, so try once more.
                 guard !isRepeated else { throw error }
                 isRepeated = true
             }
@@ -219,7 +231,7 @@ struct DirectoryCalls {
     /// Only the directory's leader knows how far its plans are, so other nodes list none.
     func plans() async -> [ClusterPlan.Status] {
         guard var office = kraft.agent.office else { return [] }
-        // The office may not have heard of the newest plans.
+        // The leader's cached copy of the directory may lack the newest plans.
         if let directory = try? await read() { office.directory = directory }
         return office.directory.recentPlans.map { .init($0, office.step(of: $0)) }
     }
@@ -323,7 +335,7 @@ struct DirectoryCalls {
 }
 
 extension Directory {
-    /// Those that are running, and the last ones that have ended.
+    /// The running plans, followed by the last plans that have ended.
     fileprivate var recentPlans: [Plan] {
         let all = Array(plans)
         return all.filter(\.isRunning)
@@ -340,7 +352,7 @@ extension KraftError {
         KraftError(.notFound, "node_id: node \(node) is not a member")
     }
 
-    /// The call is repeated until its deadline.
+    /// An error on which `KraftCluster.call` retries until its deadline.
     fileprivate static func unlisted(_ what: String) -> KraftError {
         KraftError(.unavailable, "the directory doesn't list \(what) yet", group: .directory)
     }

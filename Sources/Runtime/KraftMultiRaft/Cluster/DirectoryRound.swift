@@ -1,8 +1,11 @@
 import KraftDirectory
 import Logging
 
-/// One round of the `Conductor`: shows it this node, and carries out what it says. Whatever fails is
-/// tried again in a later round.
+/// One round of the node agent (`Conductor`).
+///
+/// A round observes this node's groups, peers and free space, passes the observation to the node
+/// agent, and executes the effects that come back. An effect may produce further effects. A failed
+/// effect is only logged, because a later round tries again.
 struct DirectoryRound {
     /// How long the directory, another node or a group may take to answer.
     private static let timeout = Duration.seconds(2)
@@ -73,7 +76,7 @@ struct DirectoryRound {
 
     // MARK: Acting
 
-    /// Returns what follows from it.
+    /// Executes one effect. Returns the effects that the node agent derives from its result.
     private func carryOut(
         _ effect: Conductor.Effect, after observation: Conductor.Observation
     ) async throws(KraftError) -> [Conductor.Effect] {
@@ -121,7 +124,8 @@ struct DirectoryRound {
         return []
     }
 
-    /// Returns the answer to a report; nil if there is none.
+    /// Sends a report or an order, through the courier if only nodes of an earlier release can take
+    /// it. Returns the answer to a report; nil if there is none.
     private func send(_ message: DirectoryAgent.Message) async -> [UInt8]? {
         let deadline = deadline
         do throws(KraftError) {

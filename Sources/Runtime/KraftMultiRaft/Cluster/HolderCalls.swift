@@ -1,14 +1,16 @@
 import KraftDirectory
 
-/// Answers one call with this node's replica of a group. Throws `notFound` if there is none.
+/// Answers a `ClusterCall` that needs a replica of a particular group, such as a split or a
+/// membership change. Throws `notFound` if this node has no such replica, so that the caller tries
+/// another node.
 struct HolderCalls {
     let cluster: KraftCluster
     let deadline: ContinuousClock.Instant
 
     var kraft: KraftMultiRaft { cluster.kraft }
 
-    /// Waits until this node has applied all that is committed now. Before that, it may take an earlier
-    /// owner of the keys for the current one: after a restart, for instance.
+    /// Waits until this node has applied everything that the group has committed so far. A replica
+    /// that lags, for instance after a restart, may have a stale view of who owns the keys.
     private func catchUp(_ name: GroupName) async throws(KraftError) {
         guard try await kraft.status(of: name.string).role != .witness else {
             throw KraftError(
@@ -26,7 +28,7 @@ struct HolderCalls {
         }
     }
 
-    /// Nil if the state machine can't tell.
+    /// The number of keys in the group; nil if the state machine can't tell.
     func keyCount(of name: GroupName) async throws(KraftError) -> Int? {
         try await catchUp(name)
         return await kraft.stateSizes(of: [name])[name]?.keyCount
@@ -49,7 +51,7 @@ struct HolderCalls {
         let claim = try await claim(of: parent)
         if let key, !claim.part.contains(key) { throw objection(to: key, claim) }
         let part = try await kraft.part(of: claim.part, from: key, in: parent)
-        // The parent's epoch rises with each split, so no other one gives this name.
+        // The parent's epoch rises with each split, so no other split produces this name.
         guard let child = wanted ?? GroupName("\(parent).\(claim.epoch.next)") else {
             throw KraftError(
                 .badRequest, "name: must be given, since the group's own is too long", group: parent
@@ -63,7 +65,7 @@ struct HolderCalls {
             throw KraftError(.badRequest, "name: \(child) doesn't fit the keyspace", group: parent)
         }
         try kraft.checkUnreserved(child, besides: parent)
-        // It may have been removed a moment ago.
+        // The table may be stale: the group with this name may have been removed a moment ago.
         if kraft.agent.table.group(child) != nil {
             await kraft.agent.catchUp(until: min(deadline, .now + kraft.extended(.seconds(1))))
         }
@@ -71,7 +73,8 @@ struct HolderCalls {
         guard table.group(child) == nil else {
             throw KraftError(.conflict, "name: there is a group \(child) already", group: parent)
         }
-        // Nodes remember the earlier group of this name, and the new one must have a higher epoch.
+        // Nodes remember the removed group of this name, so the child needs a higher epoch than
+        // that group had. Such a split goes through the directory.
         if table.wasRemoved(child), await kraft.format >= .withReusedNames {
             let goal = Goal.split(parent, at: part.borders[0], into: child)
             let begun: ClusterPlan.Begun = try await cluster.call(
@@ -86,7 +89,7 @@ struct HolderCalls {
         return .init(id: .init(.split(parent, into: child)), newGroup: child.string)
     }
 
-    /// Why a group can't be split at a key that it doesn't own.
+    /// The error for a split at a key that the group doesn't own.
     private func objection(to key: [UInt8], _ claim: Claim) -> KraftError {
         // Keys that are on their way have a route at epoch 0.
         let route = kraft.keyspaces.table(of: claim.group)?.router.route(key)
@@ -147,7 +150,8 @@ struct HolderCalls {
             }
             let members = ((try? await kraft.status(of: name.string)) ?? before).members
             let count = change.copies(after: members)
-            // This node's table may be older than the last change. A swap keeps the number.
+            // Tell the directory the number of replicas. Skip that only for a swap that agrees with
+            // this node's table, because the table may be older than the last change.
             if isPlaced,
                 change.add.count != change.remove.count
                     || kraft.agent.table.group(name)?.copies != count
@@ -167,13 +171,14 @@ struct HolderCalls {
         return found ?? false
     }
 
-    /// For a change that doesn't fit the group: the one that has made the group so already. If there is
-    /// none, throws why it doesn't fit, according to what this node knows.
+    /// Handles a refused change that may be a repeat. If the group already has the requested
+    /// members, returns the change that made it so. Otherwise throws the reason for the refusal, as
+    /// far as this node knows it.
     private func earlier(
         _ change: MembershipChange, _ name: GroupName
     ) async throws(KraftError) -> ChangeID {
         let (group, peers) = (try await kraft.status(of: name.string), await kraft.peers())
-        // Somebody else can't have removed a node that doesn't exist.
+        // The removal of an unknown node is a mistake, not a repeated change.
         let known = peers.map(\.node) + [kraft.node]
         if !group.isJoint, change.isDone(in: group.members),
             change.remove.allSatisfy(known.contains),
@@ -190,7 +195,8 @@ struct HolderCalls {
 }
 
 extension MembershipChange {
-    /// How many replicas with a vote a group has after this change, which may have begun.
+    /// How many voting replicas the group has after this change. The change may already be under
+    /// way.
     func copies(after members: [GroupStatus.Member]) -> Int {
         let old = members.filter { $0.kind != .learner }.map(\.node)
         let new = add.filter { $0.kind != .learner }.map(\.node)
@@ -239,7 +245,7 @@ extension KeyMove {
             group: group)
     }
 
-    /// What a group owns of some keys. Throws `conflict` if that is nothing.
+    /// The keys in `part` that the group owns. Throws `conflict` if there are none.
     static func share(
         of part: KeyPart, in owned: KeyPart, _ group: GroupName
     ) throws(KraftError) -> KeyPart {

@@ -1,13 +1,13 @@
 import KraftDirectory
 import KraftLoop
 
-/// What a node answers when it is asked how it is.
+/// A node's report on its own condition, from which explanations are built.
 package struct NodeBulletin: Codable, Sendable {
     /// Which groups it is to describe.
     package enum Scope: Codable, Sendable, Equatable {
-        /// None, but its history.
+        /// No groups, only the node's history.
         case node
-        /// Those that it leads, and those in trouble.
+        /// The groups that the node leads, and the groups that have a problem.
         case notable
         case all
         case group(String)
@@ -26,15 +26,18 @@ package struct NodeBulletin: Codable, Sendable {
     package var events: [RecentEvents.Event]?
 }
 
-/// These ask all living nodes, and need no quorum. Nodes that don't answer within a second, or a few rounds of slow links, are left out.
+/// Explanations of the cluster's health. These calls ask all live nodes, and need no quorum. A node
+/// is left out if it doesn't answer within a second, or within a few round trips on slow links.
 extension KraftCluster {
     /// Whether the whole cluster is healthy, and if not, why.
     public func explain() async throws(KraftError) -> Explanation {
         try await diagnosis(of: .notable).ofCluster
     }
 
-    /// Throws `notFound` if there is no such member, and `unavailable` for another node if this one has left the
-    /// cluster or was outvoted at its founding.
+    /// Whether a node is healthy, and if not, why.
+    ///
+    /// - Throws: `notFound` if there is no such member. `unavailable` for another node, if this
+    ///   node has left the cluster or was outvoted at its founding.
     public func explain(node: NodeID) async throws(KraftError) -> Explanation {
         let diagnosis = try await diagnosis(of: .notable)
         guard let explanation = diagnosis.of(node: node) else {
@@ -45,7 +48,10 @@ extension KraftCluster {
         return explanation
     }
 
-    /// Throws `notFound` if no node that answers has the group, and `unavailable` as for a node.
+    /// Whether a group is healthy, and if not, why.
+    ///
+    /// - Throws: `notFound` if no node that answers has the group; `unavailable` as for
+    ///   `explain(node:)`.
     public func explain(group: String) async throws(KraftError) -> Explanation {
         let name = try GroupName(checking: group)
         let diagnosis = try await diagnosis(of: .group(group))
@@ -56,12 +62,14 @@ extension KraftCluster {
         return explanation
     }
 
-    /// Explains the group that owns a key. Throws `notFound` if the keyspace isn't open on this node.
+    /// Explains the group that owns a key.
+    ///
+    /// - Throws: `notFound` if the keyspace isn't open on this node.
     public func explain(key: String, in keyspace: String) async throws(KraftError) -> Explanation {
         try await explain(key: Array(key.utf8), in: keyspace)
     }
 
-    /// The same for a key that isn't text.
+    /// Explains the group that owns a key that is given as bytes.
     public func explain(key: [UInt8], in keyspace: String) async throws(KraftError) -> Explanation {
         await kraft.learnClaims()
         guard let router = kraft.keyspaces.table(named: keyspace)?.router,
@@ -83,7 +91,8 @@ extension KraftCluster {
             unixMilliseconds: EventLoop.wallClockMilliseconds)
     }
 
-    /// This node's comes first. It has all its groups, in case their leaders don't answer.
+    /// Collects the reports of the live nodes. This node's report comes first, and covers all its
+    /// groups, in case their leaders don't answer.
     package func bulletins(_ scope: NodeBulletin.Scope) async throws(KraftError) -> [NodeBulletin] {
         _ = try await kraft.started()
         let deadline = ContinuousClock.now + kraft.extended(.milliseconds(800))

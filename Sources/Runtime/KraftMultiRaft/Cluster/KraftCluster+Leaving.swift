@@ -1,17 +1,21 @@
 import KraftDirectory
 
 extension KraftCluster {
-    /// Takes a node out of its groups and then out of the cluster, and returns when it has left. With
-    /// automatic placement this waits for `drain`; otherwise the groups only get smaller. Returns the
-    /// groups that placement leaves with too few replicas.
+    /// Removes a node from its groups and then from the cluster, and returns when the node has
+    /// left.
     ///
-    /// Throws `conflict` if a group would be left without its data. After `outcomeUnknown`, repeat the
-    /// call to go on.
+    /// With automatic placement, this call waits for `drain`. Otherwise the node's replicas aren't
+    /// replaced, and its groups get smaller.
+    ///
+    /// - Returns: The groups that placement leaves with too few replicas.
+    /// - Throws: `conflict` if a group would be left without its data. After `outcomeUnknown`,
+    ///   repeat the call to continue.
     @discardableResult
     public func leave(_ node: NodeID, timeout: Duration? = nil) async throws(KraftError) -> [String]
     {
         let deadline = deadline(timeout)
-        // No other node answers one that has left, and the directory isn't needed to say so.
+        // A node that has left gets no answers from the others, so it answers without the
+        // directory.
         if await kraft.status().hasLeft {
             guard node == kraft.node else { throw .hasLeft }
             return []
@@ -42,8 +46,9 @@ extension KraftCluster {
             "node \(node) is still leaving, as plan \(plan.id); repeat the request to wait for it")
     }
 
-    /// Each living node removes the node from the groups that it has. The progress is stored in the
-    /// groups themselves, so a retry continues where this one stopped.
+    /// Removes a node from a cluster without a directory. Each live node removes it from the groups
+    /// that it holds. The progress is stored in the groups themselves, so a retry continues where
+    /// this call stopped.
     private func leaveByHand(
         _ node: NodeID, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
@@ -55,7 +60,7 @@ extension KraftCluster {
         guard await earlierNodes().isEmpty else {
             throw KraftError(.earlierRelease, "nodes that aren't upgraded may have its groups")
         }
-        // The node itself is first, because it knows all its groups.
+        // Ask the leaving node first, because it knows all its groups.
         let living = await [kraft.node] + currentNodes()
         var seen = Set<String>()
         for other in living.filter({ $0 == node }) + living.filter({ $0 != node }) {
@@ -89,7 +94,8 @@ extension KraftCluster {
         }
     }
 
-    /// Takes this node out of its groups, for a node of format 3 that then takes it out of the cluster.
+    /// Removes this node from its groups, at the request of a node of format 3. That node then
+    /// removes this node from the cluster.
     package func depart(timeout: Duration) async throws(KraftError) {
         _ = try await HolderCalls(cluster: self, deadline: .now + timeout).depart(kraft.node)
     }
@@ -122,7 +128,8 @@ extension HolderCalls {
                 + "\(first.message)); repeat the request to continue", group: first.group)
     }
 
-    /// Returns what is in the way if the node isn't out in time.
+    /// Removes a node from one group. Returns nil on success, or the reason why the node is still a
+    /// member at the deadline.
     private func remove(_ node: NodeID, from name: GroupName) async -> KraftError? {
         var (hasBegun, obstacle) = (false, "its removal isn't committed yet")
         var removal: EntryPosition?
@@ -131,7 +138,7 @@ extension HolderCalls {
                 let group = try await kraft.status(of: name.string)
                 if group.isWithout(node) { return true }
                 if group.holds(node), removal == nil || group.change != removal {
-                    // So that nobody has to wait for a leader that leaves.
+                    // Transfer leadership first, so that no request has to wait for an election.
                     if group.change == nil, group.leader == node,
                         let heir = group.heirs(of: node).first
                     {

@@ -2,19 +2,23 @@ import KraftDirectory
 import KraftLoop
 import Synchronization
 
-/// What only this node knows about plans, since it started.
+/// The facts about plans that no log records. They are only in this node's memory, so a restart
+/// loses them.
 final class OwnPlans: Sendable {
-    /// Of each kind. If there are more, the oldest are forgotten.
+    /// How many key moves, and how many cancellations, are remembered. The oldest are forgotten
+    /// first.
     private static let limit = 1_024
 
     private struct State {
         var splits: [(parent: GroupName, child: GroupName)] = []
         var handOvers: [(id: ClusterPlan.ID.HandOver, move: KeyMove)] = []
-        /// The log only tells that a change was given up, not that somebody wanted it.
+        /// The plans that were cancelled through this node. The log only shows that a change was
+        /// abandoned, not that somebody asked for that.
         var cancelled: [ClusterPlan.ID] = []
     }
 
-    /// Earlier lives of this node have given only smaller numbers to their hand-overs.
+    /// The lowest number for a key move since the node started. It comes from the wall clock, so
+    /// that moves from before a restart have smaller numbers.
     let firstNumber = EventLoop.wallClockMilliseconds
     let times = PlanTimes()
     private let state = Mutex(State())
@@ -48,15 +52,15 @@ final class OwnPlans: Sendable {
 }
 
 extension KraftCluster {
-    /// How long `plans` waits for nodes that don't say what they know.
+    /// How long `plans` waits for the answers of other nodes.
     private static let othersTimeout = Duration.seconds(1)
 
     /// The plan with this id, wherever it was begun. Its calls throw `notFound` if there is none.
     public func plan(_ id: ClusterPlan.ID) -> ClusterPlan { ClusterPlan(.init(id: id), of: self) }
 
-    /// What is under way in the cluster, then what has ended lately, as far as the living nodes know.
+    /// The running plans, followed by those that have ended lately, as far as the live nodes know.
     ///
-    /// The list lacks the directory's plans if none of its replicas can tell them.
+    /// The list lacks the directory's plans if no replica of the directory can report them.
     public func plans(timeout: Duration? = nil) async -> [ClusterPlan.Status] {
         await knownPlans(timeout: timeout).plans
     }
@@ -90,7 +94,7 @@ extension KraftCluster {
         return (plans.merged, nil)
     }
 
-    /// The other living nodes that know these calls.
+    /// The other live nodes that understand `ClusterCall`.
     func currentNodes() async -> [NodeID] {
         let earlier = await earlierNodes()
         return await kraft.peers().filter { $0.isAlive && !$0.hasLeft }.map(\.node)
@@ -131,7 +135,7 @@ extension KraftCluster {
             guard own?.state == .failed, !isFinal,
                 let leader = try? await kraft.status(of: change.group.string).leader, !leader.isNone
             else { return own }
-            // Only the leader that was told to give up a change knows that somebody wanted it.
+            // Only the leader that cancelled a change can tell a cancellation from a failure.
             let told: ClusterPlan.Status? = try? await attempt(
                 .status(id, isFinal: true), .node(leader), deadline)
             return told?.state == .cancelled ? told : own
@@ -191,16 +195,17 @@ extension KraftCluster {
         }
     }
 
-    /// Tells the directory how many replicas somebody wants a group to have. It may have no leader just
-    /// now, or not know the group yet. If this fails, placement brings the group to the number that the
-    /// directory knows.
+    /// Tells the directory how many replicas a group should have. Retries briefly, because the
+    /// directory may have no leader just now, or not list the group yet. If all attempts fail,
+    /// placement returns the group to the number that the directory has on record.
     ///
-    /// - `count`: nil cancels the last such wish.
+    /// - `count`: nil cancels the last such request.
     func tellDirectory(
         copies count: Int?, of group: GroupName, _ deadline: ContinuousClock.Instant
     ) async {
         guard await hasDirectory() else { return }
-        // Whoever asked must still get an answer, and placement waits only a few seconds for this.
+        // Leave time to answer the caller. Placement waits only a few seconds for this number
+        // anyway.
         let end = min(deadline - KraftCluster.pause, .now + kraft.extended(.seconds(2)))
         await KraftCluster.backoff.poll(until: end) {
             do throws(KraftError) {

@@ -4,21 +4,26 @@ import KraftDirectory
 @_exported import struct KraftDirectory.PlacementPolicy
 
 extension KraftMultiRaft {
-    /// The calls that look at the whole cluster, or change its shape.
+    /// The calls that inspect the whole cluster, or change its nodes, replicas and groups.
     public var cluster: KraftCluster { KraftCluster(kraft: self) }
 }
 
-/// The whole cluster, as seen from one of its nodes. Any node accepts any of these calls, and asks
-/// others as needed.
+/// Manages the whole cluster through one of its nodes. Any node accepts any of these calls, and
+/// forwards it to other nodes as needed.
+///
+/// A change that takes time, such as a drain or a migration, returns a `ClusterPlan` as soon as the
+/// change has begun. The plan continues without the caller, who can watch it, wait for it or cancel
+/// it.
 ///
 /// <!-- snippet: let kraft: KraftMultiRaft -->
 /// ```swift
 /// for await step in try await kraft.cluster.drain(2).progress { print(step) }
 /// ```
 ///
-/// `timeout` is the time that a call may take, not its plan; nil means the configuration's
-/// `requestTimeout`. Calls about placement throw `notImplemented` unless the cluster has
-/// `KraftConfiguration.Placement.automatic`, and `unavailable` if its directory has no leader in time.
+/// `timeout` limits the call, not its plan; nil means the configuration's `requestTimeout`. Calls
+/// about placement throw `notImplemented` unless the cluster has
+/// `KraftConfiguration.Placement.automatic`, and `unavailable` if its directory has no leader in
+/// time.
 public struct KraftCluster: Sendable {
     let kraft: KraftMultiRaft
 
@@ -39,8 +44,11 @@ public struct KraftCluster: Sendable {
 
     // MARK: Nodes
 
-    /// Moves everything away from a node, which then leaves the cluster. Repeating the call gives the
-    /// same plan. Throws `conflict` if only this node has the data of some group.
+    /// Moves all replicas away from a node, which then leaves the cluster. Repeating the call gives
+    /// the same plan.
+    ///
+    /// - Returns: The plan. Its `warnings` name the groups that will have too few replicas.
+    /// - Throws: `conflict` if only that node has the data of some group.
     public func drain(_ node: NodeID, timeout: Duration? = nil) async throws(KraftError)
         -> ClusterPlan
     {
@@ -49,24 +57,25 @@ public struct KraftCluster: Sendable {
         return plan
     }
 
-    /// Moves leaders away from a node, and keeps its replicas for longer when it is down; or ends that.
+    /// Turns a node's maintenance mode on or off. In this mode, placement moves leaders away from
+    /// the node, and waits longer before it replaces the node's replicas when the node is down.
     public func setMaintenance(
         of node: NodeID, _ isOn: Bool, timeout: Duration? = nil
     ) async throws(KraftError) {
         let deadline = deadline(timeout)
         try await call(.maintain(node, isOn), .directory, deadline, answer: Bool.self)
-        // Afterwards this node's replica knows it, and shows it.
+        // Read the directory, so that this node's replica has the change when the call returns.
         _ = try? await DirectoryCalls(cluster: self, deadline: deadline).read()
     }
 
     // MARK: Replicas
 
-    /// Spreads replicas and leaders, even if the policy doesn't.
+    /// Spreads replicas and leaders evenly over the nodes, even if the policy doesn't ask for that.
     public func rebalance(timeout: Duration? = nil) async throws(KraftError) -> ClusterPlan {
         try await begin(.begin(Coded(.rebalance)), .directory, timeout)
     }
 
-    /// Moves a replica to another node.
+    /// Moves a group's replica from `source` to `target`.
     public func migrate(
         _ group: String, from source: NodeID, to target: NodeID, timeout: Duration? = nil
     ) async throws(KraftError) -> ClusterPlan {
@@ -74,17 +83,19 @@ public struct KraftCluster: Sendable {
         return try await begin(.begin(Coded(goal)), .directory, timeout)
     }
 
-    /// Gives a group 1 to 8 replicas. Takes the place of an earlier such plan that hasn't ended.
+    /// Sets a group's number of replicas, from 1 to 8. Replaces an earlier such plan that hasn't
+    /// ended.
     public func setCopies(
         of group: String, to count: Int, timeout: Duration? = nil
     ) async throws(KraftError) -> ClusterPlan {
-        // Any larger number is refused like this one.
+        // Clamping loses nothing: 255 is refused like any larger number.
         let goal = Goal.copies(try GroupName(checking: group), min(count, 255))
         return try await begin(.begin(Coded(goal)), .directory, timeout)
     }
 
-    /// Cancels the plan of `setCopies`, and returns its id; nil if there is none. The group keeps the
-    /// replicas that it has.
+    /// Cancels the plan of `setCopies`. The group keeps the replicas that it has.
+    ///
+    /// - Returns: The id of the cancelled plan; nil if there is no such plan.
     @discardableResult
     public func cancelCopies(
         of group: String, timeout: Duration? = nil
@@ -115,8 +126,12 @@ public struct KraftCluster: Sendable {
         try await call(.migrations, .directory, deadline(timeout))
     }
 
-    /// Gives up a migration that placement has begun by itself, and leaves the group's replicas where
-    /// they are for ten minutes. Throws `conflict` if the group needs the migration.
+    /// Cancels a migration that placement has begun by itself. Placement then leaves the group's
+    /// replicas where they are for ten minutes.
+    ///
+    /// - Returns: The id of the cancelled membership change.
+    /// - Throws: `conflict` if the group needs the migration; `notFound` if there is no such
+    ///   migration.
     @discardableResult
     public func cancelMigration(
         of group: String, timeout: Duration? = nil
@@ -124,7 +139,8 @@ public struct KraftCluster: Sendable {
         try await call(.cancelMigration(group), .directory, deadline(timeout))
     }
 
-    /// Names the datacenter of a group's clients, where its leader then prefers to be; nil for none.
+    /// Sets the datacenter that a group's leader prefers, usually that of the group's clients. Nil
+    /// removes the preference.
     public func setHome(
         of group: String, to datacenter: String?, timeout: Duration? = nil
     ) async throws(KraftError) {
@@ -137,13 +153,17 @@ public struct KraftCluster: Sendable {
 
     // MARK: Keys
 
-    /// Splits a group of a keyspace in two. The plan's `newGroup` gets this key and all behind it that the
-    /// group owns. Returns when the split has taken effect, so it can't be cancelled.
+    /// Splits a group of a keyspace in two. The plan's `newGroup` gets `key` and all later keys
+    /// that the group owns. Returns when the split has taken effect, so the split can't be
+    /// cancelled.
     ///
-    /// - `key`: nil for the median. In a keyspace that is divided by hashes, its hash is the border.
-    /// - `name`: of the new group; nil for the old one's with another number.
+    /// - Parameter group: The group to split.
+    /// - Parameter key: The child's first key; nil for the median. In a keyspace that is divided by
+    ///   hashes, the hash of this key is the border.
+    /// - Parameter name: The child's name; nil for the parent's name with a further number.
+    /// - Parameter timeout: How long the call may take.
     ///
-    /// Throws `conflict`, and nothing has changed, if the group can't be split there.
+    /// - Throws: `conflict` if the group can't be split there. Then nothing has changed.
     public func split(
         _ group: String, at key: String? = nil, into name: String? = nil, timeout: Duration? = nil
     ) async throws(KraftError) -> ClusterPlan {
@@ -151,18 +171,18 @@ public struct KraftCluster: Sendable {
         return try await begin(call, .holder(try GroupName(checking: group)), timeout)
     }
 
-    /// Gives all keys of a group to another one. With automatic placement the first group is then
-    /// removed, and its name is free again.
+    /// Moves all keys of `giver` to `receiver`. With automatic placement, `giver` is then removed,
+    /// and its name is free again.
     public func merge(
         _ giver: String, into receiver: String, timeout: Duration? = nil
     ) async throws(KraftError) -> ClusterPlan {
         try await give(nil, giver, receiver, timeout)
     }
 
-    /// Gives what a group owns of these keys to another group of its keyspace.
+    /// Moves the keys in `part` that `giver` owns to another group of the same keyspace.
     ///
-    /// With automatic placement this goes on whichever node dies. Otherwise some node must have both
-    /// groups, and the plan fails if that one restarts.
+    /// With automatic placement, the plan survives the loss of any node. Otherwise some node must
+    /// have both groups, and the plan fails if that node restarts.
     public func move(
         _ part: KeyPart, from giver: String, to receiver: String, timeout: Duration? = nil
     ) async throws(KraftError) -> ClusterPlan {
@@ -184,13 +204,16 @@ public struct KraftCluster: Sendable {
         return try await begin(.give(part: part, from: giver, to: receiver), .directory, timeout)
     }
 
-    /// Makes a group for some keys, a tenant's say, which it takes over from the groups that have them.
+    /// Creates a group for certain keys, such as those of one tenant. The group takes the keys over
+    /// from their current owners.
     ///
-    /// - `name`: says which keyspace is meant: `accounts.7` is a group of `accounts`.
-    /// - `part`: nil for a group that gets its keys later, by `move`.
-    /// - `replicas`: where it begins; empty leaves that to placement.
-    ///
-    /// Throws `conflict` if the name is in use.
+    /// - Parameter name: The group's name, which also selects the keyspace: `accounts.7` is a group
+    ///   of `accounts`.
+    /// - Parameter part: The keys; nil for a group that gets its keys later, by `move`.
+    /// - Parameter replicas: The nodes of the first replicas; empty leaves the choice to placement.
+    /// - Parameter timeout: How long the call may take.
+    /// - Throws: `conflict` if the name is in use; `badRequest` if the name fits no keyspace that
+    ///   is open on this node.
     public func createGroup(
         _ name: String, owning part: KeyPart?, replicas: [NodeID] = [], timeout: Duration? = nil
     ) async throws(KraftError) -> ClusterPlan {
@@ -204,8 +227,10 @@ public struct KraftCluster: Sendable {
         return try await begin(call, .directory, timeout)
     }
 
-    /// Deletes a group of a keyspace. A neighbour owns its keys afterwards, and its name is free again.
-    /// Throws `conflict` while it holds data, and for the last group.
+    /// Deletes a group of a keyspace. A neighbour owns the group's keys afterwards, and the name is
+    /// free again.
+    ///
+    /// - Throws: `conflict` while the group holds data, and for the keyspace's last group.
     public func deleteGroup(
         _ name: String, timeout: Duration? = nil
     ) async throws(KraftError) -> ClusterPlan {
@@ -237,13 +262,15 @@ public struct KraftCluster: Sendable {
 
     // MARK: Settings
 
-    /// What the cluster should look like, and how fast it may change.
+    /// The placement policy: what the cluster should look like, and how fast it may change.
     public func policy(timeout: Duration? = nil) async throws(KraftError) -> PlacementPolicy {
         try await call(.policy, .directory, deadline(timeout), answer: Coded<PlacementPolicy>.self)
             .get()
     }
 
-    /// Replaces the policy. Throws `badRequest` for a setting that makes no sense.
+    /// Replaces the placement policy.
+    ///
+    /// - Throws: `badRequest` for an invalid setting.
     public func setPolicy(
         _ policy: PlacementPolicy, timeout: Duration? = nil
     ) async throws(KraftError) {
@@ -251,7 +278,9 @@ public struct KraftCluster: Sendable {
         try await propose(.setPolicy(policy), timeout)
     }
 
-    /// Replaces what a keyspace has in the place of the policy.
+    /// Replaces a keyspace's own settings, which override the placement policy.
+    ///
+    /// - Throws: `badRequest` for an invalid setting.
     public func setSettings(
         of keyspace: String, to settings: KeyspaceSettings, timeout: Duration? = nil
     ) async throws(KraftError) {

@@ -1,5 +1,6 @@
 import KraftDirectory
 
+/// Opens and deletes keyspaces.
 extension KraftMultiRaft {
     /// Opens a keyspace: a named set of keys that several groups serve together. Every node makes the same
     /// call, in any order, and again after each restart. The keyspace is created if it doesn't exist.
@@ -7,17 +8,21 @@ extension KraftMultiRaft {
     /// The groups are called `accounts.1`, `accounts.2` and so on for a keyspace `accounts`, and those that are
     /// split off them later `accounts.2.5`. Give no other group such a name, and don't remove these.
     ///
-    /// - `division`: how the keys are divided at first. Later changes take precedence.
-    /// - `voters`: the first members of each group; nil means all nodes of the configuration. Automatic
-    ///   placement chooses them itself.
-    /// - `make`: makes an empty state machine for each group. It must not block.
+    /// Waits until the node has started. With automatic placement, if this node has none of the
+    /// keyspace's groups, the call also waits up to `requestTimeout` for the groups to be created.
+    /// They are created when enough nodes have made the call.
     ///
-    /// Waits until the node has started. With automatic placement, it also waits up to `requestTimeout` for
-    /// the groups of a keyspace that this node has none of. They begin when enough nodes have made the call.
+    /// - Parameter name: The keyspace's name.
+    /// - Parameter division: How the keys are divided at first. Later changes take precedence.
+    /// - Parameter voters: The first members of each group; nil means all nodes of the
+    ///   configuration. Automatic placement chooses the members itself.
+    /// - Parameter options: The options of each group.
+    /// - Parameter make: Makes an empty state machine for each group. It must not block.
+    /// - Returns: A handle that routes each request to the group that owns its key.
     ///
-    /// Throws `badRequest` for an illegal name or impossible borders, `conflict` if one of the groups is open
-    /// with another type or the keyspace began with other borders, `configuration` if the node can't listen
-    /// for clients.
+    /// - Throws: `badRequest` for an illegal name or impossible borders; `conflict` if one of the
+    ///   groups is open with another type, or the keyspace was created with other borders;
+    ///   `configuration` if the node can't listen for clients.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ division: KeyDivision, voters: [NodeID]? = nil,
         options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
@@ -25,12 +30,14 @@ extension KraftMultiRaft {
         try await open(name, division, voters, KeyspaceSettings(), options, make)
     }
 
-    /// Opens a keyspace that differs from the cluster's policy. The numbers count when it is created:
-    /// `KraftCluster.setSettings` changes them later.
+    /// Opens a keyspace with its own number of replicas and split size, instead of the cluster's
+    /// policy. These settings apply only when the keyspace is created. `KraftCluster.setSettings`
+    /// changes them later.
     ///
-    /// - `copies`: how many replicas each group has, 1 to 8. With manual placement, the groups begin on
-    ///   so many of the configuration's nodes.
-    /// - `splitSizeBytes`: placement splits a group that has more data, at least 1 KiB; nil for the policy's limit.
+    /// - `copies`: how many replicas each group has, 1 to 8. With manual placement, the groups are
+    ///   created on that many of the configuration's nodes.
+    /// - `splitSizeBytes`: placement splits a group that has more data than this. At least 1 KiB;
+    ///   nil for the policy's limit.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ division: KeyDivision, copies: Int, splitSizeBytes: UInt64? = nil,
         options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
@@ -39,7 +46,7 @@ extension KraftMultiRaft {
         return try await keyspace(name, division, settings: settings, options: options, make)
     }
 
-    /// The same with all settings.
+    /// Opens a keyspace with its own `KeyspaceSettings`, which apply when the keyspace is created.
     ///
     /// - `voters`: the first members of each group if placement is manual.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
@@ -51,8 +58,9 @@ extension KraftMultiRaft {
         return try await open(name, division, voters, settings, options, make)
     }
 
-    /// Like `keyspace`, but its groups begin only when some node first uses it. Until then it costs nothing, and isn't
-    /// listed. For a service that many clusters never use.
+    /// Like `keyspace`, but the groups are created only when some node first uses the keyspace.
+    /// Until then the keyspace costs nothing, and isn't listed. This suits a service that many
+    /// clusters never use.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         onDemand name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> OnDemandKeyspace<Machine> {
@@ -60,7 +68,7 @@ extension KraftMultiRaft {
         let wanted = NewKeyspace(
             try GroupName(checking: name), first: table.first, settings: KeyspaceSettings())
         let dormancy = Dormancy(wanted) { kraft, dormancy throws(KraftError) in
-            // Today's peers may differ from node to node.
+            // Prefer the recorded founders: the current peers may differ from node to node.
             let recorded = await kraft.onDriver { $0.engine.founding.members } ?? []
             let voters = recorded.isEmpty ? await kraft.founders() : recorded
             guard voters.contains(kraft.node), await !kraft.cluster.hasDirectory() else { return 0 }
@@ -82,14 +90,19 @@ extension KraftMultiRaft {
         return OnDemandKeyspace(self, keyspace, keyspaces.host(named: name)?.dormancy ?? dormancy)
     }
 
-    /// Deletes a keyspace with all its data, on all nodes. Its calls then throw `notFound`. Opening it
-    /// again, after a restart too, creates an empty one. Needs automatic placement.
+    /// Deletes a keyspace with all its data, on all nodes. Requests to the keyspace then throw
+    /// `notFound`. Opening it again, even after a restart, creates an empty keyspace. Needs
+    /// automatic placement.
     ///
-    /// First its groups stop taking writes, and finish the transactions that they share with other
-    /// keyspaces. For that it must be open on this node, and all its groups must answer. Neither this
-    /// step nor the plan can be taken back.
+    /// First the groups stop taking writes, and finish the transactions that they share with other
+    /// keyspaces. For this step the keyspace must be open on this node, and all its groups must
+    /// answer. Neither this step nor the plan can be undone.
     ///
-    /// - `force`: skips that step. Unfinished transactions may then be undone in other keyspaces.
+    /// - Parameter name: The keyspace to delete.
+    /// - Parameter force: Skips the first step. Unfinished transactions may then be undone in other
+    ///   keyspaces.
+    /// - Parameter timeout: How long to wait for the plan to begin.
+    /// - Returns: The plan that deletes the groups.
     public func deleteKeyspace(
         _ name: String, force: Bool = false, timeout: Duration? = nil
     ) async throws(KraftError) -> ClusterPlan {
@@ -106,8 +119,11 @@ extension KraftMultiRaft {
         return try await cluster.begin(.begin(goal), .directory, deadline.timeLeft)
     }
 
-    /// Deletes a keyspace that is in no transactions with others, whatever the placement. Every node makes the call, as
-    /// often as it likes. Without a directory, each deletes its own replicas, and the name must not be used again.
+    /// Deletes a keyspace, with automatic or manual placement. The keyspace must share no
+    /// transactions with other keyspaces.
+    ///
+    /// Every node makes this call, and may repeat it. Without a directory, each node deletes its
+    /// own replicas, and the name must not be used again.
     public func discardKeyspace(_ name: String) async throws(KraftError) {
         let table = try KeyspaceTable(name, .hash(groups: 1))
         keyspaces.remove(named: name)
@@ -156,13 +172,14 @@ extension KraftMultiRaft {
         let runtime = try node.runtime(adapter: options.adapter)
         let deadline = ContinuousClock.now + configuration.requestTimeout
         if configuration.placement != .manual {
-            // Otherwise the cluster's directory would refuse it again and again.
+            // Try the plan on an empty directory, so that an invalid keyspace fails here. The
+            // cluster's directory would refuse it in every round.
             var trial = Directory()
             if case .refused(let refusal) = trial.apply(.begin(.createKeyspace(wanted))) {
                 throw KraftError(refusal)
             }
-            // It may have been deleted a moment ago, or while this node was down. Writes to its old
-            // groups would be deleted with them.
+            // Refresh the table: the keyspace may have been deleted a moment ago, or while this
+            // node was down. Writes to its old groups would be deleted with them.
             let isHere = await status().groups.contains { fresh.contains($0.name) }
             try await agent.hurry(until: deadline) {
                 guard isHere, agent.table.version == Epoch(0) else { return false }
@@ -182,8 +199,8 @@ extension KraftMultiRaft {
             KeyedKeyspace<Machine>(
                 fresh, adapterIndex: runtime.driver.place,
                 attachment: KeyspaceAttachment(fresh, dormancy: dormancy)))
-        // A later call won't be the first one. So nothing may fail before what only this one starts, unless the node
-        // is stopping.
+        // `isNew` is true only in the first call. So nothing may fail before the provider is
+        // installed, unless the node is stopping.
         let found = await runtime.run { driver in
             runtime.calls.startSweeping()
             // For groups that are split off, or add this node, while it runs.
@@ -220,14 +237,16 @@ extension KraftMultiRaft {
         return Keyspace<Machine>(table, runtime.caller)
     }
 
-    /// With which voters this node begins groups, if it knows of no directory.
+    /// The voters with which this node bootstraps groups if it knows of no directory. Empty if it
+    /// must bootstrap none.
     private func firstVoters(_ named: [NodeID], areGiven: Bool) async -> [NodeID] {
         guard configuration.placement != .manual, !areGiven else { return named }
         // A node that has joined may not know yet whether there is a directory.
         return await founders().isEmpty ? [] : named
     }
 
-    /// Opens a group, unless this node was removed from it. Then it comes back when it is added again.
+    /// Opens a group, and returns the error if that fails. It is no error if this node was removed
+    /// from the group: the replica comes back when the node is added again.
     func openMember<Machine: StateMachine & Sendable>(
         _ name: GroupName, _ voters: [NodeID], _ options: GroupOptions,
         _ make: @Sendable () -> Machine
@@ -245,11 +264,15 @@ extension KraftMultiRaft {
 }
 
 extension KraftCluster {
-    /// Gives a group that `createGroup` makes to placement, which keeps `copies` replicas of it on nodes
-    /// that have made this call. Make it after each start: it opens the replica if there is one here.
+    /// Hands a group that `createGroup` makes over to placement. Placement keeps `copies` replicas
+    /// of the group on the nodes that have made this call. Make the call after each start, because
+    /// it also opens this node's replica, if there is one.
     ///
-    /// The group's handle works only while this node has a replica: get it with `KraftMultiRaft.group`.
-    /// `setCopies` changes the number later. Throws `badRequest` for an illegal name or number.
+    /// The group's handle works only while this node has a replica: get it with
+    /// `KraftMultiRaft.group`. `setCopies` changes the number of replicas later.
+    ///
+    /// - Throws: `badRequest` for an illegal name or number; `notImplemented` if placement is
+    ///   manual.
     public func place<Machine: StateMachine & Sendable>(
         _ group: String, copies: Int, options: GroupOptions = .init(),
         _ make: @escaping @Sendable () -> Machine

@@ -1,22 +1,25 @@
 /// The splits and changes of members that one driver's groups know of.
 struct GroupWork: Sendable {
-    /// Those that aren't over.
+    /// The splits that aren't over.
     var splits: [(parent: GroupName, child: GroupName)] = []
     /// The parents and children of splits.
     var groups: [GroupStatus] = []
-    /// Those that were begun through this node, then the current or latest one of each group.
+    /// The changes that were begun through this node, then the current or latest change of each
+    /// group.
     var changes: [ChangeStatus] = []
 }
 
 extension NodeDriver {
-    /// Open admin pages ask for this every few seconds, so it builds the status only of groups that have a plan.
+    /// Collects the splits and membership changes of this driver's groups. Open admin pages ask for
+    /// them every few seconds, so the status is built only for groups that have a plan.
     ///
-    /// - `splits`: whose groups are wanted even if the split is over.
+    /// - `splits`: splits whose groups are to be included even if the split is over.
     func groupWork(splits: [(parent: GroupName, child: GroupName)]) -> GroupWork {
         var work = GroupWork()
         var changes = begunChanges
         for slot in engine.slots {
-            // A split that isn't over is such an obstacle.
+            // A group with an unfinished split can't change its keys, so the cheap first check
+            // skips the groups that have none.
             if engine.obstacleToReshaping(slot, into: nil) != nil,
                 let id = engine.status(of: slot).splitOff, let child = engine.slot(of: id)
             {

@@ -11,10 +11,12 @@ public final class OnDemandKeyspace<Schema: KeyspaceSchema>: Sendable {
         (self.kraft, self.keyspace, self.dormancy) = (kraft, keyspace, dormancy)
     }
 
-    /// The keyspace if this node knows that it has begun. Nil doesn't mean that it hasn't.
+    /// The keyspace, if this node knows that its groups were created. Nil doesn't prove that they
+    /// weren't.
     public var current: Keyspace<Schema>? { dormancy.isInUse ? keyspace : nil }
 
-    /// Like `current`, but a node that wouldn't be told asks the others: one that has joined a cluster without a directory.
+    /// Like `current`, but asks the other nodes if this node wouldn't learn of the groups by
+    /// itself. That is the case for a node that has joined a cluster without a directory.
     public func find() async -> Keyspace<Schema>? {
         guard current == nil, await !kraft.cluster.hasDirectory(), await kraft.founders().isEmpty,
             let group = kraft.keyspaces.table(named: keyspace.name)?.firstGroups.first
@@ -26,9 +28,10 @@ public final class OnDemandKeyspace<Schema: KeyspaceSchema>: Sendable {
         return current
     }
 
-    /// The keyspace. The first call in a cluster begins its groups, which takes about a second and needs format 4.
+    /// Returns the keyspace. The first call in a cluster creates its groups, which takes about a
+    /// second and needs format 4.
     ///
-    /// Throws `unavailable` if they haven't begun in time.
+    /// - Throws: `unavailable` if the groups weren't created in time.
     public func get(timeout: Duration? = nil) async throws(KraftError) -> Keyspace<Schema> {
         if !dormancy.isOver {
             try await kraft.begin(keyspace.name, until: kraft.cluster.deadline(timeout))
@@ -37,10 +40,11 @@ public final class OnDemandKeyspace<Schema: KeyspaceSchema>: Sendable {
     }
 }
 
-/// What a node needs to begin a keyspace later.
+/// Tracks whether the groups of an on-demand keyspace exist yet, and holds what is needed to create
+/// them.
 final class Dormancy: Sendable {
-    /// Opens the first groups if this node has founded a cluster without a directory. Returns how many founders there
-    /// are; 0 if it isn't one.
+    /// Opens the first groups, if this node is a founder of a cluster without a directory. Returns
+    /// the number of founders, or 0 if the node opens nothing.
     typealias Found = @Sendable (KraftMultiRaft, Dormancy) async throws(KraftError) -> Int
 
     let wanted: NewKeyspace
@@ -52,15 +56,16 @@ final class Dormancy: Sendable {
         (self.wanted, self.found) = (wanted, found)
     }
 
-    /// Enough nodes have its groups.
+    /// Whether enough nodes have the keyspace's groups. Once true, it stays true.
     var isOver: Bool { hasEnded.load(ordering: .acquiring) }
-    /// It may have data.
+    /// Whether the keyspace may have data. `isOver` implies `isInUse`.
     var isInUse: Bool { isOver || hasReplica.load(ordering: .acquiring) }
 
     func end() { hasEnded.store(true, ordering: .releasing) }
     func noteReplica() { hasReplica.store(true, ordering: .releasing) }
 
-    /// Carries out `begin`. The answer is empty if the keyspace has begun, and else has the number of founders.
+    /// Executes a `begin` request. The answer is empty if the keyspace's groups are running.
+    /// Otherwise it is one byte, with the result of `found`.
     func answer(on kraft: KraftMultiRaft, _ table: KeyspaceTable) async throws(KraftError)
         -> [UInt8]
     {
@@ -74,7 +79,8 @@ final class Dormancy: Sendable {
 }
 
 extension KraftMultiRaft {
-    /// Begins a keyspace that waits for its first use. Does nothing for any other.
+    /// Creates the groups of an on-demand keyspace that waits for its first use. Does nothing for
+    /// any other keyspace.
     package func begin(_ name: String, until deadline: ContinuousClock.Instant)
         async throws(KraftError)
     {
@@ -106,7 +112,9 @@ extension KraftMultiRaft {
         dormancy.end()
     }
 
-    /// Returns why that isn't enough; nil if it is. Nodes that are down get their replicas from the leaders.
+    /// Asks all live nodes to open the keyspace's first groups. Returns nil if the groups are
+    /// running or a majority of the founders has opened them; otherwise the reason why not. Nodes
+    /// that are down get their replicas from the leaders later.
     private func askFounders(_ table: KeyspaceTable, until deadline: ContinuousClock.Instant) async
         -> String?
     {

@@ -1,8 +1,8 @@
 import KraftLoop
 import Synchronization
 
-/// When the plans that this node carries out began and ended. No log has these times, so they are lost when the
-/// node restarts.
+/// Records when the plans that this node executes began and ended. The times are only in memory, so
+/// they are lost when the node restarts.
 final class PlanTimes: Sendable {
     private static let limit = 4_096
     private static let lookPause = Duration.milliseconds(500)
@@ -42,7 +42,8 @@ final class PlanTimes: Sendable {
         }
     }
 
-    /// Adds the times that are known. The first status that has ended says when the plan did.
+    /// Adds the known times to a status. A plan's end time is the moment when this method first
+    /// sees that the plan has ended.
     func stamped(_ status: ClusterPlan.Status) -> ClusterPlan.Status {
         state.withLock { state in
             guard var times = state.times[status.id] else { return status }

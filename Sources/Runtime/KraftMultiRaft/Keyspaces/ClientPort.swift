@@ -7,9 +7,9 @@ final class ClientPort: LoopServer, @unchecked Sendable {
     typealias Serve = (KeyspaceRequest, AccessIdentity?, _ then: @escaping (NodeAnswer) -> Void) ->
         Void
 
-    /// How long a client may be silent while it waits for nothing. Then its connection is closed.
+    /// How long a client with no request in flight may be silent before its connection is closed.
     static let idleLimitNanoseconds: UInt64 = 75_000_000_000
-    /// How often clients that wait for answers get a sign of life.
+    /// How often clients that wait for answers get a heartbeat.
     private static let beatIntervalMilliseconds: UInt64 = 500
 
     let driver: NodeDriver
@@ -18,7 +18,7 @@ final class ClientPort: LoopServer, @unchecked Sendable {
     let delays: Delays
     /// The longest request of a client: one command.
     let requestSizeLimitBytes: Int
-    /// Carries out a request.
+    /// Authorizes and executes a request.
     let serve: Serve
     /// The address that clients are given. Constant once the port is open, so any thread may read it.
     private(set) var address = ""
@@ -44,7 +44,7 @@ final class ClientPort: LoopServer, @unchecked Sendable {
         }
         self.listener = listener
         self.address = configuration.clientAddress(bound: listener.bound)
-        // It makes no requests of its own on the loop, so it needs no tokens.
+        // The port makes no requests of its own on the loop, so it needs no request tokens.
         _ = driver.add(self)
     }
 
@@ -67,7 +67,7 @@ final class ClientPort: LoopServer, @unchecked Sendable {
         timer = nil
     }
 
-    /// The client has something to send when the turn ends.
+    /// Schedules the client's output to be flushed when the turn ends.
     func touch(_ client: ServedClient) { touched.append(client) }
 
     // MARK: LoopServer
@@ -103,16 +103,20 @@ final class ClientPort: LoopServer, @unchecked Sendable {
     }
 }
 
-/// One client of the port. Loop-confined.
+/// One client's connection. Loop-confined.
+///
+/// The first message names the cluster and may carry an access token. Every later message is a
+/// numbered request. Many requests may be in flight, and each answer repeats the number of its
+/// request.
 final class ServedClient: TCPConnectionDelegate {
-    /// While more requests than this are under way, or more bytes of them, or more bytes of answers wait to be sent, no
-    /// further request is read.
+    /// Backpressure: no further request is read while the requests in flight, their bytes, or the
+    /// bytes of unsent answers are at these limits.
     private static let requestLimit = 1_024
     private static let requestLimitBytes = 8 << 20
     private static let outputLimitBytes = 8 << 20
-    /// No request waits longer for its group, however long the client would. It asks again.
+    /// The cap on a request's timeout. A client that wants to wait longer sends the request again.
     private static let patienceMilliseconds: UInt64 = 30_000
-    /// While more wait than this, the outcomes of requests are called unknown instead of sending long answers.
+    /// While more bytes than this wait to be sent, long answers are replaced by `outcomeUnknown`.
     private static let backlogLimitBytes = 32 << 20
     /// A client that hasn't said which cluster it wants may send no more than this.
     private static let helloLimitBytes = 8 << 10
@@ -123,9 +127,9 @@ final class ServedClient: TCPConnectionDelegate {
     private var output = ByteWriter()
     private var isGreeted = false
     private var identity: AccessIdentity?
-    /// Its token wasn't known, and is about to be looked up again.
+    /// The client's token is unknown. Reading pauses until the token has been looked up again.
     private var isPausing = false
-    /// When it connected, or was last known to be let in.
+    /// When the client connected, or was last seen to be authenticated.
     private var lastWelcome: UInt64
     private var underWayCount = 0
     private var underWayBytes = 0

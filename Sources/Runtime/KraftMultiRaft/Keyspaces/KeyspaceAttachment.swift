@@ -1,7 +1,8 @@
-/// What a node keeps for a keyspace, beside what calls need.
+/// The state that a node keeps for a keyspace apart from routing: for backups, and for creating the
+/// keyspace on demand.
 struct KeyspaceAttachment: Sendable {
     let backups: BackupService
-    /// Set for a keyspace whose groups begin when it is first used.
+    /// Set only for a keyspace whose groups are created at its first use.
     let dormancy: Dormancy?
 
     init(_ table: KeyspaceTable, dormancy: Dormancy? = nil) {
@@ -24,7 +25,8 @@ extension HostedKeyspace {
 }
 
 extension Keyspaces {
-    /// By name, without Kraft's own and those that haven't begun.
+    /// The routing tables of the open keyspaces, by name. Leaves out Kraft's own keyspace, and
+    /// on-demand keyspaces that aren't in use.
     package var tables: [KeyspaceTable] {
         hosts.filter { $0.dormancy?.isInUse != false }.map(\.table).filter {
             $0.name != Keyspaces.ownName

@@ -1,20 +1,20 @@
 import KraftDirectory
 
-/// What programs outside the cluster may ask for.
+/// Authorizes the requests of clients, which are programs outside the cluster.
 extension Keyspaces {
     /// Throws if a client must not make this request.
     func admit(
         _ request: KeyspaceRequest, from identity: AccessIdentity?, _ gate: AccessGate?
     ) throws(KraftError) {
         let host = host(forGroup: request.group)
-        // Kraft's own groups have the tokens.
+        // Kraft's own groups store the access tokens, so clients must not reach them.
         let isOwn = gate != nil && GroupName(request.group)?.isInternal == true
         guard let role = request.work.role, host?.acceptsClients != false, !isOwn else {
             throw KraftError(.badRequest, "only nodes ask for that")
         }
         guard let gate, let identity = try gate.admit(identity, as: role) else { return }
         for (keyspace, keys) in try request.work.keys(in: host) {
-            // Nobody could finish a transaction with keys in any other.
+            // A transaction with keys in a keyspace that isn't open to clients could never finish.
             if let keyspace,
                 keyspace == Keyspaces.ownName || self.host(named: keyspace)?.acceptsClients != true
             {
@@ -26,21 +26,23 @@ extension Keyspaces {
 }
 
 extension KeyspaceRequest.Work {
-    /// What a client needs for it. Nil if only nodes may ask.
+    /// The role that a client needs for this request. Nil if only nodes may send it.
     fileprivate var role: AccessRole? {
         switch self {
         case .claims, .track, .division, .clientAddress, .nodes, .read: .read
         case .open: .write
         case .transact(let command, _, _, _):
             command == ByteWriter.bytes(of: TransactionCommand.seal) ? nil : .write
-        // It would be applied as a transaction's command, which nobody has checked.
+        // A command that begins with the transaction mark would be applied as a transaction,
+        // without the checks on its keys.
         case .propose(let command, _, _, _):
             command.withUnsafeBytes { TransactionMark.begins($0) } ? nil : .write
         case .backup, .cluster, .openFor, .touch, .close, .begin, .hasBegun, .makeRoom: nil
         }
     }
 
-    /// What it reads or changes. The keyspace is nil for the group's own.
+    /// The keys that this request reads or changes. A nil keyspace means that of the addressed
+    /// group.
     fileprivate func keys(
         in host: HostedKeyspace?
     ) throws(KraftError) -> [(keyspace: String?, AccessRequest.Keys)] {
@@ -53,7 +55,8 @@ extension KeyspaceRequest.Work {
             return [(nil, host.key(ofQuery: query).map { .one($0) } ?? .all)]
         case .transact(let bytes, _, _, _):
             let command = ByteReader.value(TransactionCommand.self, of: bytes, as: .command)
-            // A group takes its own keys as they are, even if they look like those of another keyspace.
+            // A group treats its own keys literally, even if they look like keys of another
+            // keyspace. Such a command therefore needs access to all keys.
             guard let command, !command.ownKeys.contains(where: \.isQualified) else {
                 return [(nil, .all)]
             }

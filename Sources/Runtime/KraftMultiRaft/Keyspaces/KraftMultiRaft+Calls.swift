@@ -1,10 +1,15 @@
+/// Keyspaces made of existing groups, and the requests that this node sends to other nodes.
 extension KraftMultiRaft {
-    /// Makes a keyspace of groups that the program opens itself, on the shared adapter and under any names. They must
-    /// be the only ones on this node with such a state machine. Each node makes the same call, also after a restart.
+    /// Makes a keyspace out of groups that the program opens itself, on the shared adapter and
+    /// under any names. No other group on this node may have the same type of state machine.
     ///
-    /// - `first`: how the keys were divided when the cluster began.
+    /// Every node makes the same call, and again after each restart. Waits until the node has
+    /// started.
     ///
-    /// Waits until the node has started. Throws `conflict` if the keyspace is open with other borders or another type.
+    /// - Parameter name: The keyspace's name.
+    /// - Parameter first: How the keys were divided when the cluster was founded.
+    /// - Parameter machine: The type of the groups' state machines.
+    /// - Throws: `conflict` if the keyspace is open with other borders or another type.
     public func adoptKeyspace<Machine: LockingStateMachine>(
         _ name: String, first: Router, of machine: Machine.Type
     ) async throws(KraftError) -> LoopKeyspace {
@@ -38,25 +43,28 @@ extension KraftMultiRaft {
             Nanoseconds(timeout).extended(for: Nanoseconds(hub.roundTime.load(ordering: .relaxed))))
     }
 
-    /// The other nodes that this one hears.
+    /// The other members of the cluster that this node considers alive.
     func livingPeers() async -> [NodeID] {
         await peers().filter { $0.isAlive && !$0.hasLeft }.map(\.node)
     }
 
-    /// The answer is `notFound` if the node hasn't seen the request. It may be this one.
+    /// Sends a request to a node, which may be this node. The answer is `notFound` if that node
+    /// hasn't seen the request.
     func ask(_ node: NodeID, _ request: KeyspaceRequest) async -> KeyspaceAnswer {
         await running?.shared.caller.ask(node, request).content ?? KeyspaceAnswer(.notRunning())
     }
 
-    /// Asks a node's cluster layer: see `RareRequests.ServeCluster`. Throws `notFound` if it hasn't carried the request
-    /// out, `outcomeUnknown` if its answer is missing.
+    /// Sends a request to a node's cluster layer: see `RareRequests.ServeCluster`. Throws
+    /// `notFound` if the node didn't execute the request, and `outcomeUnknown` if its answer was
+    /// lost.
     package func ask(
         _ node: NodeID, about group: GroupName? = nil, cluster request: [UInt8], timeout: Duration
     ) async throws(KraftError) -> [UInt8] {
         try await ask(node, KeyspaceRequest(group, .cluster(request), timeout: timeout)).get(group)
     }
 
-    /// The same for the first node that doesn't throw `notFound`: this one, the group's likeliest leader, all others.
+    /// Sends a request to the cluster layer of one node after another, until a node doesn't throw
+    /// `notFound`. Tries this node, then the group's likeliest leader, then all others.
     package func ask(
         holderOf group: GroupName, cluster request: [UInt8], deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> [UInt8] {

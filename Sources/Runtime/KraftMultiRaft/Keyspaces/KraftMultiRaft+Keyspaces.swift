@@ -1,5 +1,6 @@
 extension KraftMultiRaft {
-    /// The status of a group. A keyspace's group begins to keep track of its keys if it doesn't yet.
+    /// Returns the status of a group. If the group belongs to a keyspace and doesn't track its keys
+    /// yet, first makes it record the keys that it was created with.
     func trackedStatus(
         of name: GroupName, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> GroupStatus {
@@ -12,8 +13,9 @@ extension KraftMultiRaft {
             }
             var failure = KraftError(.unavailable, "the group's keys aren't known yet", group: name)
             if let part = table.firstPart(of: name) {
-                // The keys of a later incarnation may have gone to other groups before it was removed. But a
-                // recovered group knows them once it has applied its log.
+                // Only the first incarnation is sure to own the original keys: they may have moved
+                // to other groups before the group was removed and created again. A recovered group
+                // is a later incarnation too, but it knows its keys once it has applied its log.
                 guard status.incarnation == 1 || !hasCaughtUp else {
                     throw KraftError(
                         .conflict, "the group was removed and made again, so nobody knows its keys",

@@ -1,8 +1,11 @@
 import KraftLoop
 import Synchronization
 
-/// Serves the requests of other nodes and of clients that are no commands or queries, and keeps the
-/// port for clients.
+/// Serves the infrequent requests of other nodes and of clients: everything but commands and
+/// queries.
+///
+/// Examples are address lookups, backup steps and calls of the cluster layer. They may await, so
+/// they run in tasks instead of on the loop's fast path. This object also owns the `ClientPort`.
 package final class RareRequests: Sendable {
     /// Answers a report, order or call of the cluster layer. Throws `notFound` if another node should be asked.
     package typealias ServeCluster =
@@ -64,8 +67,8 @@ package final class RareRequests: Sendable {
     /// Where clients reach the node; nil if they can't.
     var clientAddress: String? { state.withLock { $0.clients?.address } }
 
-    /// The nodes that clients can reach, encoded. When a node has died, all clients ask at the same time. So the other
-    /// nodes are asked once a second at most.
+    /// The nodes that clients can reach, encoded. When a node dies, all clients ask at the same
+    /// time. The result is therefore cached, and the other nodes are asked at most once a second.
     private func clientNodes(of kraft: KraftMultiRaft) async -> [UInt8] {
         let task = state.withLock { state -> Task<[UInt8], Never> in
             if let search = state.search, search.end > .now { return search.task }
@@ -76,7 +79,8 @@ package final class RareRequests: Sendable {
         return await task.value
     }
 
-    /// Listens for clients, if the node is to and doesn't yet. Called on the shared adapter's loop.
+    /// Starts to listen for clients, if `clientListen` is set and the port isn't open yet. Called
+    /// on the shared adapter's loop.
     func openClientPort(
         _ driver: NodeDriver, _ configuration: KraftConfiguration, _ keyspaces: Keyspaces
     ) throws(KraftError) {

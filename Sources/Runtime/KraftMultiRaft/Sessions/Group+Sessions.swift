@@ -1,14 +1,20 @@
 import KraftLoop
 
-/// Sessions of one group (dissertation section 6.3). Their state is replicated: it survives leader
-/// changes and restarts, and is the same through every node.
+/// Client sessions, which make it safe to retry a command (Raft dissertation, section 6.3).
+///
+/// Each command in a session carries the session's id and a sequence number. The group remembers
+/// the replies to recent numbers, and answers a repeated command without applying it again. This
+/// state is replicated: it survives leader changes and restarts, and is the same through every
+/// node.
 extension Group {
     /// Opens a session. See `GroupSession` for how long it lives.
     ///
-    /// - `ttl`: how long the session may be idle, by the group's clock. 1 s to 24 h, in whole
-    ///   milliseconds.
+    /// - Parameter ttl: How long the session may be idle, by the group's clock. 1 s to 24 h, in
+    ///   whole milliseconds.
+    /// - Parameter timeout: How long to wait; nil for the node's `requestTimeout`.
+    /// - Returns: The session, which the node keeps alive as long as the object lives.
     ///
-    /// Throws `overloaded` if the group already has the maximum of 4,096 sessions.
+    /// - Throws: `overloaded` if the group already has the maximum of 4,096 sessions.
     public func openSession(
         ttl: Duration = .seconds(60), timeout: Duration? = nil
     ) async throws(KraftError) -> GroupSession {
@@ -30,12 +36,14 @@ extension Group {
         }
     }
 
-    /// Like `propose`, but the command takes effect only once. It is retried until the deadline
-    /// while its outcome is unknown. At most 256 commands of a session are in flight; further ones
-    /// wait.
+    /// Like `propose`, but the command takes effect only once. While its outcome is unknown, the
+    /// command is retried until the deadline. At most 256 commands of a session are in flight;
+    /// further commands wait.
     ///
-    /// Throws `sessionExpired` if the session has expired, `overloaded` if it has no room in time,
-    /// `conflict` if it belongs to another group.
+    /// - Returns: The state machine's reply.
+    /// - Throws: `sessionExpired` if the session has expired; `overloaded` if the command is still
+    ///   waiting behind those in flight at the deadline; `conflict` if the session belongs to
+    ///   another group.
     public func propose(
         _ command: S.Command, session: GroupSession, route: Epoch? = nil,
         timeout: Duration? = nil
@@ -71,11 +79,13 @@ extension Group {
     /// Like `propose(_:session:)`, for callers that manage the session id and sequence numbers
     /// themselves, for example across processes.
     ///
-    /// - `sequence`: starts at 1 and rises with each new command. A retry repeats the command with
-    ///   the same number. A number may be used once the one 256 before it has been answered.
+    /// `sequence` starts at 1 and rises with each command. A retry repeats the command with the
+    /// same number. Number n may be used once number n - 256 has been answered.
     ///
-    /// Also throws `outcomeUnknown` if the number is too old for the group to remember, and `conflict` if a
-    /// transaction had locked the key. Then nothing took effect, and the command needs another number.
+    /// - Returns: The command's index in the log, and the state machine's reply.
+    /// - Throws: Also `outcomeUnknown` if the number is too old for the group to remember, and
+    ///   `conflict` if a transaction had locked the key. After that conflict the command had no
+    ///   effect, and must be sent again with another number.
     public func proposeIndexed(
         _ command: S.Command, session: SessionID, sequence: UInt64, route: Epoch? = nil,
         timeout: Duration? = nil
@@ -86,7 +96,8 @@ extension Group {
             command, as: tag, route: route, timeout: timeout ?? requestTimeout)
     }
 
-    /// The same for anything that the state machine can decode, and answers with a `Reply`. The session may be brief.
+    /// Proposes any value that the state machine can decode and answers with a `Reply`. The tag may
+    /// name a brief session.
     package func proposeIndexed(
         _ command: some BinaryCodable, as tag: SessionTag, route: Epoch?, timeout: Duration
     ) async throws(KraftError) -> (index: LogIndex, reply: S.Reply) {
@@ -104,8 +115,8 @@ extension Group {
     /// Opens a session with this id, which must be random, used for nothing else and never 0.
     /// Repeating the call is harmless. The caller has to keep the session alive.
     ///
-    /// Throws `conflict` if the session is open with another `ttl`, `sessionExpired` if a session
-    /// with this id has ended.
+    /// - Throws: `conflict` if the session is open with another `ttl`; `sessionExpired` if a
+    ///   session with this id has ended; `badRequest` if `ttl` is not from 1 s to 24 h.
     public func openSession(
         _ id: SessionID, ttl: Duration, timeout: Duration? = nil
     ) async throws(KraftError) {
@@ -118,7 +129,9 @@ extension Group {
             .open(id, ttlMilliseconds: UInt64(milliseconds + rest)), timeout: timeout)
     }
 
-    /// Marks each of these sessions (at most 1,024) as used. Returns those that aren't open.
+    /// Marks each of these sessions (at most 1,024) as used.
+    ///
+    /// - Returns: The ids of the sessions that aren't open.
     public func touchSessions(
         _ ids: [SessionID], timeout: Duration? = nil
     ) async throws(KraftError) -> [SessionID] {
@@ -156,8 +169,8 @@ extension Group {
         return try await call.value { queue.submit(submission) }.get()
     }
 
-    /// Retries until the outcome is known or the deadline has passed. Returns the last attempt: any other would end
-    /// in the same way. It has an error only if the group has forgotten the number.
+    /// Proposes a command in a session, and retries until the outcome is known or the deadline has
+    /// passed. Returns the final attempt: any further attempt would end in the same way.
     func finalCall(
         _ command: some BinaryCodable, _ tag: SessionTag, _ route: Epoch?, timeout: Duration
     ) async throws(KraftError) -> ProposeCall {
@@ -186,9 +199,9 @@ extension Group {
 }
 
 extension KraftMultiRaft {
-    /// The birth of a brief session that begins now; nil if there can be none.
+    /// The start time for a brief session that begins now; nil if brief sessions can't be used.
     ///
-    /// - `group`: its adapter is asked if it is on this node.
+    /// - `group`: if this group is on this node, its adapter supplies the time.
     package func sessionBirth(for group: GroupName? = nil) async -> GroupTime? {
         guard let node = running else { return nil }
         let runtime = group.flatMap { try? node.runtime(of: $0) } ?? node.shared

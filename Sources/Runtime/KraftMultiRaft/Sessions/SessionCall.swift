@@ -1,4 +1,4 @@
-/// A change of a group's sessions; ends with its reply.
+/// A pending request to open, touch or close sessions of a group. Its result is the group's reply.
 final class SessionCall: WaitingCall<Result<[UInt8], KraftError>>, @unchecked Sendable {
     let change: SessionChange
 

@@ -36,7 +36,7 @@ final class SessionKeepAlive: @unchecked Sendable {
 
     func stop() { loop.execute { [self] in timer?.stop() } }
 
-    /// A command in the session was answered.
+    /// Records that a command in the session was answered, which counts as a touch.
     func wasUsed() { lastUse.withLock { $0 = .now } }
 
     private var checkInterval: Duration { timeToLive / 12 }

@@ -5,12 +5,12 @@ import Synchronization
 
 /// A move of keys from one group to another: a split, a merge, or some keys.
 ///
-/// Keys that go to a group that exists already go slice by slice. Only the slice on its way can't be used. The
-/// groups finish each slice by themselves, whatever happens to this node. But only this object orders
-/// the next ones: if its node restarts, order the move again.
+/// Keys move to an existing group slice by slice. Only the slice in transit is unavailable. The two
+/// groups finish each slice by themselves, whatever happens to this node. But only this object
+/// starts the next slice: if its node restarts, request the move again.
 public final class KeyMove: Sendable {
     public enum State: Sendable {
-        /// - `waitsFor`: nil while the move goes on.
+        /// `waitsFor` says what holds the move up; it is nil while the move makes progress.
         case running(percent: Int, waitsFor: String?)
         case done
         /// What has moved so far stays where it is.
@@ -20,6 +20,7 @@ public final class KeyMove: Sendable {
     private let now = Mutex(State.running(percent: 0, waitsFor: nil))
     private let task = Mutex<Task<Void, Never>?>(nil)
 
+    /// The move's current state.
     public var state: State { now.withLock { $0 } }
 
     func set(_ state: State) { now.withLock { $0 = state } }
@@ -29,16 +30,18 @@ public final class KeyMove: Sendable {
         task.withLock { $0 = running }
     }
 
-    /// Orders no more slices. The one under way ends by itself, and so does a split.
+    /// Starts no more slices. The slice in transit finishes by itself, and so does a split.
     public func cancel() { task.withLock { $0 }?.cancel() }
 
-    /// Waits until all keys have moved. Throws if the move has failed.
+    /// Waits until all keys have moved.
+    ///
+    /// - Throws: The error with which the move has failed.
     public func finished() async throws(KraftError) {
         await task.withLock { $0 }?.value
         if case .failed(let error) = state { throw error }
     }
 
-    /// Each change of the state, up to the last.
+    /// A stream of the move's states, which ends with `done` or `failed`.
     public var progress: AsyncStream<State> {
         AsyncStream { continuation in
             let watching = Task {
@@ -58,14 +61,20 @@ public final class KeyMove: Sendable {
 }
 
 extension KraftMultiRaft {
-    /// Moves keys from one group to another, with what the sessions have done. Returns when the move has
-    /// begun. Both groups must be on this node, and in a keyspace or keep track of their keys (`own`).
+    /// Moves keys from one group to another, together with the sessions' record of applied
+    /// commands. Returns when the move has begun. Both groups must be on this node. They must
+    /// belong to a keyspace, or track their keys (see `own`).
     ///
-    /// - `bytesPerSecond`: about how fast; nil for as fast as possible.
+    /// - Parameter part: The keys to move.
+    /// - Parameter giver: The group that owns the keys.
+    /// - Parameter receiver: The group that gets the keys.
+    /// - Parameter bytesPerSecond: The approximate rate; nil for as fast as possible.
+    /// - Returns: A handle with which to follow or cancel the move.
     ///
-    /// Throws `badRequest` for a move to the same group or without any speed; `conflict` if the groups are in different
-    /// keyspaces or their state machines can't be divided, if `giver` doesn't own all of these keys, or
-    /// while it is being split or gives others away. Then nothing has changed.
+    /// - Throws: `badRequest` for a move to the same group, or a rate that isn't positive.
+    ///   `conflict` if the groups are in different keyspaces, if their state machines can't be
+    ///   divided, if `giver` doesn't own all of these keys, or while `giver` is being split or
+    ///   gives other keys away. After these errors nothing has changed.
     public func move(
         _ part: KeyPart, from giver: String, to receiver: String, bytesPerSecond: Int? = nil
     ) async throws(KraftError) -> KeyMove {
@@ -74,7 +83,7 @@ extension KraftMultiRaft {
             bytesPerSecond: bytesPerSecond, until: .never)
     }
 
-    /// - `end`: no slice begins after it.
+    /// Like the public `move`, but starts no slice after `end`.
     func move(
         _ part: KeyPart, from: GroupName, to: GroupName, bytesPerSecond: Int?, until end: Instant
     ) async throws(KraftError) -> KeyMove {
@@ -142,7 +151,8 @@ extension KraftMultiRaft {
         return .failed(SlicedMove.cancelled(giver))
     }
 
-    /// Returns why the keys can't be cut off now, if so. Throws if a group isn't here.
+    /// Starts the transfer of one slice. Returns nil if the transfer has started, or else the
+    /// reason why it can't start now. Throws if either group isn't on this node.
     private func give(
         _ part: KeyPart, of giver: GroupStatus, to receiver: GroupStatus
     ) async throws(KraftError) -> String? {
@@ -159,10 +169,10 @@ extension KraftMultiRaft {
         }
     }
 
-    /// Merges a group into another one, which gets all its keys. The first group stays, without keys, until
-    /// it is removed.
+    /// Moves all keys of `giver` to `receiver`. The emptied group stays until it is removed.
     ///
-    /// Throws the same errors as `move`.
+    /// - Returns: A handle with which to follow or cancel the merge.
+    /// - Throws: The same errors as `move`.
     public func merge(
         _ giver: String, into receiver: String, bytesPerSecond: Int? = nil
     ) async throws(KraftError) -> KeyMove {
@@ -176,7 +186,7 @@ extension KraftMultiRaft {
 }
 
 extension KeyMove {
-    /// How far a split is, by what one node says about both groups.
+    /// The progress of a split, judged by one node's status of both groups.
     ///
     /// - `before`: the status of the old group before the split.
     static func stateOfSplit(

@@ -1,10 +1,12 @@
 import KraftDirectory
 
+/// Executes the directory's orders on this node's replicas.
 extension KraftMultiRaft {
-    /// Removes this node's replica of a group that the directory has removed, but none of a later group
-    /// with that name.
+    /// Removes this node's replica of a group that the directory has removed. A later group with
+    /// the same name has another id, and is left alone.
     ///
-    /// - Parameter epoch: At which the replica was seen. It stays if it has taken keys over since.
+    /// - Parameter epoch: The epoch at which the replica was observed. If the replica's keys have
+    ///   changed since, the replica stays and the call throws `conflict`.
     package func removeGroup(
         _ name: GroupName, _ id: GroupID, at epoch: Epoch? = nil, isReplaced: Bool
     ) async throws(KraftError) {
@@ -20,10 +22,10 @@ extension KraftMultiRaft {
         }
     }
 
-    /// Carries out an order of the directory's leader. Keys go on moving after this has returned.
-    /// Throws `notFound` unless this node has all of the order's groups.
+    /// Executes an order of the directory's leader. A move of keys continues after this call has
+    /// returned. Throws `notFound` unless this node has all of the order's groups.
     ///
-    /// - `firstPart`: what a group owns that doesn't keep track of its keys yet.
+    /// - `firstPart`: returns the original keys of a group that doesn't track its keys yet.
     package func carryOut(
         _ order: Action.Order, firstPart: (GroupName) -> KeyPart?, timeout: Duration
     ) async throws(KraftError) {

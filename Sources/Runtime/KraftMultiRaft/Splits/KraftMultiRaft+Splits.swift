@@ -1,12 +1,17 @@
 import KraftDirectory
 import Logging
 
+/// Splits of groups. A group that can be split records in its log which keys it owns. Its epoch
+/// rises when those keys change, so the group can refuse requests that were routed by a stale
+/// table.
 extension KraftMultiRaft {
-    /// Makes a group keep track of the keys that it owns, which is what groups need to be split. From
-    /// then on it refuses requests that don't say by which epoch it was chosen: pass `route`.
+    /// Makes a group track the keys that it owns, which a group must do before it can be split.
     ///
-    /// Does nothing if the group owns exactly these keys already. Throws `conflict` if it owns others,
-    /// isn't at `epoch`, or its state machine isn't a `SplittableStateMachine`.
+    /// From then on, the group refuses requests that don't carry the epoch of their route: pass
+    /// `route`. Does nothing if the group owns exactly these keys already.
+    ///
+    /// - Throws: `conflict` if the group owns other keys, isn't at `epoch`, or its state machine
+    ///   isn't a `SplittableStateMachine`.
     public func own(
         _ part: KeyPart, by name: String, at epoch: Epoch = .first, timeout: Duration? = nil
     ) async throws(KraftError) {
@@ -17,15 +22,20 @@ extension KraftMultiRaft {
         }
     }
 
-    /// Splits a group by one entry in its log. A new group gets these keys, with the same members and
-    /// sessions, and both continue at the next epoch. Returns when the entry is applied: the new group
-    /// serves its keys as soon as it has a leader.
+    /// Splits a group by one entry in its log. The child group gets the keys in `part`, with the
+    /// same members and sessions, and both groups continue at the next epoch. Returns when the
+    /// entry is applied. The child serves its keys as soon as it has a leader.
     ///
-    /// - `epoch`: the one at which the group owned these keys.
+    /// - Parameter name: The group to split.
+    /// - Parameter part: The keys for the child group.
+    /// - Parameter child: The child group's name.
+    /// - Parameter epoch: The epoch at which the group owned these keys.
+    /// - Parameter timeout: How long to wait; nil for the node's `requestTimeout`.
     ///
-    /// Throws `conflict`, and nothing has changed, if the group isn't at that epoch, doesn't own the
-    /// keys or has no others; if the name is in use; while the last split isn't over or the members are
-    /// being changed; and for groups with witnesses or learners.
+    /// - Throws: `conflict` if the group isn't at that epoch, doesn't own the keys or would have
+    ///   none left; if the child's name is in use; while the last split isn't over or the members
+    ///   are being changed; and for groups with witnesses or learners. After a conflict nothing has
+    ///   changed.
     public func split(
         _ name: String, off part: KeyPart, into child: String, at epoch: Epoch,
         timeout: Duration? = nil
@@ -53,15 +63,19 @@ extension KraftMultiRaft {
         throw KraftError(.badRequest, reason, group: name)
     }
 
-    /// Splits a group of a keyspace in two. The new one gets this key and all behind it that the group owns. It
-    /// is called like the old one, with another number: `accounts.2.5`.
+    /// Splits a group of a keyspace in two. The child group gets `key` and all later keys that the
+    /// parent owns. The child's name is the parent's with a further number, such as `accounts.2.5`.
     ///
-    /// - `key`: nil divides the group's data evenly, if the state machine can tell where (`middle(of:)`). In a
-    ///   keyspace that is divided by hashes, the hash of this key is the border.
+    /// - Parameter name: The group to split.
+    /// - Parameter key: The child's first key. In a keyspace that is divided by hashes, the hash of
+    ///   this key is the border. Nil divides the data evenly, if the state machine can find the
+    ///   median (`middle(of:)`).
+    /// - Parameter timeout: How long to wait; nil for the node's `requestTimeout`.
     ///
-    /// Returns when the split has taken effect. It is finished when the new group has a leader, and both groups
-    /// can be split again.
-    /// Throws `badRequest` if the group doesn't own the key, and what `split(_:off:into:at:)` throws.
+    /// - Returns: A handle, as soon as the split has taken effect. The handle is finished when the
+    ///   child has a leader and both groups can be split again.
+    /// - Throws: `badRequest` if the group doesn't own the key, and the errors of
+    ///   `split(_:off:into:at:)`.
     public func split(
         _ name: String, at key: String? = nil, timeout: Duration? = nil
     ) async throws(KraftError) -> KeyMove {
@@ -70,7 +84,8 @@ extension KraftMultiRaft {
         var refusal: (error: KraftError, epoch: Epoch)?
         return try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<KeyMove> in
-            // If the group has changed its keys meanwhile, this node didn't know them.
+            // Retry after a conflict only if the group's epoch has risen since. In that case the
+            // conflict may have come from this node's stale view of the keys.
             if let refusal, try await self.status(of: name).epoch <= refusal.epoch {
                 throw refusal.error
             }
@@ -114,7 +129,9 @@ extension KraftMultiRaft {
         return part
     }
 
-    /// - `parent`: its status before the split.
+    /// Returns a handle that polls both groups until the split is over.
+    ///
+    /// - `parent`: the parent's status before the split.
     private func awaitEnd(of parent: GroupStatus, _ child: GroupName) -> KeyMove {
         let move = KeyMove()
         move.run { [self] move in
@@ -134,8 +151,9 @@ extension KraftMultiRaft {
         return move
     }
 
-    /// A position that divides a part of a group's keys evenly, by the data on this node. Nil if there is
-    /// none, or the state machine can't tell.
+    /// Finds the position that divides a part of a group's keys evenly, by the data on this node.
+    ///
+    /// - Returns: Nil if there is no such position, or the state machine can't tell.
     public func middle(of part: KeyPart, in name: String) async throws(KraftError) -> [UInt8]? {
         let name = try GroupName(checking: name)
         return try await runtime(of: name).onDriver(name) { driver throws(KraftError) in
@@ -143,7 +161,8 @@ extension KraftMultiRaft {
         }.value()
     }
 
-    /// What the groups on this node say about their keys, for `Router.learning`.
+    /// The keys that each group on this node owns, and at which epoch. Pass them to
+    /// `Router.learning`.
     public func claims() async -> [Claim] {
         await running?.all { $0.claims }?.flatMap { $0 } ?? []
     }

@@ -3,8 +3,8 @@ import Logging
 extension NodeDriver {
     /// Reports what happened to the keys of a group that this node leads.
     ///
-    /// A large part moves in hundreds of slices. Only the first is logged at the level `info`, and the last
-    /// one of a group that has no keys left.
+    /// A large part moves in hundreds of slices. Only two are logged at the level `info`: the first
+    /// slice, and a slice that leaves the group without keys.
     func reportKeys(_ slot: GroupSlot, _ change: KeyChange) {
         let name = engine.name(of: slot)
         hub.publish(.keysChanged(group: name, change))

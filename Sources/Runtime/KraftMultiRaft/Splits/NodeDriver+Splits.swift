@@ -1,11 +1,12 @@
 import KraftDirectory
 
-/// The driver's share of splits.
+/// Applies splits and key moves to the state machines, and passes requests for them to the engine.
 ///
 /// A split takes a part out of the parent's state machine. In the same turn, the part becomes the new
 /// group's state machine on this node.
 extension NodeDriver {
-    /// Returns the machine's next deadline.
+    /// Applies a split, or one step of a key move, to a state machine on the loop. Returns the
+    /// machine's next deadline.
     func divide(
         _ box: MachineBox, _ division: ApplyWork.Division, _ replies: inout ReplyBuffer
     ) -> GroupTime? {
@@ -19,7 +20,8 @@ extension NodeDriver {
 
     private func split(_ box: MachineBox, _ parting: ApplyWork.Parting) -> GroupTime? {
         let part = box.split(off: parting.part)
-        // If another node's copy came first, this one isn't needed.
+        // The part has no name if the child's state has already come from another node. Then the
+        // part is dropped.
         if let name = parting.name { parts[name] = part }
         return box.nextDeadline
     }
@@ -96,7 +98,8 @@ extension NodeDriver {
         }
     }
 
-    /// Gives keys to another group. It must be on the same adapter, whose connections the orders use.
+    /// Gives keys to another group. The receiver must be on the same adapter, because the two
+    /// groups coordinate over that adapter's connections.
     func give(
         _ part: KeyPart, of name: GroupName, at epoch: Epoch, to receiver: GroupStatus,
         deadline: Instant, call: SplitCall
@@ -119,6 +122,8 @@ extension NodeDriver {
         try usableMachine(of: name).later { $0.borders(in: part, every: SlicedMove.sliceSizeBytes) }
     }
 
+    /// Checks that the group is here and can be split, registers the call, and lets `body` pass the
+    /// request to the engine.
     func order(
         _ name: GroupName, _ call: SplitCall, _ body: (GroupSlot, RequestToken) -> Void
     ) {
@@ -154,7 +159,7 @@ extension NodeDriver {
     package func serves(_ route: Epoch?, _ slot: GroupSlot) -> Bool { engine.serves(route, slot) }
 }
 
-/// A change of the keys that a group owns.
+/// A pending request to change the keys that a group owns.
 final class SplitCall: WaitingCall<Result<Void, KraftError>>, @unchecked Sendable {
     /// The group that a split makes.
     var child: GroupName?

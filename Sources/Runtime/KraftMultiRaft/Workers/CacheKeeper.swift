@@ -1,15 +1,21 @@
 import KraftLoop
 import Logging
 
-/// Lets workers tend the caches of one adapter's replicas: see `CachingStateMachine`. Has a timer only while there is one.
+/// Schedules the workers that update the caches of one adapter's replicas: see
+/// `CachingStateMachine`.
 ///
-/// `@unchecked Sendable`: workers only pass it to the loop.
+/// A timer checks each replica at every tick. A job starts if the replica has applied entries since
+/// its last job, or if the pause that the machine asked for is over. A replica has at most one job
+/// at a time. The timer runs only while some replica has a cache.
+///
+/// `@unchecked Sendable`: loop-confined; workers only pass the keeper back to the loop.
 final class CacheKeeper: @unchecked Sendable {
     private static let tickMilliseconds: UInt64 = 50
 
     private struct Entry {
-        /// The state that the last job has got.
+        /// The applied index of the state that the last job was given.
         var index: LogIndex?
+        /// When the machine wants to be called again, even if its state hasn't changed.
         var due = Instant.zero
         var isRunning = false
     }
@@ -25,7 +31,7 @@ final class CacheKeeper: @unchecked Sendable {
             folder: Folder(Folder(dataDirectory).path(of: "caches")), logger: driver.logger)
     }
 
-    /// A replica with a cache has been opened.
+    /// Registers a replica with a cache when the replica is opened.
     func add(_ name: GroupName) {
         if entries[name] == nil { entries[name] = Entry() }
         guard timer == nil else { return }
@@ -62,7 +68,8 @@ final class CacheKeeper: @unchecked Sendable {
     }
 }
 
-/// A file for each group, with its content and then the XXH3 of that. Blocks.
+/// Stores one cache file for each group: the content, followed by its XXH3 checksum. All calls
+/// block.
 private struct CacheFiles: Sendable {
     let folder: Folder
     let logger: Logger
@@ -90,7 +97,7 @@ private struct CacheFiles: Sendable {
     private func save(_ content: CacheFile.Content, as name: String) throws(KraftError) {
         try? folder.make(isPrivate: true)
         try? folder.remove(name + BackupFolder.unfinishedSuffix)
-        // The log needs the room more.
+        // Leave no partial file behind: the log needs the disk space more than a cache does.
         defer { try? folder.remove(name + BackupFolder.unfinishedSuffix) }
         let files = BackupFolder(folder.path)
         var sum = RunningChecksum()

@@ -2,7 +2,11 @@ import Dispatch
 import KraftLoop
 import Synchronization
 
-/// Does everything with one state machine that is off the loop, in the order in which the loop asks.
+/// Runs all work on one state machine that applies off the loop.
+///
+/// The work goes through a serial queue, in the order in which the loop submits it. So the machine
+/// needs no lock, and a read sees every change that was submitted before it. The first error is
+/// final: the worker reports it through `whenFailed` and fails all later work.
 ///
 /// `@unchecked Sendable`: each variable belongs to the loop or to the queue.
 final class MachineWorker: @unchecked Sendable {
@@ -15,15 +19,18 @@ final class MachineWorker: @unchecked Sendable {
     private let whenFailed: @Sendable (MachineWorker, KraftError) -> Void
     private let isEnded = Atomic(false)
     private let queryCount = Atomic(0)
+    /// Results that the queue publishes for the loop. `digest` is current only while the
+    /// `changeCount` beside it equals the loop's.
     private let known = Mutex<(size: StateSize?, digest: UInt64?, changeCount: Int)>((nil, nil, 0))
 
-    /// The loop's: how often it has asked for a change.
+    /// How many changes the loop has submitted. Belongs to the loop.
     private var changeCount = 0
 
-    // The queue's.
+    // These variables belong to the queue.
     private var failure: KraftError?
     private var hasFolder = false
-    /// The machine is in the middle of some work, and only a restore gets it out.
+    /// The machine has stopped partway through a batch. Reads fail until a restore replaces the
+    /// state.
     var isHalted = false
 
     init(
@@ -37,7 +44,8 @@ final class MachineWorker: @unchecked Sendable {
 
     // MARK: On the loop
 
-    /// Runs `body`, and then `then`, on the queue. If the machine's disk fails, `then` gets only that.
+    /// Runs `body`, which may change the state, and then `then`, both on the queue. If the
+    /// machine's disk fails, `then` gets the error instead of the result.
     func change<Value>(
         _ box: MachineBox, _ body: @escaping @Sendable () throws -> Value,
         then: @escaping @Sendable (Result<Value, KraftError>) -> Void
@@ -55,7 +63,9 @@ final class MachineWorker: @unchecked Sendable {
         }
     }
 
-    /// Like `change`, for what leaves the state as it is. Only the engine's requests may pass the limit.
+    /// Like `change`, for work that leaves the state as it is. Fails with `overloaded` if
+    /// `queryLimit` reads are waiting. Only the engine's own requests may bypass that limit, with
+    /// `isBounded` false.
     func read<Value>(
         _ box: MachineBox, isBounded: Bool = true, _ body: @escaping @Sendable () throws -> Value,
         then: @escaping @Sendable (Result<Value, KraftError>) -> Void
@@ -72,10 +82,11 @@ final class MachineWorker: @unchecked Sendable {
         }
     }
 
-    /// As of the last change that has ended.
+    /// The size of the state after the last completed change.
     var size: StateSize? { known.withLock { $0.size } }
 
-    /// Nil unless `digest` has been asked since the last change, and has answered.
+    /// The digest of the current state. Nil unless a call of `digest` has completed since the last
+    /// change was submitted.
     var knownDigest: UInt64? { known.withLock { $0.changeCount == changeCount ? $0.digest : nil } }
 
     func digest(_ box: MachineBox) -> Later<UInt64> {
@@ -89,7 +100,7 @@ final class MachineWorker: @unchecked Sendable {
         }
     }
 
-    /// What hasn't begun yet fails.
+    /// Closes the machine. Work that hasn't started yet fails.
     func end(_ box: MachineBox) {
         isEnded.store(true, ordering: .relaxed)
         lane.run { [self] in close(box) }
@@ -140,7 +151,7 @@ final class MachineWorker: @unchecked Sendable {
     }
 }
 
-/// What a worker will have found out.
+/// A future: the result of work that a worker may not have finished yet.
 ///
 /// `@unchecked Sendable`: the result is written once, before `done` lets anybody read it.
 final class Later<Value: Sendable>: @unchecked Sendable {
@@ -165,7 +176,8 @@ final class Later<Value: Sendable>: @unchecked Sendable {
 
     private var isDone: Bool { done.wait(timeout: .now()) == .success }
 
-    /// The time is long, because the worker may have to read a whole state.
+    /// Waits for the result without blocking a thread. The default timeout is long, because the
+    /// worker may have to read a whole state.
     func value(within time: Duration = .seconds(600)) async throws(KraftError) -> Value {
         if !isDone { await done.awaitEmpty(within: time) }
         guard isDone else { throw .lateQuery(nil) }
@@ -193,10 +205,11 @@ extension MachineBox {
         set { anyWorker = newValue }
     }
 
-    /// For the loop.
+    /// The size of the state. Call this on the loop.
     var size: StateSize? { worker == nil ? measure() : worker?.size }
 
-    /// Looks at the machine as it is when all that it was given is applied. At once, unless it has a worker.
+    /// Runs `body` on the machine once all submitted work is applied. If the machine has no worker,
+    /// `body` runs at once.
     func later<Value>(
         isBounded: Bool = true, _ body: @escaping @Sendable (MachineBox) throws -> Value
     ) -> Later<Value> {
@@ -224,6 +237,8 @@ extension MachineBox {
     }
 }
 
+/// A snapshot that a worker has yet to take. Writing the first piece blocks until the worker is
+/// done.
 private struct AwaitedSnapshot: StateSnapshot {
     var later: Later<any StateSnapshot>?
     var snapshot: (any StateSnapshot)?

@@ -1,10 +1,11 @@
 import KraftLoop
 
-/// The driver's share of state machines off the loop. See `MachineJob`.
+/// Runs the engine's jobs for state machines that apply off the loop (see `MachineJob`). Each job
+/// goes to the machine's `MachineWorker`, and its result returns to the engine on the loop.
 extension NodeDriver {
     func giveWorker(to box: MachineBox, of name: GroupName, in slot: GroupSlot) {
         guard box.kind != .onLoop else { return }
-        // The news that the last replica of this name is gone may still be on its way.
+        // The driver may not have been told yet that the previous replica of this name is gone.
         if let last = registry.find(name)?.box, last !== box { last.worker?.end(last) }
         box.worker = MachineWorker(
             states.lane(of: name), isOnDisk: box.kind == .onDisk, traps: traps.noteForWorker()
@@ -16,13 +17,14 @@ extension NodeDriver {
         }
     }
 
-    /// The group no longer has a state machine here.
+    /// Closes and releases a group's state machine on this node.
     func dropMachine(of slot: GroupSlot) {
         guard groups.indices.contains(slot.rawValue), let box = groups[slot.rawValue].take()?.box
         else { return }
         box.worker?.end(box)
     }
 
+    /// Deletes the state folders of groups that are no longer here, once their removal is durable.
     func removeLeftoverFolders() {
         guard engine.areRemovalsDurable else { return }
         for name in states.leftovers where engine.slot(of: name) == nil { states.remove(name) }
@@ -62,7 +64,8 @@ extension NodeDriver {
         engine.machineFailed(slot, reason: failure.message, now: now)
     }
 
-    /// A read that a worker has must end in time, even if the machine hangs.
+    /// Fails a read at its deadline if the worker hasn't answered by then, even if the machine
+    /// hangs.
     func watchDeadline(of call: Call) {
         workerReads.append(call)
         guard workerReadTimer == nil else { return }
@@ -194,8 +197,11 @@ extension NodeDriver {
         }
     }
 
-    /// - `then`: gets the machine's next deadline, too.
-    /// - `otherwise`: if the machine has failed, or its replica is gone.
+    /// Replaces a machine's state by running `body` on its worker. One of the callbacks follows on
+    /// the loop.
+    ///
+    /// - `then`: gets the result of `body` and the machine's next deadline.
+    /// - `otherwise`: gets the reason if the machine has failed or its replica was removed.
     private func replaceState<Value: Sendable>(
         of slot: GroupSlot, _ box: MachineBox, _ worker: MachineWorker,
         _ body: @escaping @Sendable () throws -> Value,

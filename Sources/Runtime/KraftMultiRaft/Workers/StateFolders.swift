@@ -3,12 +3,13 @@ import Foundation
 import KraftLoop
 import Synchronization
 
-/// The folders of the machines on disk, `state/<group>`, and the queues of all machines off the loop.
-/// Loop-confined.
+/// Manages the folders of state machines on disk (`state/<group>`), and the serial queues of all
+/// machines that apply off the loop. Loop-confined.
 final class StateFolders {
     static let folderName = "state"
 
-    /// One for all replicas that a name has over time, so that each is closed before the next is opened.
+    /// The serial queue and the folder of one group name. Successive replicas with that name share
+    /// the lane, so each replica is closed before the next is opened.
     final class Lane: Sendable {
         let folder: Folder
         private let root: Root
@@ -29,8 +30,9 @@ final class StateFolders {
             try folder.make(isPrivate: true)
         }
 
-        /// Notes what the machine has persisted, for a recovery, which can't open the machine. If this fails, an
-        /// earlier note stays, which is still true.
+        /// Records the machine's checkpoint in a file beside its folder. Offline recovery reads
+        /// that file, because it can't open the machine. If the write fails, the earlier record
+        /// stays, and is still a valid lower bound.
         func notePersisted(_ checkpoint: DiskCheckpoint) {
             guard let (id, position) = checkpoint.origin else { return }
             let numbers = [id.rawValue, position.index.rawValue, position.term.rawValue]
@@ -46,13 +48,13 @@ final class StateFolders {
         }
     }
 
-    /// `state` is marked with the id of the log. Without that mark it may be somebody else's, and nothing in it is
-    /// touched.
+    /// The folder `state`. A marker file in it holds the id of the node's log. Without that marker
+    /// the folder may belong to somebody else, so nothing in it is touched.
     fileprivate final class Root: Sendable {
         let folder: Folder
         private let id: [String]
         private let lock = Mutex(())
-        /// No group has this name.
+        /// The marker's name is not a legal group name, so it can't collide with a group's folder.
         var mark: MarkFile { MarkFile(folder: folder, name: "+id") }
 
         init(dataFolder: Folder, store: UInt64) {
@@ -81,11 +83,11 @@ final class StateFolders {
         weak var lane: Lane?
     }
 
-    /// All that the workers have yet to do.
+    /// Tracks the unfinished jobs of all lanes.
     let jobs = DispatchGroup()
     private let root: Root
     private var lanes: [GroupName: WeakLane] = [:]
-    /// Groups whose folders may be of no use.
+    /// Groups whose folders are to be deleted unless the engine still has the group.
     var leftovers: [GroupName] = []
 
     /// Throws `storage` if the log relies on folders that aren't there: they may be on a volume that isn't mounted.
@@ -121,7 +123,8 @@ final class StateFolders {
         return EntryPosition(index: LogIndex(numbers[1]), term: Term(numbers[2]))
     }
 
-    /// The folder itself belongs to the machine alone.
+    /// The file with the persisted position. It is beside the folder, because only the machine
+    /// writes into the folder.
     private static func note(beside folder: Folder, in root: Folder) -> MarkFile {
         MarkFile(folder: root, name: folder.path.dropFirst(root.path.count + 1) + "+position")
     }
@@ -133,7 +136,8 @@ final class StateFolders {
         return lane
     }
 
-    /// Some file systems don't tell capitals from small letters.
+    /// A name with capital letters gets its hash as a suffix, because some file systems ignore
+    /// case.
     private static func folder(of name: GroupName, in root: Folder) -> Folder {
         guard name.string != name.string.lowercased() else {
             return Folder(root.path(of: name.string))
@@ -143,7 +147,7 @@ final class StateFolders {
         return Folder(root.path(of: name.string + "+" + String(hash.value, radix: 16)))
     }
 
-    /// What can't be removed now is tried again at the next start.
+    /// Deletes a group's folder on its lane. If that fails, the next start tries again.
     func remove(_ name: GroupName) {
         let path = Self.folder(of: name, in: root.folder).path
         if lanes[name]?.lane == nil, !FileManager.default.fileExists(atPath: path) {

@@ -3,27 +3,34 @@ import Dispatch
 import Foundation
 import Synchronization
 
-/// Threads for the long work of state machines, shared by all nodes of the process. They are not those of the log or
-/// of Swift's tasks, so neither waits for them.
+/// A bounded pool of threads for long work, such as slow queries and scripts.
+///
+/// All nodes of the process share the pools. The threads are separate from those of the log and of
+/// Swift's tasks, so neither the log nor a task waits for a long job.
 package final class Workers: Sendable {
     package typealias Job = @Sendable () -> Void
 
     private static let coreCount = ProcessInfo.processInfo.activeProcessorCount
     /// One core is left to the loop.
     static let queries = Workers(width: max(1, coreCount - 1), waitingLimit: 256)
-    /// Each replica has one job at most.
+    /// Needs no limit on waiting jobs, because each replica updates its cache in one job at a time.
     static let caches = Workers(width: max(1, coreCount / 2), waitingLimit: .max)
     static let memory = Workers(width: 1, waitingLimit: .max)
-    /// Two, so that one script that runs into its time limit doesn't hold up all others.
+    /// At least two threads, so that a script that runs into its time limit doesn't hold up all
+    /// others.
     package static let scripts = Workers(width: max(2, coreCount / 2), waitingLimit: 4_096)
 
+    /// The most jobs that run at once: `0 <= runningCount <= width`.
     private let width: Int
+    /// The most jobs that may wait for a thread.
     private let waitingLimit: Int
     private let state = Mutex((waiting: Deque<Job>(), runningCount: 0))
 
     init(width: Int, waitingLimit: Int) { (self.width, self.waitingLimit) = (width, waitingLimit) }
 
-    /// Jobs begin in their order. False if too many wait.
+    /// Queues a job. Jobs start in the order in which they were queued.
+    ///
+    /// - Returns: False if the queue is full. The job then never runs.
     package func run(_ job: @escaping Job) -> Bool {
         let (isTaken, needsThread) = state.withLock { state in
             guard state.waiting.count < waitingLimit else { return (false, false) }
