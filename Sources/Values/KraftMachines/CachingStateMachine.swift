@@ -1,14 +1,20 @@
-/// A state machine with a cache that follows from its state, such as a search index. Workers build it, each replica has
-/// its own, and nothing that is replicated may depend on it.
+/// A state machine with a cache that is derived from its state, such as a search index.
 ///
-/// The machine refers to the cache, which is an object that several threads use. A slow query may find it behind its own
-/// state or ahead of it: `Records.changes(since:from:limit:)` tells the difference.
+/// Each replica has its own cache, which workers build in the background. Caches may differ between
+/// replicas, so nothing that is replicated may depend on the cache.
+///
+/// The machine holds a reference to the cache, which is an object that several threads use. The
+/// cache may be older or newer than the state that a slow query sees.
+/// `Records.changes(since:from:limit:)` finds the difference.
 public protocol CachingStateMachine: StateMachine, Sendable {
     /// Brings the cache a step closer to this state. Called on a worker, on a copy of the machine, one call at a time:
     /// when the replica opens, and soon after its state has changed.
     ///
-    /// Returns when to be called again if nothing changes: `.zero` while there is more to do, and nil for never. Other
-    /// groups wait for the worker, so a step should take well under a second.
+    /// Other groups wait for the same workers, so a step should take well under a second.
+    ///
+    /// - Parameter file: Where the cache can be kept over a restart.
+    /// - Returns: The delay until the next call if the state doesn't change: `.zero` while there is
+    ///   more to do, and nil for never.
     func tendCache(file: CacheFile) -> Duration?
 }
 
@@ -17,7 +23,8 @@ public struct CacheFile: Sendable {
     /// Passes the bytes to `append` piece by piece, so that a large cache needn't be copied.
     public typealias Content = (_ append: (UnsafeRawBufferPointer) -> Void) -> Void
 
-    /// What was last written; nil if there is nothing, or it is damaged. It may be of any earlier or later state.
+    /// Returns the bytes last written; nil if there are none, or they are damaged. They may belong
+    /// to an earlier or a later state than the machine's.
     public let read: @Sendable () -> [UInt8]?
     /// Replaces the content. A failure is logged, and costs only the time to build the cache again.
     public let write: @Sendable (Content) -> Void
@@ -30,5 +37,6 @@ public struct CacheFile: Sendable {
 }
 
 extension TransactionalMachine: CachingStateMachine where Machine: CachingStateMachine {
+    /// Passes the call on to the wrapped machine.
     package func tendCache(file: CacheFile) -> Duration? { machine.tendCache(file: file) }
 }

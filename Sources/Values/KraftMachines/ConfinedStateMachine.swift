@@ -1,6 +1,6 @@
 import KraftRouting
 
-/// The keys that a group owns when its machine does some work. All replicas have the same at the same entry.
+/// The keys that a group owns at one log entry. All replicas agree on them.
 package struct KeyOwnership: Sendable {
     package var part: KeyPart
     /// Whether commands that write other keys must be refused.
@@ -11,7 +11,8 @@ package struct KeyOwnership: Sendable {
     }
 }
 
-/// A machine on disk whose commands could write any key, so that it must be told which ones are its group's.
+/// A machine on disk whose commands could write any key, so it must be told which keys its group
+/// owns.
 package protocol ConfinedStateMachine {
     /// Called before each piece of work, with nil outside keyspaces.
     func confine(to ownership: KeyOwnership?)

@@ -1,31 +1,38 @@
 import RaftCore
 
-/// A state machine that keeps its state in a folder, so that it may be larger than memory and needn't be rebuilt at each
-/// start. `KraftSQLite` has one.
+/// A state machine that keeps its state in a folder. The state may be larger than memory, and
+/// needn't be rebuilt at each start. `KraftSQLite` provides such a machine.
 ///
-/// It syncs nothing until `persist`. After a crash it must have exactly the state of the last `persist` that has
-/// returned, or of the one that was under way: no command more. Kraft then applies what follows.
+/// The Raft log makes commands durable, so the machine syncs nothing until Kraft calls `persist`.
+/// After a crash, the machine must have exactly the state of the last `persist` that returned, or
+/// of the `persist` that was under way, and no later command. Kraft then applies the commands that
+/// follow from the log.
 ///
-/// All methods run on a worker, one at a time, and may block. A machine that has no folder yet must work too, for
-/// example in memory or in a temporary file: Kraft uses such ones for parts that move, and the simulator for all.
+/// All methods run on a worker, one at a time, and may block. The machine must also work before it
+/// has a folder, for example in memory or in a temporary file. Kraft uses machines without a folder
+/// for parts that move between groups, and the simulator uses no others.
 ///
 /// On a machine with a folder, `snapshot()` is called only right after `persist`. Its result is read on another thread
 /// while commands go on.
 public protocol DiskStateMachine: StateMachine {
-    /// Returns what the last `persist` in this folder was given; nil if there was none.
+    /// Opens the state in a folder.
     ///
-    /// The folder exists, and belongs to this replica alone. A machine that `split(off:)` has returned gets an empty
-    /// one, and takes its state there.
+    /// - Parameter folder: An existing folder that belongs to this replica alone. A machine that
+    ///   `split(off:)` has returned gets an empty folder, and must move its state there.
+    /// - Returns: The checkpoint that the last `persist` in this folder was given; nil if there was
+    ///   none.
     mutating func open(in folder: String) throws -> DiskCheckpoint?
 
     /// Makes the whole state durable, together with the checkpoint and in one atomic step.
     mutating func persist(_ checkpoint: DiskCheckpoint) throws
 
-    /// Releases its files, and persists nothing. Nothing is called afterwards. Snapshots may still be read.
+    /// Releases the machine's files without persisting anything. No method is called afterwards,
+    /// but snapshots may still be read.
     mutating func close()
 
-    /// Set it, for good, when the disk fails. Whatever the method under way returns is then thrown away, and the replica
-    /// stops. Errors that all replicas have alike belong into replies instead.
+    /// Set this when the disk fails, and never clear it. Kraft then discards the result of the
+    /// current call and stops the replica. An error that every replica gets alike belongs in the
+    /// reply instead.
     var failure: (any Error)? { get }
 }
 

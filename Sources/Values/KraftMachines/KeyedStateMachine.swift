@@ -3,28 +3,31 @@ import KraftRouting
 /// A state machine whose commands are about one key each, so that a `Keyspace` can divide its keys among
 /// groups.
 ///
-/// Commands on several keys can be carried out together: see `Keyspace.transaction`. Only these need the methods
-/// below, which have defaults. A `RecordStateMachine` is the short way to write one.
+/// `Keyspace.transaction` executes commands on several keys atomically. The methods below serve
+/// transactions and long polls, and all have defaults. `RecordStateMachine` is the shortest way to
+/// write a keyed machine.
 public protocol KeyedStateMachine: SplittableStateMachine, KeyspaceSchema {
-    /// Whether the reply says that the command was refused. Then the whole transaction that it is part of has no
-    /// effect. False by default.
+    /// Whether the reply means that the command was refused. A transaction with a refused command
+    /// has no effect at all. False by default.
     static func isRefusal(_ reply: Reply) -> Bool
 
-    /// Takes the records of a few keys out of the state, like `split(off:)` for a part. Each entry of a transaction
-    /// needs this once or twice. The default looks at all keys of the group, which limits the rate of transactions
-    /// from a few thousand keys on.
+    /// Takes the records of a few keys out of the state, as `split(off:)` does for a part. Each log
+    /// entry of a transaction calls this once or twice. The default scans all keys of the group,
+    /// which limits the rate of transactions once a group has a few thousand keys.
     mutating func split(off keys: [[UInt8]]) -> Self
 
-    /// Applies a command of a transaction to a machine that has only the transaction's records. Nil
-    /// if the command uses a record other than its key's; then the transaction fails. The default
-    /// can't tell, and calls `apply`.
+    /// Applies a command of a transaction to a machine that has only the transaction's records.
+    ///
+    /// - Returns: The reply, or nil if the command used any record other than that of its own key.
+    ///   Nil fails the transaction. The default calls `apply` and detects no such use.
     mutating func applyInTransaction(_ command: Command, at context: ApplyContext) -> Reply?
 
-    /// How long the answer to a query should wait for the state to change, as a worker waits for a job. Nil, the
-    /// default, answers now.
+    /// Turns a query into a long poll: returns how long the query should wait for the state to
+    /// change, for example until a queue has a job. Nil, the default, answers at once.
     ///
-    /// The replica that has the query asks again whenever it has applied commands. It answers in any case after the
-    /// first span that this has returned, and before the request's timeout. Waiting writes nothing to the log.
+    /// The replica that holds the query calls this method again whenever it has applied commands.
+    /// It answers at the latest after the first duration that the method returned, and before the
+    /// request's timeout. Waiting writes nothing to the log.
     func patience(for query: Query) -> Duration?
 }
 

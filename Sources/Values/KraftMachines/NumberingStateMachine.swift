@@ -1,5 +1,6 @@
-/// A machine that gives out ids from a counter. A restore or a recovery sets the counter back, although clients
-/// remember the later ids.
+/// A machine that gives out ids from a counter. A restore or a recovery sets the counter back, but
+/// clients still hold the later ids. The machine must skip those ids, or it would give them out
+/// twice.
 package protocol NumberingStateMachine {
     /// Skips all ids that any copy of this state can have given out by this time.
     mutating func skipIdentifiers(upTo time: GroupTime)

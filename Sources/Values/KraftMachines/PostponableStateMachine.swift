@@ -1,17 +1,19 @@
-/// A state machine whose keys keep the time that they have left when they move between groups with different clocks.
+/// A state machine whose deadlines can be shifted, so that keys keep their remaining time to live
+/// when they move to a group with a different clock.
 ///
 /// Conform to it if the state holds times of the group's clock. Otherwise a move is refused while the clocks differ by
 /// more than a second and the state on the earlier clock has a `nextDeadline`.
 public protocol PostponableStateMachine: SplittableStateMachine {
-    /// Adds `span` to every time in the state, because the clock that it lives by jumps ahead by as much.
+    /// Adds `span` to every time in the state, because the state's clock jumps ahead by that much.
     ///
-    /// It is called on a group's state or on an arriving part, before `absorb` joins the two. Like `apply`, it must
-    /// give the same state on every replica. Runs on the event loop.
+    /// Kraft calls this method on a group's state or on an arriving part, before `absorb` joins the
+    /// two. Like `apply`, it must give the same state on every replica. Runs on the event loop.
     mutating func postpone(by span: Duration)
 }
 
 extension StateMachine {
-    /// Calls `postpone(by:)` unless `span` is zero. False if this version of the program doesn't have that.
+    /// Calls `postpone(by:)` unless `span` is zero. Returns false if that is needed, but the
+    /// machine isn't a `PostponableStateMachine` in this version of the program.
     package mutating func catchUp(by span: Duration) -> Bool {
         guard span > .zero else { return true }
         guard let type = Self.self as? any PostponableStateMachine.Type else { return false }

@@ -2,32 +2,37 @@ import KraftRouting
 
 /// A state machine whose groups can be split, merged, and give keys to one another.
 ///
+/// Kraft moves keys with two operations: `split(off:)` takes them out of one state, and `absorb`
+/// adds them to another. Between groups, the part travels as a snapshot. The other members help
+/// Kraft choose when and where to split, and have defaults.
+///
 /// A command may depend only on the records of its own key, because other keys may be in another
 /// group.
 public protocol SplittableStateMachine: StateMachine {
     /// Takes the records of these keys out of the state and returns them as a state of its own.
     ///
-    /// Like `apply`, it must give the same two states on every replica, and runs where that does.
-    /// The part may be empty.
+    /// Like `apply`, this method must give the same two states on every replica, and it runs on the
+    /// same thread as `apply`. The part may be empty.
     mutating func split(off part: KeyPart) -> Self
 
     /// Adds the records of a state that was split off from this machine or from another group's. The two
     /// have no key in common.
     ///
-    /// Like `apply`, it must give the same state on every replica, and runs where that does.
+    /// Like `apply`, this method must give the same state on every replica, and it runs on the same
+    /// thread as `apply`.
     mutating func absorb(_ part: Self)
 
     /// A position that divides the part's data about evenly, for splits that name no key. Nil, the
     /// default, if the state machine can't tell, or everything is at one position.
     func middle(of part: KeyPart) -> [UInt8]?
 
-    /// Positions that divide the part into slices of about this much data, ascending. A large part moves
-    /// to another group slice by slice, and only the slice on its way can't be used. Empty, the default,
-    /// if the part is smaller than that, or the state machine can't tell.
+    /// Ascending positions that divide the part into slices of about `byteCount` bytes. A large
+    /// part moves to another group slice by slice, and only the slice in transit is unavailable.
+    /// Empty, the default, if the part is smaller than one slice, or the state machine can't tell.
     func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]]
 
-    /// How much the state holds, so that groups can be split and merged by their size. Nil, the
-    /// default, if the state machine can't tell. Must be cheap: it is called often, where `apply` is.
+    /// The size of the state, by which placement splits and merges groups. Nil, the default, if the
+    /// state machine can't tell. Must be cheap: it is read often, on the same thread as `apply`.
     var stateSize: StateSize? { get }
 }
 
@@ -39,7 +44,8 @@ public struct StateSize: Hashable, Sendable {
     /// How much memory the state takes, if the machine knows that.
     package var knownMemoryBytes: Int?
 
-    /// With what a hash table and the allocator usually add.
+    /// The memory that the state takes. Unless known, it is estimated with the usual overhead of a
+    /// hash table and the allocator.
     package var memoryBytes: Int { knownMemoryBytes ?? byteCount + byteCount / 4 + 100 * keyCount }
 
     public init(keyCount: Int, byteCount: Int) {
@@ -53,7 +59,8 @@ extension SplittableStateMachine {
     public func borders(in part: KeyPart, every byteCount: Int) -> [[UInt8]] { [] }
 }
 
-/// Moves a part of the state to or from another group. `StateMachine.exchange` carries it out.
+/// One step in moving a part of the state to or from another group. `StateMachine.exchange`
+/// executes it.
 package enum PartExchange {
     /// Take these keys out of the state. The only reply is their encoded state.
     case pack(KeyPart)
@@ -120,7 +127,7 @@ extension StateMachine {
     /// Gives a part of the state away, or takes one in. Stops if the part can't be read because a newer
     /// version of the program has packed it, or if only such a version can postpone it.
     ///
-    /// Returns the failure of the part's disk. Then the machine must not be used any more.
+    /// Returns an error if the part's disk has failed. The machine must not be used after that.
     @discardableResult
     package mutating func exchange(
         _ exchange: PartExchange, replies: inout ReplyBuffer

@@ -2,11 +2,27 @@ import RaftCore
 
 /// The state that a group replicates. Only committed commands change it.
 ///
-/// Your implementation must keep these promises: `apply` is deterministic (no clock but the
-/// group's, no random numbers, no unordered iteration), never blocks unless it `appliesOffLoop`, and gives the same replies on
-/// every replica. In return, only one thread at a time uses a group's machine. Commands arrive in
-/// log order, each exactly once in the life of the machine. After a restart the machine is rebuilt
-/// from the log, unless it is a `DiskStateMachine`.
+/// Every replica of a group has its own instance of the machine. Raft gives all replicas the same
+/// commands in the same order, so they all reach the same state. A write is a `Command`: it goes
+/// through the log, every replica applies it, and the proposer gets the `Reply`. A read is a
+/// `Query`: one replica computes the `Answer` from its current state, and nothing is logged.
+/// Snapshots let Kraft shorten the log, and bring a replica up to date that is too far behind.
+///
+/// Your implementation must keep these promises:
+///
+/// - `apply` is deterministic. It uses no clock but the group's, no random numbers and no unordered
+///   iteration, and gives the same replies on every replica.
+/// - `apply` never blocks, unless `appliesOffLoop` is true. Other groups share its thread.
+///
+/// In return, Kraft promises:
+///
+/// - Only one thread at a time uses a group's machine.
+/// - Commands arrive in log order, each exactly once in the life of the machine.
+/// - After a restart, the machine is rebuilt from its latest snapshot and the log, unless it is a
+///   `DiskStateMachine`.
+///
+/// A machine that is `BinaryCodable` gets its snapshots and its digest by default, so it needs only
+/// `apply` and `answer`. For keys that several groups share, start with `RecordStateMachine`.
 ///
 /// ```swift
 /// struct Counter: StateMachine, Codable, BinaryCodable {
@@ -35,19 +51,23 @@ public protocol StateMachine: RequestTypes {
     /// the type. Only the first 120 bytes count.
     static var typeName: String { get }
 
-    /// Carries out one committed command and returns the reply for the proposer. Declare `context`
-    /// as an `ApplyContext`.
+    /// Executes one committed command.
+    ///
+    /// - Parameter command: The command, decoded from the log.
+    /// - Parameter context: The command's index and time. Declare it as an `ApplyContext`.
+    /// - Returns: The reply for the proposer.
     mutating func apply(_ command: Command, at context: ApplyArgument) -> Reply
 
     /// Whether commands may take longer than a fraction of a millisecond, or block. False by default.
     ///
-    /// Then all methods but the static ones run on a worker, one at a time, and other groups go on meanwhile. Queries wait
-    /// behind the commands before them. While 4,096 entries wait to be applied, further commands are `overloaded`.
-    /// It gets no cache: see `CachingStateMachine`.
+    /// If true, all methods but the static ones run on a worker, one at a time, while other groups
+    /// continue. A query waits behind the commands before it. While 4,096 entries wait to be
+    /// applied, further commands fail with `overloaded`. Such a machine can't have a cache (see
+    /// `CachingStateMachine`).
     static var appliesOffLoop: Bool { get }
 
-    /// Whether `apply` can decode a command. The leader asks before a command goes into the log,
-    /// and refuses it otherwise. The default tries it.
+    /// Whether `apply` can decode a command. The leader asks before it appends a command to the
+    /// log, and refuses the command if the answer is false. The default tries to decode it.
     static func canDecode(_ command: UnsafeRawBufferPointer) -> Bool
 
     /// Whether a command may make the state larger. True by default.
@@ -56,10 +76,11 @@ public protocol StateMachine: RequestTypes {
     /// deletions, and for all that must go on so that the state can shrink.
     static func addsData(_ command: Command) -> Bool
 
-    /// The same for the bytes of a command that `canDecode` accepts. The default decodes them.
+    /// Like `addsData(_:)`, for the bytes of a command that `canDecode` accepts. The default
+    /// decodes them.
     static func addsData(encoded command: UnsafeRawBufferPointer) -> Bool
 
-    /// Carries out a run of committed commands. Must append one reply for each, in order. At a
+    /// Executes a batch of committed commands. Must append one reply for each, in order. At a
     /// command that can't be decoded, it must call `replies.stop()` and return.
     ///
     /// The default decodes each command and calls `apply(_:at:)`, after `advance(at:)` if the
@@ -89,9 +110,10 @@ public protocol StateMachine: RequestTypes {
 
     /// Whether a query may take longer than a fraction of a millisecond. False by default.
     ///
-    /// A slow query is answered on a worker, by a copy of the machine from its read index, while commands and heartbeats
-    /// go on. So the machine must be a value that is cheap to copy, and to change while a copy exists: see `Records`. A
-    /// class is never asked. If 256 such queries wait already, the next one is `overloaded`.
+    /// A worker answers a slow query from a copy of the machine, taken at the query's read index,
+    /// while commands and heartbeats continue. So the machine must be a value that is cheap to
+    /// copy, and cheap to change while a copy exists: see `Records`. This method is never called
+    /// for a class. If 256 slow queries are waiting already, the next fails with `overloaded`.
     static func isSlow(_ query: Query) -> Bool
 
     /// Returns the whole current state. This must be cheap, for example a copy-on-write copy,
@@ -102,14 +124,14 @@ public protocol StateMachine: RequestTypes {
     /// Replaces the state with one that `snapshot` returned on some replica. Doesn't run on the
     /// event loop's thread. Nobody else uses the machine until it returns.
     ///
-    /// Throws `ByteReader.Malformed` for pieces that this machine's snapshots can't contain.
+    /// - Throws: `ByteReader.Malformed` for pieces that this machine's snapshots can't contain.
     mutating func restore(from pieces: inout SnapshotPieces) throws
 
     /// A 64-bit hash of the whole state. Must be equal on all replicas that have applied the same
     /// index, whatever their history. Use `StableHash`, never `Hasher`, which differs in each
     /// process.
     ///
-    /// Replicas are compared by it now and then, while they work.
+    /// Running replicas compare their digests now and then, to detect divergence.
     func digest() -> UInt64
 
     /// Whether `digest` takes the same short time however large the state is. Then it is called on
@@ -165,7 +187,7 @@ extension StateMachine {
 public struct CommittedBatch: Sequence {
     // The engine is another module, and uses most of this for each entry. So it is inlined.
     @usableFromInline package var entries: UnsafeBufferPointer<Entry>
-    /// Where to note the index of the command that is being carried out.
+    /// Where to record the index of the command that is being executed.
     @usableFromInline package var progress: UnsafeMutablePointer<UInt64>?
 
     @usableFromInline
@@ -227,7 +249,8 @@ public struct ReplyBuffer {
     @usableFromInline var ends: [Int]
     /// Set by `stop`.
     @usableFromInline package var isStopped: Bool
-    /// Which replies are refusals, up to the last that is one.
+    /// Whether each reply is a refusal. The array ends at the last refusal: `refusals.count <=
+    /// ends.count`.
     @usableFromInline var refusals: [Bool]
 
     @inlinable public init() {
@@ -267,7 +290,8 @@ public struct ReplyBuffer {
         appendEmpty()
     }
 
-    /// The proposer's error also has the first 2 KiB of the reason, which take the place of the reply.
+    /// Like `refuse()`, with a reason for the proposer's error. The first 2 KiB of the reason are
+    /// stored instead of a reply.
     package mutating func refuse(because reason: String) {
         writer.write(raw: reason.utf8.prefix(2_048))
         refuse()

@@ -5,7 +5,8 @@ public protocol StateSnapshot: Sendable {
     /// have up to 1 MiB; about 64 KiB is a good size.
     mutating func writePiece(into writer: inout ByteWriter) -> Bool
 
-    /// Set it if a piece can't be read, and return false. The snapshot is then thrown away. Nil by default.
+    /// If a piece can't be read, set this and return false from `writePiece`. The snapshot is then
+    /// discarded. Nil by default.
     var failure: (any Error)? { get }
 }
 

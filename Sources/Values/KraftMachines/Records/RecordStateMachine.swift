@@ -1,12 +1,13 @@
 import KraftRouting
 
-/// A state machine whose whole state is one `Records`. It gets snapshots, a digest, its size,
-/// splits, merges and transactions from them.
+/// A state machine whose whole state is one `Records` value. You write the keys of commands,
+/// `apply` and `answer`. Snapshots, the digest, the size, splits, merges and transactions come from
+/// the records.
 ///
-/// A command reads and changes only the record of its key: others may be in other groups. A
-/// transaction with a command that breaks this rule fails with `badRequest`. The machine must be a
-/// struct, and its other properties must be constants: they are neither stored nor sent to other
-/// nodes.
+/// A command may read and change only the record of its own key, because other records may be in
+/// other groups. A transaction with a command that breaks this rule fails with `badRequest`. The
+/// machine must be a struct. Its other properties must be constants, because they are neither
+/// stored nor sent to other nodes.
 ///
 /// ```swift
 /// struct Accounts: RecordStateMachine {
@@ -26,13 +27,15 @@ public protocol RecordStateMachine: KeyedStateMachine {
     /// `String` or `[UInt8]`.
     associatedtype CommandKey: RecordKey
 
+    /// The machine's whole state.
     var records: Records<RecordValue> { get set }
 
     /// The key of the only record that the command reads and changes.
     static func key(of command: Command) -> CommandKey
 
-    /// The key that the query is about. Nil if it is about several: then only `Keyspace.readAll`
-    /// answers it. By default, a query that has the type of keys is the key.
+    /// The key that the query is about. Nil if the query is about several keys: then only
+    /// `Keyspace.readAll` answers it. By default, a query of the same type as the keys is itself
+    /// the key.
     static func key(of query: Query) -> CommandKey?
 }
 
@@ -40,7 +43,8 @@ extension RecordStateMachine where Query == CommandKey {
     public static func key(of query: Query) -> CommandKey? { query }
 }
 
-// Only for strings. With bytes, these would satisfy the requirements that they call.
+// Only for string keys. With byte keys, these methods would satisfy the very requirements that they
+// call, and recurse forever.
 extension RecordStateMachine where CommandKey == String {
     public static func key(of command: Command) -> [UInt8] { (key(of: command) as String).keyBytes }
     public static func key(of query: Query) -> [UInt8]? { (key(of: query) as String?)?.keyBytes }
@@ -84,7 +88,8 @@ extension RecordStateMachine {
         -> Self
     {
         precondition(!(Self.self is AnyObject.Type), "\(Self.self) must be a struct")
-        // First, because pages that change while a copy shares them are copied.
+        // Take the records out before copying the machine: a page that changes while a copy shares
+        // it has to be copied.
         let taken = take(&records)
         var other = self
         other.records = taken
