@@ -43,7 +43,8 @@ public struct Directory: Hashable, Sendable {
     /// The plan with this id; nil if it never existed or has been forgotten.
     public func plan(_ id: PlanID) -> Plan? { planTable[id] }
 
-    /// Executes a command atomically. A refused command changes nothing.
+    /// Executes a command atomically. A refused command changes nothing. A command that is repeated
+    /// right away either changes nothing or is refused.
     ///
     /// - Parameter command: The change to make.
     /// - Returns: The table's version after the command, or the reason for the refusal.

@@ -2,43 +2,50 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// A change of the directory.
+/// A change to the directory: one entry in the log of `kraft.directory`.
 public enum DirectoryCommand: Hashable, Sendable {
-    /// Adds a node, or changes its addresses or datacenter. Its mode stays.
+    /// Adds a node, or changes its addresses or datacenter. A known node keeps its mode, except
+    /// that a node that has left becomes active again.
     case join(NodeRecord)
     case setMode(NodeID, NodeMode)
     case setPolicy(PlacementPolicy)
-    /// A keyspace begins with groups that own all positions. They may exist already.
+    /// Lists a keyspace with groups that together own all its positions. The groups may exist
+    /// already.
     case createKeyspace(KeyspaceRecord, [GroupShape], copies: Int)
-    /// A group that belongs to no keyspace.
+    /// Lists a group that belongs to no keyspace.
     case createGroup(GroupShape, copies: Int)
-    /// Its replicas may be deleted everywhere. Refused while it owns keys.
+    /// Removes a group, so that nodes may delete its replicas. Refused while the group owns keys.
     case removeGroup(GroupName, GroupID)
-    /// What groups have decided in their own logs about the keys that they own. Older news have no effect.
+    /// Records the key ranges that groups have committed in their own logs. Stale entries have no
+    /// effect.
     ///
-    /// - `isPinned`: a person has chosen the new borders.
+    /// - `isPinned`: an operator has chosen the new borders, so placement must not merge them away.
     case publish([GroupShape], isPinned: Bool)
-    /// The same, but a group that is pinned stays so, whichever borders it gets. Needs format 4.
+    /// Like `publish`, but a pinned group stays pinned, whichever borders it gets. Needs format 4.
     case publishKeepingPins([GroupShape], isPinned: Bool)
-    /// The group was made anew, from one replica that was left, say, and has another id now. Its keys stay.
+    /// Records the new id of a group that was recreated, for example from its last surviving
+    /// replica. The group keeps its keys.
     case renew(GroupName, GroupID, incarnation: UInt64)
-    /// The datacenter of a group's clients; empty if there is none.
+    /// Sets a group's leader preference: the datacenter of its clients. Empty for no preference.
     case setHome(GroupName, String)
+    /// Starts a plan. The version in the reply is the plan's id.
     case begin(Goal)
+    /// Records a plan's outcome. Has no effect if the plan has ended already.
     case end(PlanID, Plan.Outcome)
-    /// If the number of copies changes, all groups of the keyspace get it.
+    /// Replaces a keyspace's settings. A changed number of copies applies to all its groups, except
+    /// the groups whose nodes were chosen by hand.
     case setKeyspace(GroupName, KeyspaceSettings)
     /// Lists a keyspace, for `Goal.createKeyspace`.
     ///
     /// - `founders`: the first voters of each group; empty if the groups exist.
     case foundKeyspace(NewKeyspace, founders: [[NodeID]])
-    /// All members of one of a keyspace's first groups have it.
+    /// Clears the founders of one of a keyspace's first groups, once all members have the group.
     case endFounding(GroupName)
     /// Removes a keyspace with all its groups, for `Goal.deleteKeyspace`.
     case removeKeyspace(GroupName)
-    /// Placement doesn't merge the group away, for `Goal.create`.
+    /// Keeps placement from merging the group away, for `Goal.create`.
     ///
-    /// - `anchors`: if not 0, the group keeps so many replicas where they are.
+    /// - `anchors`: if not 0, the group has this many replicas, and they move only if they must.
     case pin(GroupName, anchors: Int)
 
     /// The format that the cluster must have before this is proposed.
@@ -54,8 +61,10 @@ public enum DirectoryCommand: Hashable, Sendable {
     }
 }
 
+/// The directory's answer to a command.
 public enum DirectoryReply: Hashable, Sendable {
-    /// The command has taken effect, or nothing was left to do. A plan that it began has this number.
+    /// The command has taken effect, or nothing was left to do. The value is the table's version.
+    /// If the command began a plan, that version is also the plan's id.
     case done(at: Epoch)
     case refused(Refusal)
 }

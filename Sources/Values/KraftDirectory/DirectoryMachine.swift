@@ -8,6 +8,6 @@ extension Directory: StateMachine {
         _ command: DirectoryCommand, at context: ApplyContext
     ) -> DirectoryReply { apply(command) }
 
-    /// The whole directory: a copy costs next to nothing.
+    /// Returns the whole directory. The copy is cheap, because it shares the original's pages.
     public func answer(_ query: Void) -> Directory { self }
 }

@@ -4,7 +4,7 @@ extension GroupName {
     /// The group that replicates the directory.
     public static let directory = internalName("directory")
 
-    /// The keyspace that has the tokens.
+    /// The keyspace that stores the access tokens.
     static let tokens: GroupName = {
         guard let name = GroupName("kraft") else {
             preconditionFailure("kraft must be a legal name")
@@ -17,7 +17,8 @@ extension GroupName {
     /// Whether the group is Kraft's own. Lists and counts of the users' groups leave it out.
     public var isInternal: Bool { string.hasPrefix(GroupName.internalPrefix) }
 
-    /// The keyspace that a name such as `accounts.7` or `accounts.2.5` points to; nil for other names.
+    /// The keyspace part of a group name such as `accounts.7` or `accounts.2.5`. Nil unless only
+    /// digits and dots follow the first dot.
     var keyspaceInName: GroupName? {
         let bytes = string.utf8
         guard let dot = bytes.firstIndex(of: UInt8(ascii: ".")),

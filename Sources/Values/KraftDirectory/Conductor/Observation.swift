@@ -6,7 +6,7 @@ extension Conductor {
     /// What a node knows about itself, its peers and its groups at one moment.
     package struct Observation: Sendable {
         package var node: NodeID
-        /// Of its peer port; empty if that isn't known.
+        /// The address of the node's peer port; empty if unknown.
         package var address: String
         package var datacenter: String?
         package var format: FormatVersion
@@ -19,11 +19,11 @@ extension Conductor {
         /// What nodes have said when they connected. This node may be among them.
         package var contacts: [NodeID: Contact] = [:]  // ordered: looked up only
         package var commandsApplied: [GroupName: UInt64] = [:]  // ordered: looked up only
-        /// Of the groups that it leads, if their state machines can tell.
+        /// The sizes of the groups that the node leads, if their state machines report a size.
         package var sizes: [GroupName: Size] = [:]  // ordered: looked up only
         /// The keyspaces and single groups that its program can open.
         package var serves: [GroupName] = []
-        /// That of the key-value store, whose groups are founded with the cluster.
+        /// The router of the key-value store, whose groups are founded with the cluster.
         package var router: Router?
 
         package init(
@@ -103,7 +103,7 @@ extension Conductor.Observation {
         return report
     }
 
-    /// The nodes of the cluster, for the directory's leader to enter.
+    /// The nodes of the cluster, for the directory's leader to record.
     func members(_ reports: Reports) -> [DirectoryEntries.Node] {
         func entry(_ id: NodeID, _ address: String, hasLeft: Bool) -> DirectoryEntries.Node {
             let (report, contact) = (reports.node(id), contacts[id])
@@ -117,7 +117,8 @@ extension Conductor.Observation {
             + peers.map { entry($0.node, $0.address, hasLeft: $0.hasLeft) }
     }
 
-    /// The groups led here that have too few living replicas. `old` says since when.
+    /// The groups that this node leads and that have too few live replicas. A group that is also in
+    /// `old` keeps its start time.
     func shortages(_ table: DirectoryTable, after old: [Shortage], at now: Instant) -> [Shortage] {
         let absent = peers.filter { !$0.isAlive || $0.hasLeft }.map(\.node)
         // ordered: looked up only
@@ -145,14 +146,15 @@ package struct Shortage: Hashable, Sendable {
     package var since: Instant
 }
 
-/// Commands per second of each group, between the last two looks.
+/// The commands per second of each group, between the last two samples.
 package struct CommandRates: Sendable {
     private var counters: [GroupName: UInt64] = [:]  // ordered: looked up only
     private var earlier: [GroupName: UInt64] = [:]  // ordered: looked up only
     private var lastLook: Instant?
     private var span = Nanoseconds.zero
 
-    /// Looks that follow each other more closely are ignored, because their rates would be noise.
+    /// A sample that follows the previous sample sooner is ignored, because its rate would be
+    /// noise.
     private static let shortestSpan = Nanoseconds.milliseconds(200)
 
     package init() {}
@@ -166,7 +168,8 @@ package struct CommandRates: Sendable {
         (earlier, self.counters, lastLook) = (self.counters, counters, now)
     }
 
-    /// Nil until two looks have seen the group. Its counter falls if it was created again.
+    /// A group's rate. Nil until two samples include the group, and if its counter has fallen
+    /// because the group was created again.
     package subscript(group: GroupName) -> Double? {
         guard let old = earlier[group], let new = counters[group], new >= old else { return nil }
         return Double(new - old) * 1e9 / Double(span.rawValue)

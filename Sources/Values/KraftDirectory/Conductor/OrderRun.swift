@@ -3,7 +3,7 @@ import KraftRouting
 import RaftCore
 
 extension Action.Order {
-    /// The group whose leader carries it out.
+    /// The group whose leader executes the order.
     public var group: GroupName {
         switch self {
         case .change(let group, _), .transfer(let group, _, _), .split(let group, _, _),
@@ -13,7 +13,7 @@ extension Action.Order {
         }
     }
 
-    /// The groups that a node must have to carry it out.
+    /// The groups that a node must have to execute the order.
     public var groups: [GroupName] {
         switch self {
         case .merge(let giver, let receiver), .move(_, let giver, let receiver): [giver, receiver]
@@ -22,12 +22,13 @@ extension Action.Order {
     }
 }
 
-/// Turns an order into calls of the engine, on a node that has its groups.
+/// Turns an order into calls of the engine, on a node that has the order's groups.
 ///
-/// The node may lag behind. Each call names the epoch that it has seen, so the group refuses it then.
+/// The node's replicas may lag behind. A step that splits or assigns keys therefore names the epoch
+/// that the node has seen, and the group refuses the step if that epoch is stale.
 package struct OrderRun: Sendable {
     package let order: Action.Order
-    /// Where a split begins: as it was ordered, or the median once that is known.
+    /// The split position: from the order, or the median once it is known.
     private var start: [UInt8]?
 
     /// `track` and `findMiddle` are followed by more steps. Any other step is the last.
@@ -44,8 +45,8 @@ package struct OrderRun: Sendable {
         case move(KeyPart, to: GroupName)
     }
 
-    /// For how long an order to move keys holds. The directory's leader gives it again while the plan
-    /// is running, so keys stop moving soon after a plan was cancelled.
+    /// For how long an order to move keys is valid. The scheduler repeats the order while the plan
+    /// is running, so keys stop moving soon after the plan is cancelled.
     package static let moveTime = Steward.retry
 
     package init(_ order: Action.Order) {
@@ -53,8 +54,10 @@ package struct OrderRun: Sendable {
         if case .split(_, let position, _) = order { start = position }
     }
 
+    /// The next step to execute. Throws if this node or the groups' state doesn't allow the order.
+    ///
     /// - `groups`: the status of each of the order's `groups` on this node.
-    /// - `firstPart`: what a group owns that doesn't keep track of its keys yet.
+    /// - `firstPart`: the keys of a group that doesn't track its keys yet.
     package func next(
         _ groups: [GroupStatus], firstPart: (GroupName) -> KeyPart?
     ) throws(KraftError) -> Step {
@@ -91,7 +94,8 @@ package struct OrderRun: Sendable {
         }
     }
 
-    /// - `middle`: nil if the state machine can't tell.
+    /// Records the result of `findMiddle`. Throws for nil, which means that the state machine found
+    /// no median.
     package mutating func take(middle: [UInt8]?) throws(KraftError) {
         guard let middle else {
             throw fault(.conflict, "the group has too few keys to find a median: say where")

@@ -1,11 +1,12 @@
 import RaftCore
 
-/// How long a node waits between two rounds of its `Conductor`.
+/// Decides how long a node waits between two rounds of its node agent (`Conductor`).
 ///
-/// That is a second, and one more for each thousand groups, since a round has to look at all of them. A node with so
-/// many takes glances in between: it looks sooner when leaders move, and more rarely while nothing happens.
+/// The usual interval is one second, plus one second for each thousand groups, because a round
+/// visits every group. A node with a thousand groups or more also checks a cheap summary between
+/// rounds. It starts a round sooner when leaders move, and later while nothing happens.
 package struct Pace: Sendable {
-    /// What can be seen of a node without looking at each group.
+    /// A summary of a node that is cheap to compute, because it visits no group.
     package struct Glance: Sendable {
         var groupCount = 0
         var ledCount = 0
@@ -17,8 +18,9 @@ package struct Pace: Sendable {
             (self.living, self.missesPeer) = (living, missesPeer)
         }
 
-        /// Counts one of the node's loops.
-        /// - `entries`: appended to its log since it has started.
+        /// Adds the figures of one of the node's event loops.
+        ///
+        /// - `entries`: the entries appended to the loop's log since it started.
         package mutating func add(groups: Int, led: Int, entries: UInt64) {
             groupCount += groups
             ledCount += led
@@ -35,17 +37,20 @@ package struct Pace: Sendable {
 
     private var lastRound: Instant?
     private var extraSeconds: UInt64 = 0
-    /// Since the last round.
+    /// The strongest activity seen since the last round.
     private var activity = Activity.quiet
     private var glance: Glance?
-    /// Of how many groups each node has told the directory's leader here.
+    /// On the directory's leader, the number of groups in each node's last report.
     // ordered: looked up only
     private var toldCounts: [NodeID: Int] = [:]
 
     var needsGlances: Bool { extraSeconds > 0 }
 
-    /// - `isUrgent`: a quarter of the usual pause is enough.
-    /// - `mayRest`: news of the directory reaches this node without a round.
+    /// Whether the next round should begin.
+    ///
+    /// - `isUrgent`: wait only a quarter of the usual interval.
+    /// - `mayRest`: the node learns of changes to the directory without a round, so it may wait
+    ///   longer while it is idle.
     func isDue(at now: Instant, isUrgent: Bool, mayRest: Bool) -> Bool {
         guard let lastRound else { return true }
         let usual = Nanoseconds.seconds(1 + extraSeconds)

@@ -2,24 +2,27 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// Decides how keys go from one group to another, slice by slice, on a node that has both.
+/// Drives a move of keys from one group to another, on a node that has both groups.
 ///
-/// The groups finish each slice by themselves. Call `next` until it says `done` or throws.
+/// Nobody serves keys while they are in flight, so the keys move in slices, one slice at a time.
+/// Once a slice is cut off, the two groups finish its hand-over by themselves. Call `next` until it
+/// returns `done` or throws.
 package struct SlicedMove: Sendable {
     private let slices: [KeyPart]
-    /// The slice under way.
+    /// The index of the current slice. It equals `slices.count` once the move is done.
     private var place = 0
-    /// How often it was cut off.
+    /// How many times the giver has cut off the current slice.
     private var giftCount = 0
-    /// Between two slices.
+    /// The delay between two slices; nil if the rate isn't limited.
     private let pause: Nanoseconds?
-    /// No slice is cut off from then on.
+    /// The deadline. No slice is cut off after it.
     private let end: Instant
 
     package enum Step: Hashable, Sendable {
         /// Give these keys to the receiver. Call `gave` if that works, and wait for `pollTime`.
         case give(KeyPart)
-        /// - `for`: nil if the move goes on by itself.
+        /// Call `next` again after this delay. `for` says what blocks the move; nil if nothing
+        /// does.
         case wait(Nanoseconds, for: String?)
         case done
     }
@@ -27,8 +30,8 @@ package struct SlicedMove: Sendable {
     /// How much data a slice has.
     package static let sliceSizeBytes = 4 << 20
     package static let pollTime = Nanoseconds.milliseconds(5)
-    /// How often a slice may be cut off and taken back before the move fails. Each time, nobody serves it
-    /// for a while.
+    /// How many times a slice may be cut off and taken back before the move fails. Each attempt
+    /// makes the slice's keys unavailable for a while.
     private static let triesPerSlice = 8
 
     /// Throws `conflict` if the groups can't move this part now.
@@ -58,7 +61,7 @@ package struct SlicedMove: Sendable {
 
     package var percent: Int { place * 100 / slices.count }
 
-    /// What to do now, by what this node says about both groups.
+    /// The next step, given this node's status of both groups.
     package mutating func next(
         _ giver: GroupStatus, _ receiver: GroupStatus, at now: Instant
     ) throws(KraftError) -> Step {
@@ -85,7 +88,7 @@ package struct SlicedMove: Sendable {
         return .done
     }
 
-    /// The giver has cut the keys off.
+    /// Records that the giver has cut off the keys of the last `give`.
     package mutating func gave() { giftCount += 1 }
 
     package static func cancelled(_ group: GroupName) -> KraftError {

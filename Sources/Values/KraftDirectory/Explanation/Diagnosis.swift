@@ -1,19 +1,22 @@
 import KraftRouting
 import RaftCore
 
-/// What follows from the nodes' reports. A pure function of them, of the directory's table and of the time.
+/// Derives explanations of the health of the cluster, its nodes and its groups from what the nodes
+/// report. It is a pure function of the reports, the directory's list of groups, and the time.
 package struct Diagnosis: Sendable {
     typealias Finding = Explanation.Finding
 
     private static let findingLimit = 20
-    /// Beats carry the time with their delay, so less says little.
+    /// Smaller clock offsets aren't reported, because the offsets that heartbeats measure include
+    /// the network's delay.
     private static let clockLimitMilliseconds: Int64 = 2_000
 
-    /// By name. Without Kraft's own.
+    /// The users' groups, sorted by name. Kraft's internal groups are left out.
     package private(set) var groups: [GroupDiagnosis] = []
     private var internalGroups: [GroupDiagnosis] = []
     private var nodeFindings: [Finding] = []
-    /// Why the node that asks can't judge the others: they don't talk to it, so they only seem to be down.
+    /// Why the asking node can't judge the other nodes; nil if it can. If they refuse to talk to
+    /// it, they only seem to be down.
     package private(set) var obstacle: String?
     /// The nodes that have left the cluster.
     package let departed: [NodeID]
@@ -22,8 +25,10 @@ package struct Diagnosis: Sendable {
     private var isolated: NodeID?
     private let unixMilliseconds: UInt64
 
-    /// - `conditions`: of the nodes that have answered, the one that asks first. A node may leave out a sound replica whose
-    ///   leader it hears.
+    /// Diagnoses the cluster.
+    ///
+    /// - `conditions`: the reports of the nodes that have answered, with the asking node first. A
+    ///   node may omit a healthy replica whose leader it hears.
     /// - `listed`: the groups that should exist, and how many replicas each should have.
     package init(
         _ conditions: [NodeCondition], listed: [(name: GroupName, copies: Int)],
@@ -70,7 +75,7 @@ package struct Diagnosis: Sendable {
             answered: answered, down: down,
             silence: { node in peers.filter { $0.node == node }.compactMap(\.silence).min() })
         for (name, views) in views.sorted(by: { $0.key < $1.key }) {
-            // Whoever runs a single node knows that.
+            // A cluster of one node isn't warned that it has too few replicas.
             let group = GroupDiagnosis(
                 name, views, copies: peers.isEmpty ? nil : copies[name], in: cluster)
             if GroupName(name)?.isInternal == true {
@@ -86,8 +91,9 @@ package struct Diagnosis: Sendable {
         }
     }
 
-    /// Whether a node runs, by what the others say about it. They don't all notice at once that it has stopped. So
-    /// one of them must have heard it well after the others last did.
+    /// Whether a node is running, judging by its peers' reports. The peers don't all notice a stop
+    /// at the same moment. So a peer counts only if it has heard the node well after the other
+    /// peers lost contact.
     private static func isHeard(_ opinions: [NodeCondition.Peer]) -> Bool {
         let silence = opinions.filter { !$0.isAlive }.compactMap(\.silence).min() ?? .max
         return opinions.contains { $0.isAlive && $0.silence ?? 0 <= silence / 2 }
@@ -118,7 +124,8 @@ package struct Diagnosis: Sendable {
                 continue
             }
             if down.contains(node) {
-                // Such a node can't tell that from being cut off itself.
+                // A node that reaches no peer can't tell whether they are down or it is cut off
+                // itself.
                 let state = isAlone ? "can't be reached from node \(deaf[0].node)" : "is down"
                 nodeFindings.append(
                     finding(.nodeDown, "node \(node) \(state)\(why)", [node], age: age))
@@ -169,7 +176,7 @@ package struct Diagnosis: Sendable {
             guard !group.problems.isEmpty else { return false }
             return group.nodes.contains(node) || group.problems.contains { $0.nodes.contains(node) }
         }
-        // It can't serve a group that is critical, whoever is at fault.
+        // The node can't serve a group that is critical, whichever node is at fault.
         let all =
             nodeFindings.filter {
                 $0.nodes.contains(node) || node == isolated && $0.code == .nodeDown
@@ -215,7 +222,7 @@ package struct Diagnosis: Sendable {
             findings: Array(sorted.prefix(Diagnosis.findingLimit)))
     }
 
-    /// One for all groups that have the same problem on the same nodes.
+    /// The groups' findings. Groups with the same problem on the same nodes share one finding.
     private func findings(of groups: [GroupDiagnosis]) -> [Finding] {
         struct Kind: Hashable {
             var code: Explanation.Code

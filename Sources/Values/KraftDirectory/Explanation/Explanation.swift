@@ -9,7 +9,7 @@ import RaftCore
 /// for finding in explanation.findings { print(finding.text, finding.remedy) }
 /// ```
 public struct Explanation: Hashable, Sendable, CustomStringConvertible {
-    /// `critical` means that some requests can't be served.
+    /// How healthy the subject is. `critical` means that some requests can't be served.
     public enum Status: String, Sendable, Comparable {
         case healthy, degraded, critical
 
@@ -18,29 +18,36 @@ public struct Explanation: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
+    /// One problem, with the nodes at fault and a remedy.
     public struct Finding: Hashable, Sendable {
         public var code: Code
-        /// A clause without a full stop.
+        /// What is wrong, as a clause without a full stop.
         public var text: String
         /// The nodes at fault.
         public var nodes: [NodeID]
-        /// One of the groups that it concerns, and how many they are.
+        /// One of the affected groups; nil if the finding isn't about groups.
         public var group: String?
+        /// The number of affected groups.
         public var groupCount = 0
-        /// To about a second; nil if nobody knows.
+        /// When the problem began, accurate to about a second; nil if unknown.
         public var sinceUnixMilliseconds: UInt64?
 
+        /// How severe the problem is.
         public var status: Status { code.status }
+        /// What an operator can do about the problem.
         public var remedy: String { code.remedy }
     }
 
+    /// The state of one replica of the explained group.
     public struct Replica: Hashable, Sendable {
         public var node: NodeID
         /// `voter`, `learner` or `witness`.
         public var kind: String
-        /// `leader`, `follower`, `down`, `unreachable` for its leader, `snapshot` while it gets one, or its `GroupStatus.State`.
+        /// One of `leader`, `follower`, `down`, `unreachable` (from its leader), `snapshot` (while
+        /// it receives a snapshot), or the replica's `GroupStatus.State`.
         public var state: String
-        /// Nil if it isn't known.
+        /// The last log index that the replica is known to have. This field and the next three are
+        /// nil if unknown.
         public var matchIndex: UInt64?
         public var appliedIndex: UInt64?
         public var lagEntries: UInt64?
@@ -52,11 +59,11 @@ public struct Explanation: Hashable, Sendable, CustomStringConvertible {
     /// `cluster`, `node 2` or `group kv-1`.
     public var subject: String
     public var status: Status
-    /// One sentence.
+    /// The status and its main reason, in one sentence.
     public var summary: String
-    /// The worst first; at most 20.
+    /// The problems found, the worst first. At most 20.
     public var findings: [Finding]
-    /// These are set if the subject is a group.
+    /// This field and the following fields are set only if the subject is a group.
     public var group: String?
     public var leader: NodeID?
     public var term: UInt64?

@@ -1,6 +1,6 @@
 import RaftCore
 
-/// What follows for one group from what its replicas report.
+/// The health of one group, derived from what its replicas report.
 package struct GroupDiagnosis: Sendable {
     typealias View = (node: NodeID, group: NodeCondition.Group)
 
@@ -22,7 +22,7 @@ package struct GroupDiagnosis: Sendable {
     private static let lagLimitMilliseconds: UInt64 = 1_000
 
     package let name: String
-    /// The leader's view, or else the newest.
+    /// The leader's report of the group, or else the newest report.
     package let best: NodeCondition.Group?
     package private(set) var leader = NodeID.none
     private(set) var problems: [Problem] = []
@@ -32,7 +32,8 @@ package struct GroupDiagnosis: Sendable {
 
     package let nodes: [NodeID]
 
-    /// The leader's, or else that of the replica that has applied most. Nil if none has told it.
+    /// The group's size according to its leader, or else according to the replica that has applied
+    /// most. Nil if no replica has reported a size.
     package var size: NodeCondition.Size? {
         best?.size
             ?? views.filter { $0.group.size != nil }.max { $0.group.applied < $1.group.applied }?
@@ -57,7 +58,8 @@ package struct GroupDiagnosis: Sendable {
             ]
             return
         }
-        // The node that it follows may have left itself out, or be too old to answer.
+        // Trust the reported leader unless it is down. The leader's own report may be missing,
+        // because its node omitted the group or runs a release that can't answer.
         if !down.contains(group.leader) { leader = group.leader }
         judgeQuorum(group, isLeaders: reporter == group.leader, cluster)
         judgeStates(group)

@@ -2,9 +2,10 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// What a node says about itself and its groups, for explanations. Times are milliseconds before it said so.
+/// A node's report about its own health and its groups, from which explanations are derived. Times
+/// are in milliseconds before the report was made.
 ///
-/// It is encoded as `docs/value-format.md` describes, so properties keep their names.
+/// It is encoded as `docs/value-format.md` describes, so its properties must keep their names.
 package struct NodeCondition: Codable, Sendable {
     package struct Peer: Codable, Sendable, Hashable {
         package var node: NodeID
@@ -15,9 +16,9 @@ package struct NodeCondition: Codable, Sendable {
         var clockOffset: Int64?
         /// Why dialling it fails.
         package var failure: String?
-        /// True if it is refused for its founding. Otherwise nil.
+        /// True if the peer is refused because of a bootstrap mismatch. Otherwise nil.
         var isFoundedDifferently: Bool?
-        /// In milliseconds, less up to a beat interval.
+        /// The round-trip time in milliseconds. It may be too low by up to one heartbeat interval.
         package var roundTrip: UInt64?
     }
 
@@ -28,7 +29,7 @@ package struct NodeCondition: Codable, Sendable {
         var text: String
         var age: UInt64?
 
-        /// Whether the other nodes don't talk to this one because of it.
+        /// Whether this problem makes the other nodes refuse to talk to this node.
         var isExclusion: Bool {
             [.hasLeft, .outvoted, .shutOut].contains(Explanation.Code(rawValue: code))
         }
@@ -82,7 +83,8 @@ package struct NodeCondition: Codable, Sendable {
     package var troubles: [Trouble] = []
     @PackedGroups package var groups: [Group] = []
 
-    /// Makes its silences comparable with those of a report that was made so much later.
+    /// Adds `delay` to the peers' silences, so that they can be compared with a report that was
+    /// made that much later.
     package mutating func age(byMilliseconds delay: UInt64) {
         for place in peers.indices {
             peers[place].silence = peers[place].silence.map { $0 + min(delay, .max - $0) }
@@ -90,7 +92,7 @@ package struct NodeCondition: Codable, Sendable {
     }
 }
 
-/// Remembers since when things are wrong on a node, which its engine doesn't.
+/// Remembers when each of a node's problems began. The engine knows only the current state.
 package struct TroubleWatch: Sendable {
     private struct Wait: Hashable {
         var group: GroupID
@@ -104,14 +106,15 @@ package struct TroubleWatch: Sendable {
 
     private var due = Instant.zero
 
-    /// With this many groups more, a look that finds nothing is followed by another second without one.
+    /// Each multiple of this many groups adds a second to the pause after a check that finds
+    /// nothing.
     private static let groupsPerSecond = 2_000
 
     package init() {}
 
     package func isDue(at now: Instant) -> Bool { due <= now || !waits.isEmpty }
 
-    /// Call this once a second if it `isDue`, and before the others.
+    /// Samples the engine. Call it once a second if `isDue`, and before `lag` and `condition`.
     package mutating func look(at engine: borrowing Engine, now: Instant) {
         due = now + .seconds(UInt64(engine.groupCount / TroubleWatch.groupsPerSecond))
         let earlier = waits

@@ -1,18 +1,21 @@
 import KraftRouting
 import RaftCore
 
-/// One thing that brings the cluster nearer to its wanted shape. Its description says why, in a sentence.
+/// One change that placement wants: an order and its reason. The description gives both in a
+/// sentence.
 ///
-/// It may be ordered again, or too late: the group refuses what doesn't fit any more.
+/// An order may arrive twice or too late. The group refuses an order that no longer fits its state.
 public struct Action: Hashable, Sendable {
     public var order: Order
     public var reason: Reason
-    /// Where the group is in the view, and the one that it is merged into.
+    /// The indices in the view of the group and, for a merge, of the receiving group.
     var place: Int
     var otherPlace = 0
-    /// Says more than a `Reason` can: programs switch over all its cases.
+    /// Extra text for the description. `Reason` can't gain cases, because programs switch over it
+    /// exhaustively.
     var detail = ""
 
+    /// A change to one group, which the scheduler sends to a node that has the group.
     public enum Order: Hashable, Sendable {
         case change(GroupName, MembershipChange)
         case transfer(GroupName, from: NodeID, to: NodeID)
@@ -24,12 +27,14 @@ public struct Action: Hashable, Sendable {
         case move(KeyPart, from: GroupName, to: GroupName)
         /// The group has no keys any more, and its replicas can be deleted.
         case remove(GroupName, GroupID)
-        /// The group keeps track of these keys, which are its own, from this epoch or a later one on.
+        /// The group starts to track these keys, which it already serves, at this epoch or a later
+        /// epoch.
         case own(GroupName, KeyPart, atLeast: Epoch)
         /// A split in which the new group gets these keys.
         case carve(KeyPart, from: GroupName, into: GroupName)
     }
 
+    /// Why placement wants an action.
     public enum Reason: Hashable, Sendable {
         /// The node has been silent for too long.
         case lost(NodeID, for: Nanoseconds, living: Int, wanted: Int)
@@ -45,7 +50,7 @@ public struct Action: Hashable, Sendable {
         case large(sizeBytes: UInt64)
         case hot(requestsPerSecond: UInt64)
         case small(sizeBytes: UInt64)
-        /// The node has so many percent of the replicas' mean weight, and would get rid of some.
+        /// The node's weight is `percent` percent of the mean, so it should give replicas away.
         case heavy(NodeID, percent: Int)
         case shortOfMemory(NodeID)
         /// The other node would be a better leader by so many points.

@@ -1,15 +1,15 @@
 import RaftCore
 
-/// How well the cluster is arranged, in a few numbers.
+/// How evenly the cluster is loaded and how completely it is replicated, in a few numbers.
 public struct Balance: Hashable, Sendable {
-    /// How much more than the mean the heaviest node bears: 0.2 is 20 %. Counts replicas, their data and
-    /// their load.
+    /// How far the heaviest node is above the mean weight: 0.2 is 20 %. The weight counts replicas,
+    /// their data and their load.
     public var replicas: Double
     /// The same for the groups that nodes lead.
     public var leaders: Double
-    /// Replicas that groups should have and that aren't alive.
+    /// The number of replicas that groups should have, but that are missing or down.
     public var missingReplicas: Int
-    /// Groups that lack some.
+    /// The number of groups with too few live replicas.
     public var incompleteGroups: Int
     /// Groups without a leader.
     public var leaderlessGroups: Int

@@ -6,7 +6,7 @@ extension ClusterView {
     public struct Departure: Hashable, Sendable {
         /// Groups that would be lost: no other living node has their data or could take it.
         public var last: [GroupName]
-        /// Groups that would have fewer replicas than they should, for want of nodes.
+        /// Groups that would be under-replicated, because too few nodes remain.
         public var fewer: [GroupName]
 
         public init(last: [GroupName], fewer: [GroupName]) {

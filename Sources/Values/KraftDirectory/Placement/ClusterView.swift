@@ -7,7 +7,8 @@ public struct ClusterView: Hashable, Sendable {
     public var nodes: [Node]
     /// In any order, distinct. A group that was merged into another one stays, without replicas.
     public var groups: [Group]
-    /// Where neighbours may be merged. Borders that a person has set aren't listed.
+    /// The borders at which neighbouring groups may be merged. Borders that an operator has set
+    /// aren't listed.
     public var borders: [Border]
 
     public init(nodes: [Node], groups: [Group], borders: [Border] = []) {
@@ -21,20 +22,22 @@ public struct ClusterView: Hashable, Sendable {
         /// Empty if the node wasn't given one.
         public var datacenter: String
         public var mode: NodeMode
-        /// How long nobody has heard the node; nil while it is alive.
+        /// For how long the node has been silent; nil while it is alive.
         public var silence: Nanoseconds?
-        /// Whether it has reported its groups since the directory has its present leader.
+        /// Whether the node has reported its groups to the directory's current leader.
         public var hasReported: Bool
         /// False if its disk is nearly full or fails: it gets no new replicas.
         public var hasRoom = true
-        /// How much more data it can take before its memory is tight; negative if it is. Nil without a limit.
+        /// How much more data the node can take before it is short of memory; negative if it is
+        /// short already. Nil if it has no limit.
         package var spareMemoryBytes: Int64?
-        /// The same for its disk. Nil if it hasn't said.
+        /// The same for its disk. Nil if the node hasn't reported a figure.
         package var spareDiskBytes: Int64?
-        /// It doesn't hear a node that others hear. It would hand the leaders that it gets back to those.
+        /// The node can't hear a peer that other nodes hear. It would hand any leadership back to
+        /// those nodes.
         package var hasCutLink = false
-        /// In how many migrations the node takes part now. Their groups are busy, and listed as if these
-        /// were over.
+        /// The number of migrations that the node takes part in. Their groups are marked busy, and
+        /// are listed with the replicas that they will have afterwards.
         public var migrations = 0
 
         public init(
@@ -58,13 +61,14 @@ public struct ClusterView: Hashable, Sendable {
         public var wantedCopies: Int
         /// Its members are being changed, or it is being split: nothing can be ordered for it now.
         public var isBusy = false
-        /// A plan takes care of it, or its keys are on their way. That may take long. Meanwhile only lost
-        /// replicas are replaced, and leaders go away from nodes that shouldn't lead.
+        /// A plan is working on the group, or the group is handing over keys. That may take long.
+        /// Meanwhile placement only replaces lost replicas, and moves the leader off a node that
+        /// shouldn't lead.
         public var isPlanned = false
         public var sizeBytes: UInt64 = 0
         package var isOnDisk = false
         var sizeInMemoryBytes: UInt64 { isOnDisk ? 0 : sizeBytes }
-        /// The most that it had during the policy's `mergeAfter`.
+        /// The group's largest size during the policy's `mergeAfter`.
         public var peakSizeBytes: UInt64 = 0
         public var load = Load()
         /// A few keys get nearly all of the load, so that a split wouldn't divide it.
@@ -73,7 +77,7 @@ public struct ClusterView: Hashable, Sendable {
         public var isDivisible = true
         /// The datacenter that most of its clients are in; nil if unknown.
         public var home: String?
-        /// Somebody has chosen its nodes, so its replicas move only if they must.
+        /// An operator has chosen the group's nodes, so its replicas move only if they must.
         public var isAnchored = false
         /// Nodes that lack its state machine. They get no replica of it.
         public var barred: [NodeID] = []
@@ -105,11 +109,11 @@ public struct ClusterView: Hashable, Sendable {
 
     /// Requests per second to one group.
     public struct Load: Hashable, Sendable {
-        /// On average during the last minute.
+        /// The current rate, from the latest report of the group's leader.
         public var now: UInt64
-        /// The least during the last minute: what a group surely has to bear.
+        /// The sustained rate: the minimum over the last one to two minutes.
         public var lasting: UInt64
-        /// The greatest during the last ten minutes.
+        /// The maximum over at least the policy's `mergeAfter`, which is ten minutes by default.
         public var peak: UInt64
 
         public init(now: UInt64 = 0, lasting: UInt64 = 0, peak: UInt64 = 0) {
@@ -118,11 +122,12 @@ public struct ClusterView: Hashable, Sendable {
             self.peak = peak
         }
 
-        /// The same at all times.
+        /// A load that is the same at all times.
         public init(steady load: UInt64) { self.init(now: load, lasting: load, peak: load) }
     }
 
-    /// The keys of one group begin where those of another end. Both are positions in `groups`.
+    /// Two neighbouring groups: the keys of `right` begin where the keys of `left` end. Both are
+    /// indices into `groups`.
     public struct Border: Hashable, Sendable {
         public var left: Int
         public var right: Int
@@ -134,7 +139,7 @@ public struct ClusterView: Hashable, Sendable {
     }
 }
 
-/// What a node is there for at the moment.
+/// A node's administrative state, which decides whether it gets replicas and leaders.
 public enum NodeMode: UInt8, CaseIterable, Hashable, Sendable {
     case active
     /// It will be away for a while: it leads nothing that others can lead, and gets no new replicas.
@@ -148,8 +153,7 @@ public enum NodeMode: UInt8, CaseIterable, Hashable, Sendable {
 // MARK: What actions do
 
 extension ClusterView {
-    /// Changes the view as if an action had been carried out. For tests, and to show what would
-    /// happen.
+    /// Changes the view as if an action had been executed. For tests and dry runs.
     public mutating func take(effectOf action: Action) {
         let place = action.place
         switch action.order {
@@ -225,7 +229,8 @@ extension ClusterView {
 }
 
 extension [ClusterView.Node] {
-    /// How many nodes have lower ids.
+    /// The number of nodes with lower ids, which is the index of `id` if it is present. The array
+    /// must be sorted by id.
     func partition(before id: NodeID) -> Int {
         var (low, high) = (0, count)
         while low < high {

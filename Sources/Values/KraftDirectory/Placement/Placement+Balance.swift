@@ -1,9 +1,10 @@
 import KraftRouting
 import RaftCore
 
-// What a node bears is a sum of weights. Moving a weight from one node to another lowers the sum of the
-// squares if the first bears more than the second, by more than that weight.
+// A node's weight is the sum of its replicas' weights. Moving a replica lowers the sum of the
+// squares of the nodes' weights if the source outweighs the target by more than that replica.
 
+/// The passes that even out replicas and leaders, and relieve nodes that are short of space.
 extension Placement {
     // MARK: Replicas
 
@@ -12,8 +13,9 @@ extension Placement {
     /// How many other datacenters are considered.
     private static let otherDatacenters = 8
 
-    /// Moves replicas from heavy nodes to those that bear less than the mean, without crowding any datacenter.
-    /// If these are busy, the replicas wait: elsewhere they would soon have to move again.
+    /// Moves replicas from heavy nodes to nodes below the mean weight, without crowding any
+    /// datacenter. If the light nodes are busy, the replicas wait. On any other node they would
+    /// soon have to move again.
     mutating func balanceReplicas() {
         let heaviest = nodes.indices.filter { nodes[$0].canHold && nodes[$0].freeMigrations > 0 }
             .sorted { (nodes[$1].weight, $0) < (nodes[$0].weight, $1) }
@@ -32,7 +34,8 @@ extension Placement {
         }
     }
 
-    /// Moves a replica from each node whose memory or disk is tight to a node that has room for it: the largest that fits.
+    /// Moves one replica off each node that is short of memory or disk space. It picks the largest
+    /// replica that another node has room for.
     mutating func relieveFullNodes() {
         let tight = nodes.indices.filter {
             min(view.nodes[$0].spareMemoryBytes ?? 0, view.nodes[$0].spareDiskBytes ?? 0) < 0
@@ -68,13 +71,15 @@ extension Placement {
         }
     }
 
-    /// A node's spare memory doesn't show replicas that are on their way.
+    /// Whether a node takes part in no migration. Only then is its reported free space accurate,
+    /// because the figure doesn't include replicas in flight.
     private func isAtRest(_ node: Int) -> Bool {
         nodes[node].freeMigrations == policy.migrationsAtOnce
     }
 
-    /// Whether a node's memory and disk wouldn't be tight with another replica. A small key takes twice its size in memory,
-    /// or more. On disk, a snapshot is written before the old one is deleted.
+    /// Whether a node has enough memory and disk space for another replica of the group. The
+    /// estimate is twice the group's size: a small key takes at least twice its size in memory, and
+    /// on disk a snapshot is written before the old snapshot is deleted.
     func hasSpace(for group: Int, on node: Int) -> Bool {
         let coming = UInt64(max(1, policy.migrationsAtOnce - nodes[node].freeMigrations + 1))
         let need = Int64(clamping: view.groups[group].sizeInMemoryBytes * 2 * coming)
@@ -116,7 +121,7 @@ extension Placement {
         return nil
     }
 
-    /// The replica that brings two nodes closest to each other.
+    /// The replica whose move makes the weights of the two nodes most equal.
     private func replica(
         on source: Int, for target: Int, _ difference: Int, _ list: [Int]
     ) -> (group: Int, kind: MemberKind)? {
@@ -125,7 +130,7 @@ extension Placement {
             let weight = groups[group].weight
             guard difference > weight + tolerance else { continue }
             let rest = abs(difference - 2 * weight)
-            // A leader has to hand over first, so other replicas are preferred.
+            // Moving a leader needs a leader transfer first, so other replicas are preferred.
             let isLeader = groups[group].leader == source ? 1 : 0
             if let best, (best.isLeader, best.rest) <= (isLeader, rest) { continue }
             guard let kind = kind(of: group, from: source, to: target) else { continue }
@@ -134,7 +139,7 @@ extension Placement {
         return best.map { ($0.group, $0.kind) }
     }
 
-    /// What the replica is, if it may move from one node to another.
+    /// The kind of the group's replica on `source`; nil if that replica may not move to `target`.
     private func kind(of group: Int, from source: Int, to target: Int) -> MemberKind? {
         guard hasSpace(for: group, on: target) else { return nil }
         var (here, there) = (0, 0)
@@ -154,7 +159,7 @@ extension Placement {
 
     // MARK: Leaders
 
-    /// Moves leaders to nodes with a better score. A score is what `PlacementPolicy.LeaderWeights` says.
+    /// Moves leaders to nodes with a better score, as `PlacementPolicy.LeaderWeights` defines it.
     mutating func balanceLeaders() {
         for group in groups.indices where !groups[group].isTaken {
             let leader = groups[group].leader
@@ -163,7 +168,8 @@ extension Placement {
                 continue
             }
             let gain = heir.score - score(of: leader, for: group)
-            // The second condition is about the time after the transfer. It makes this end.
+            // The second condition keeps the target ahead even with this group's weight added. It
+            // guarantees that balancing converges.
             guard gain >= policy.leaderWeights.threshold * 1_000, gain > groups[group].burden else {
                 continue
             }
@@ -180,9 +186,9 @@ extension Placement {
         order(.transfer(view.groups[group].name, from: from, to: to), because: reason, at: group)
     }
 
-    /// The best other node that could lead the group at once.
+    /// The node with the best score among the followers that could lead the group at once.
     ///
-    /// - Parameter mustStay: Leaves out the nodes that would hand it over again by themselves.
+    /// - Parameter mustStay: Skips the nodes that would give up the leadership again on their own.
     func bestLeader(of group: Int, mustStay: Bool = false) -> (node: Int, score: Int)? {
         var best: (node: Int, score: Int)?
         for place in range(of: group) {
@@ -199,7 +205,7 @@ extension Placement {
         return best
     }
 
-    /// In thousandths of a point.
+    /// A node's score as the group's leader, in thousandths of a point. Higher is better.
     private func score(of node: Int, for group: Int) -> Int {
         let isHome = groups[group].home == nodes[node].datacenter
         return (isHome ? policy.leaderWeights.datacenter * 1_000 : 0) - nodes[node].burden

@@ -1,6 +1,7 @@
 import KraftRouting
 import RaftCore
 
+/// The passes that give each group the right number of replicas, on nodes that may hold them.
 extension Placement {
     // MARK: Lost replicas
 
@@ -21,7 +22,7 @@ extension Placement {
         }
         for (living, groups) in urgent.enumerated() {
             for group in groups {
-                // Nobody has time for more.
+                // No node has migration budget left.
                 if targets.isEmpty { return }
                 replaceLostReplicas(of: group, living: living)
             }
@@ -40,7 +41,7 @@ extension Placement {
         {
             added.append(node)
         }
-        // What can't be replaced stays: its node may come back.
+        // A replica that can't be replaced stays a member, since its node may come back.
         let removed = gone.prefix(added.count + max(0, voters.count - wanted))
         guard !added.isEmpty || !removed.isEmpty else { return }
         let kinds = removed.map { members[$0].kind }
@@ -48,7 +49,7 @@ extension Placement {
             (node: node, kind: place < kinds.count ? kinds[place] : .voter)
         }
         let name = view.groups[group].name
-        // Also nodes that the view doesn't know.
+        // The ids come from the replicas, because the view may not list a lost node.
         let old = removed.map { view.groups[group].replicas[$0 - groups[group].start].node }
         let change = MembershipChange(
             add: new.map { .init(view.nodes[$0.node].id, $0.kind) }, remove: old)
@@ -62,18 +63,20 @@ extension Placement {
 
     // MARK: Constraints
 
-    /// Leaders go away from nodes in maintenance, replicas from nodes that leave and from datacenters that
-    /// have too many of a group, and groups give up what they don't need.
+    /// Moves leaders off nodes in maintenance, and replicas off nodes that are leaving. Drops
+    /// surplus replicas, and corrects how each group is spread over the datacenters.
     mutating func meetConstraints() {
         for group in groups.indices where !groups[group].isTaken {
             if handOverLead(of: group) || view.groups[group].isPlanned || leave(group) { continue }
-            // Whoever is away for a moment comes back to the group as it was.
+            // Leave the group unchanged while a member is down, since that member may be back soon.
             guard range(of: group).allSatisfy({ isAlive(members[$0]) }) else { continue }
             if giveUpSurplus(of: group) || view.groups[group].isAnchored { continue }
             if !bringHome(group) { spread(group) }
         }
     }
 
+    /// Moves the leadership off a node that shouldn't lead. Returns whether the group needs a
+    /// transfer, even if the transfer has to wait.
     private mutating func handOverLead(of group: Int) -> Bool {
         let leader = groups[group].leader
         guard !nodes[leader].canLead, let heir = bestLeader(of: group) else { return false }
@@ -85,6 +88,8 @@ extension Placement {
         return true
     }
 
+    /// Moves a replica off a node that is leaving. Returns whether the group has such a replica,
+    /// even if the move has to wait.
     private mutating func leave(_ group: Int) -> Bool {
         let leaver = range(of: group).first { place in
             members[place].node >= 0 && nodes[members[place].node].mode == .leaving
@@ -97,8 +102,8 @@ extension Placement {
             return true
         }
         guard canGrow(group) else {
-            // The group stays smaller. Whoever sent the node away was told. No data moves, so this doesn't
-            // count as a migration that others wait for.
+            // No node can take the replica, so the group shrinks. The operator who removed the node
+            // was warned of that. No data moves, so the change doesn't wait for migration budget.
             let others = range(of: group).filter { $0 != leaver && members[$0].isVoter }
             let steady = others.count { isSteady(members[$0]) }
             let remaining = nodes.indices.count { other in
@@ -120,8 +125,9 @@ extension Placement {
         return true
     }
 
-    /// Whether a small group can rely on a member. Without one that is behind, that its leader has just lost, or
-    /// whose node will soon be away for maintenance, nothing could be written any more.
+    /// Whether a shrinking group can count on a member for its quorum. It can't count on a member
+    /// that lags, that the leader has just lost contact with, or whose node is in maintenance. If
+    /// the quorum needed such a member, writes could stop.
     private func isSteady(_ member: Member) -> Bool {
         isAlive(member) && nodes[member.node].mode != .maintenance && member.isCurrent
             && member.kind == .voter
@@ -136,6 +142,7 @@ extension Placement {
         }
     }
 
+    /// Removes one voter from a group that has too many, if that is safe. Returns whether it did.
     private mutating func giveUpSurplus(of group: Int) -> Bool {
         let wanted = view.groups[group].wantedCopies
         guard range(of: group).count(where: { members[$0].isVoter }) > wanted else { return false }
@@ -145,7 +152,8 @@ extension Placement {
         // Most voters must have the data.
         let witnesses = voters.count { members[$0].kind == .witness }
         let mayShrink = witnesses <= (voters.count - 1) / 2
-        // A node may be dead for some seconds before it counts as silent. Its leader knows sooner.
+        // A node may be dead for some seconds before it counts as silent. The group's leader
+        // notices sooner, so a majority of the remaining voters must be up to date.
         let current = voters.count { members[$0].isCurrent }
         let spares = voters.filter { place in
             members[place].node != leader && (mayShrink || members[place].kind == .witness)
@@ -161,7 +169,8 @@ extension Placement {
         return true
     }
 
-    /// A group can be led from its home datacenter only if it has a replica there.
+    /// Moves a replica to the group's preferred datacenter if none is there, so that the group can
+    /// be led from that datacenter. Returns whether it did.
     private mutating func bringHome(_ group: Int) -> Bool {
         let home = groups[group].home
         guard home >= 0, case let copies = copies(of: group), copies[home] == 0 else {
@@ -180,13 +189,14 @@ extension Placement {
         return true
     }
 
+    /// Moves a replica out of the datacenter that has the most, if another has at least two fewer.
     private mutating func spread(_ group: Int) {
         guard datacenters.count > 1, hasNeighbours(group) else { return }
         let members = range(of: group).map { self.members[$0] }
         let copies = copies(of: group)
         guard let most = copies.max(), most > 1 else { return }
         let leader = groups[group].leader
-        // Another one than the leader, if there is one.
+        // Prefer a replica that isn't the leader.
         let crowded = members.filter { copies[nodes[$0.node].datacenter] == most && $0.isVoter }
         guard let spare = crowded.first(where: { $0.node != leader }) ?? crowded.first,
             nodes[spare.node].freeMigrations > 0,

@@ -2,11 +2,13 @@ import KraftRouting
 import RaftCore
 
 extension Placement {
-    /// Splits groups that are too large or too busy, and merges neighbours that are neither.
+    /// Splits groups that are too large or too busy, and merges neighbours that are small and
+    /// quiet.
     ///
-    /// Two halves have more than a quarter of the limit together, so what was split isn't merged again, and what
-    /// was merged isn't split. Nor do they follow the load of other groups by turns: that changes what is
-    /// too busy, but not what is quiet.
+    /// The merge thresholds are a quarter of the split thresholds. The two halves of a split
+    /// therefore aren't merged again, and a merged group isn't split again. The load of other
+    /// groups can't cause such a cycle either: it affects the split threshold, but not the merge
+    /// threshold.
     mutating func divide() {
         let share = busyLoad
         for (place, group) in view.groups.enumerated()
@@ -30,8 +32,8 @@ extension Placement {
             guard policy.isDividing, size < policy.splitSizeBytes / 4,
                 left.load.peak + right.load.peak < policy.leastSplitLoad / 4
             else { continue }
-            // Nobody has chosen where the right one begins, so nobody knows it by name: it is the one that
-            // goes.
+            // The right group is the one to remove. No operator chose its start, so nobody relies
+            // on its name.
             order(
                 .merge(right.name, into: left.name), because: .small(sizeBytes: size),
                 at: border.right, and: border.left)
@@ -39,9 +41,9 @@ extension Placement {
         }
     }
 
-    /// More requests per second are too great a share of a node's load.
+    /// The request rate above which one group is too large a share of a node's mean load.
     private var busyLoad: UInt64 {
-        // What a group surely bears isn't known during its first minute.
+        // A group's sustained load isn't known during its first minute.
         let total = view.groups.reduce(0) { $0 + max($1.load.lasting, $1.load.now) }
         let mean = total / UInt64(max(1, nodes.count { $0.canHold }))
         return mean * policy.splitLoadPercent / 100

@@ -13,13 +13,13 @@ public struct PlacementPolicy: Hashable, Sendable {
     /// The same for a node in maintenance, which is expected to be away.
     public var replaceInMaintenanceAfter = Nanoseconds.seconds(3_600)
 
-    /// In how many migrations a node takes part at once, as the source or as the target.
+    /// The most migrations that a node takes part in at once, as the source or as the target.
     public var migrationsAtOnce = 2
-    /// How much data each node sends to replicas that move, so that its clients notice little. New replicas in
-    /// the place of lost ones aren't held up.
+    /// The rate at which each node sends data to migrating replicas. The limit protects the node's
+    /// clients. It doesn't apply to replicas that replace lost replicas.
     public var migrationBytesPerSecond: UInt64 = 10 << 20
-    /// The lowest rate that may be set. Older versions accepted lower ones, so the directory may have stored one.
-    /// Nodes then use this rate instead.
+    /// The lowest rate that may be set. The directory may hold a lower rate from an earlier
+    /// release. Nodes then use this rate instead.
     public static let leastMigrationBytesPerSecond: UInt64 = 1 << 20
     /// The message for a rate that may not be set.
     public static let migrationRateFault = "migration_bytes_per_second: 1 MiB to 1 PiB"
@@ -29,27 +29,28 @@ public struct PlacementPolicy: Hashable, Sendable {
 
     /// Whether replicas and leaders move although nothing is wrong, to spread the load.
     public var isBalancing = true
-    /// How much heavier than another a node may be, in percent of the mean, before it gives replicas
-    /// away. Loads change all the time; without this, replicas would follow them.
+    /// How much heavier than another node a node may be before it gives replicas away, in percent
+    /// of the mean weight. Without this tolerance, replicas would follow every change in load.
     public var tolerancePercent = 5
 
     /// Whether groups are split and merged by size and load.
     public var isDividing = true
-    /// A larger group is split. Two neighbours that have less than a quarter of it are merged.
+    /// A group above this size is split. Two neighbours are merged if together they have less than
+    /// a quarter of this size, and are also quiet.
     public var splitSizeBytes: UInt64 = 64 << 20
-    /// A group with a greater share of a node's mean load is split.
+    /// A group is split if its sustained load exceeds this percentage of a node's mean load.
     public var splitLoadPercent: UInt64 = 25
-    /// No group with fewer requests per second is split for its load. Two neighbours that together get
-    /// less than a quarter of it are merged.
+    /// A group with fewer requests per second is never split for its load. Two neighbours are
+    /// merged only if together they get less than a quarter of this rate.
     public var leastSplitLoad: UInt64 = 1_000
-    /// How long neighbours must have so little data and load before they are merged.
+    /// How long two neighbours must stay small and quiet before they are merged.
     public var mergeAfter = Nanoseconds.seconds(600)
 
     public var leaderWeights = LeaderWeights()
 
     public init() {}
 
-    /// How good a leader a node would be: the higher the score, the better.
+    /// The weights of a node's score as a group's leader. A higher score is better.
     public struct LeaderWeights: Hashable, Sendable {
         /// Added if the node is in the datacenter of the group's clients.
         public var datacenter = 10
@@ -65,8 +66,10 @@ public struct PlacementPolicy: Hashable, Sendable {
 }
 
 extension PlacementPolicy {
-    /// The first setting that makes no sense; nil if all do. Also checks what the directory has stored: a stricter
-    /// limit would make that unreadable.
+    /// A message about the first invalid setting; nil if all settings are valid.
+    ///
+    /// Stored policies are checked in the same way when they are decoded. A stricter limit would
+    /// therefore make an existing directory unreadable.
     public var fault: String? {
         if !(1...Membership.memberLimit / 2).contains(copies) {
             return "copies: 1 to \(Membership.memberLimit / 2)"

@@ -2,7 +2,8 @@ import KraftRouting
 import RaftCore
 
 extension ClusterView {
-    /// What the directory wants, and what the nodes say.
+    /// Combines the directory's wanted state with the nodes' reports. The groups are sorted by
+    /// name.
     public init(_ directory: Directory, _ reports: Reports) {
         let table = directory.table
         var planned: [GroupName] = []
@@ -80,7 +81,8 @@ extension ClusterView {
         self.init(nodes: nodes, groups: groups, borders: ClusterView.borders(parts))
     }
 
-    /// No group has as much. Sums over all groups can't overflow below it.
+    /// The cap on a reported size. It is above any real size, and keeps sums over all groups from
+    /// overflowing.
     static let sizeLimitBytes: UInt64 = 1 << 42
 
     /// The borders between groups with one interval each that nobody has pinned.
@@ -109,7 +111,8 @@ extension ClusterView {
 }
 
 extension ClusterView.Load {
-    /// More than a group can bear. Sums over all groups can't overflow below it.
+    /// The cap on a reported load. It is above any real load, and keeps sums over all groups from
+    /// overflowing.
     static let limit: UInt64 = 1 << 40
 
     fileprivate var limited: ClusterView.Load {

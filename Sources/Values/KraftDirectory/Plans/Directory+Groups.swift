@@ -1,12 +1,18 @@
 import KraftRouting
 import RaftCore
 
-/// Groups of a keyspace that people create and delete by name.
+/// Plans that create and delete a keyspace's groups by name, at an operator's request.
 extension Directory {
-    /// The goal of a new group that takes some keys of a keyspace over, with their data.
+    /// The goal that creates a group, which takes over some keys of a keyspace with their data.
     ///
-    /// - `part`: nil for a group without keys.
-    /// - `replicas`: empty if placement chooses them.
+    /// - Parameters:
+    ///   - name: The name of the group to create.
+    ///   - keyspace: The keyspace that the group belongs to.
+    ///   - part: The group's keys; nil for a group without keys.
+    ///   - replicas: The nodes of its replicas; empty to let placement choose.
+    /// - Returns: The goal of the plan to begin.
+    /// - Throws: A `Refusal` if the keyspace, the name, the keys or the nodes don't allow such a
+    ///   group.
     public func creation(
         of name: GroupName, in keyspace: GroupName, part: KeyPart?, replicas: [NodeID] = []
     ) throws(Refusal) -> Goal {
@@ -59,8 +65,8 @@ extension Directory {
         return .merge(name, into: heir)
     }
 
-    /// Throws unless a group that is split off `parent` may have this name. Nodes know by the name which
-    /// state machine a group needs.
+    /// Throws unless a group that is split off `parent` may have this name. The name matters
+    /// because nodes choose a group's state machine by it.
     func check(name: GroupName, besides parent: GroupRecord) throws(Refusal) {
         guard table.group(name) == nil else {
             throw Refusal(.conflict, "there is a group \(name) already")

@@ -58,8 +58,8 @@ extension Directory {
         }
         var (record, shapes) = (new.record, new.groups)
         if !founders.isEmpty, table.hadKeyspace(new.name) {
-            // Nodes and clients that were away still know the old groups. Other names keep the
-            // replicas apart, and later epochs overrule the old routes.
+            // Nodes and clients that were offline may still know the deleted keyspace's groups.
+            // Different names keep the replicas apart, and higher epochs override the stale routes.
             record.firstEpoch = DirectoryTable.epoch(after: table.version)
             for place in shapes.indices {
                 let name = GroupName("\(new.name).\(table.version).\(place + 1)")
@@ -70,7 +70,7 @@ extension Directory {
         try create(record, shapes, copies: record.settings.copies ?? table.policy.copies)
         for (shape, founders) in zip(shapes, founders) {
             var group = try group(shape.name)
-            // `renew` brings the id that the founders derive.
+            // The founders derive the group's real id, and `renew` records it later.
             (group.founders, group.incarnation) = (founders, 0)
             table.put(group)
         }
@@ -78,7 +78,10 @@ extension Directory {
 
     // MARK: Plans
 
-    /// - `isUrgent`: as many nodes as the policy names are enough to begin with.
+    /// The next step of a plan that creates a keyspace.
+    ///
+    /// - `isUrgent`: start once the policy's default number of nodes have opened the keyspace, even
+    ///   if the keyspace wants more copies.
     func create(_ new: NewKeyspace, _ reports: Reports, isUrgent: Bool = false) -> PlanStep {
         var new = new
         let name = new.name
@@ -103,8 +106,9 @@ extension Directory {
         guard hosts.count >= count else {
             return .wait(.planned, for: "\(count) nodes to open \(name); \(hosts.count) have")
         }
-        // A group that begins too small needs each of its nodes. Those that are away for a moment fill
-        // it up, as long as the others are a majority.
+        // A group that starts with too few voters may not survive the loss of one. So nodes that
+        // are unavailable for the moment become founders too, as long as the available nodes are a
+        // majority.
         let absent = table.nodes.filter { node in
             (node.mode == .active || node.mode == .maintenance) && !hosts.contains(node.id)
                 && reports.node(node.id)?.serves(name) ?? false
@@ -115,7 +119,7 @@ extension Directory {
         return .record(.foundKeyspace(new, founders: founders))
     }
 
-    /// Lists the groups that a program has made before it had a directory.
+    /// The step that lists groups which a program created before its cluster had a directory.
     private func adopt(_ new: NewKeyspace, _ reports: Reports) -> PlanStep {
         var found = new
         found.groups = []
@@ -138,15 +142,16 @@ extension Directory {
         return .record(.foundKeyspace(found, founders: []))
     }
 
-    /// Whether a group that isn't listed belonged to a keyspace that was deleted. It was split off at the
-    /// last moment. Nodes delete it, and no plan waits for it to be listed.
+    /// Whether an unlisted group belonged to a deleted keyspace, because it was split off just
+    /// before the deletion. Nodes delete such a group, and no plan waits for it to be listed.
     func isOrphan(_ group: GroupReport) -> Bool {
         table.hasDeleted(group.keyspace, at: group.epoch)
     }
 
     func delete(keyspace name: GroupName, _ reports: Reports) -> PlanStep {
         guard table.keyspace(name) != nil else { return .done }
-        // Nodes delete only groups that were listed, and none that another group waits for.
+        // Wait until no split or move is in progress. Nodes delete only groups that were listed,
+        // and no group that another group is waiting for.
         for group in table.groups where group.keyspace == name {
             guard !group.isUnfounded else {
                 let able = group.founders.compactMap(reports.node).count {
@@ -179,14 +184,17 @@ extension Directory {
 }
 
 extension DirectoryTable {
-    /// Whether the keyspace of a group at this epoch was deleted. Another one may have its name.
+    /// Whether the keyspace that a group had at this epoch was deleted. The keyspace's name may
+    /// have been reused since.
     func hasDeleted(_ name: GroupName?, at epoch: Epoch) -> Bool {
         guard let name, name != DirectoryEntries.keyspace else { return false }
         return keyspace(name).map { epoch < $0.firstEpoch } ?? hadKeyspace(name)
     }
 
-    /// Whether a group belongs to a deleted keyspace, although its id was never listed: it had just begun, or had just
-    /// been split off, perhaps from another such group. A group that gets a removed name later has a higher epoch.
+    /// Whether a group belongs to a deleted keyspace, although the table never listed its id. Such
+    /// a group had just been founded or split off when the keyspace was deleted, perhaps from
+    /// another unlisted group. A later group that reuses a removed name has a higher epoch, and so
+    /// doesn't match.
     func isLeftover(_ name: GroupName, at epoch: Epoch) -> Bool {
         guard let named = name.keyspaceInName, group(name) == nil, hasDeleted(named, at: epoch),
             keyspace(named) != nil || isFormerKeyspace(named)
@@ -201,16 +209,18 @@ extension DirectoryTable {
         }
     }
 
-    /// Stricter than `hadKeyspace`: what is split off a group `kv-1` is called `kv-1.7`, and is in no such keyspace.
+    /// Whether the name belonged to a deleted keyspace. This is stricter than `hadKeyspace`: a
+    /// child of the group `kv-1` is called `kv-1.7`, although no keyspace `kv-1` exists.
     private func isFormerKeyspace(_ name: GroupName) -> Bool {
         keyspace(name) == nil && hadKeyspace(name) && group(name) == nil && !wasRemoved(name)
             && !groups.contains { $0.name.keyspaceInName == name }
     }
 
-    /// Why a group of a keyspace must not have this name; nil if it may. Groups are opened and deleted with the keyspace
-    /// that their name points to, so that must not be one that Kraft's services may make, or a deleted one.
+    /// Why a group of a keyspace must not have this name; nil if the name is allowed. Nodes open
+    /// and delete a group with the keyspace that its name points to. The name must therefore point
+    /// neither to a keyspace that is reserved for Kraft's services nor to a deleted keyspace.
     ///
-    /// - `keyspace`: its name, or that of one of its groups.
+    /// - `keyspace`: the name of the group's keyspace, or of a group in that keyspace.
     package func reservation(of name: GroupName, besides keyspace: GroupName) -> String? {
         guard let named = name.keyspaceInName, named != keyspace.keyspaceInName ?? keyspace,
             named.string.hasPrefix("kraft-") || isFormerKeyspace(named)

@@ -2,6 +2,7 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
+/// Describes moves of data that are in progress.
 extension Directory {
     /// How much data a plan still has to move. Nil for plans that empty neither a node nor a group.
     func bytesLeft(for plan: Plan, _ reports: Reports) -> UInt64? {
@@ -26,7 +27,7 @@ extension Directory {
         return table.groups.reduce(0) { $0 + bytesLeft(reports.group($1.name)) }
     }
 
-    /// Why placement can't leave the replicas of a group where they are; nil if it only spreads them.
+    /// Why a group's current migration is necessary; nil if it only serves balancing.
     public func needForMigration(of group: GroupReport, _ reports: Reports) -> String? {
         guard let old = group.members.first(where: \.isLeaving) else {
             return "\(group.name) has too few replicas"
@@ -42,7 +43,8 @@ extension Directory {
 }
 
 extension GroupReport {
-    /// How much of the group's data its new replica has; nothing before there is one.
+    /// How much of the group's data its new replica has received. Zero bytes if it has no new
+    /// replica.
     public var arrival: MovedBytes {
         let size = min(sizeBytes, ClusterView.sizeLimitBytes)
         // Only replicas that have caught up become voters.

@@ -1,12 +1,14 @@
 import KraftRouting
 import RaftCore
 
+/// Finds the changes that groups have made in their own logs, and that the table doesn't show yet.
 extension Directory {
-    /// How many groups with new keys are looked at together.
+    /// The most reported groups with changed keys that one call considers.
     private static let newsLimit = 256
 
-    /// The commands that publish what groups have changed about their keys, as far as the reports are
-    /// complete. While keys are on their way, one side's news are missing, and the table stays as it is.
+    /// The commands that publish the groups' changed key ranges and ids. A change of ranges is
+    /// published only once all groups involved have reported it. While keys are in flight, one
+    /// side's update is missing, and the table stays as it is.
     ///
     /// - `keepsPins`: false while some nodes may not know `DirectoryCommand.publishKeepingPins`.
     public func news(in reports: Reports, keepsPins: Bool = true) -> [DirectoryCommand] {
@@ -21,7 +23,7 @@ extension Directory {
                     continue
                 }
             } else {
-                // One of an earlier keyspace with the same name has a lower epoch.
+                // A group of a deleted keyspace with the same name has a lower epoch.
                 guard !owned.isEmpty, !table.isRemoved(report.id),
                     let keyspace = report.keyspace.flatMap(table.keyspace),
                     report.epoch >= keyspace.firstEpoch
@@ -43,8 +45,9 @@ extension Directory {
         return commands
     }
 
-    /// A group that no node has can't say that it has lost its keys. These changes say it in its stead. They are
-    /// published only together with the groups that own all of those keys now.
+    /// Stand-in changes that empty the listed groups which no node holds, since such a group can't
+    /// report that it has lost its keys. They are published only together with the groups that own
+    /// all of those keys now.
     private func losses(in reports: Reports) -> [Change] {
         table.groups.compactMap { group -> Change? in
             guard reports.group(group.name) == nil, !group.isUnfounded, let part = group.part,
@@ -62,7 +65,8 @@ extension Directory {
         }
     }
 
-    /// Groups that were made anew. Without a leader, a group may be one that nobody needs any more.
+    /// The commands that record the ids of recreated groups. A group without a leader is skipped,
+    /// because it may be obsolete.
     private func renewals(in reports: Reports) -> [DirectoryCommand] {
         reports.groups.compactMap { report in
             guard let known = table.group(report.name), known.id != report.id,
@@ -73,6 +77,7 @@ extension Directory {
         }
     }
 
+    /// The commands that end the founding of groups whose members have all caught up.
     private func foundings(in reports: Reports) -> [DirectoryCommand] {
         table.groups.compactMap { group in
             guard !group.founders.isEmpty, let report = reports.group(group.name),
@@ -92,7 +97,8 @@ extension Directory {
         var old: KeyPart { known?.part ?? KeyPart(noneOf: new.placement) }
     }
 
-    /// The changes that belong together with one: all between which keys have moved. Nil if some are unknown.
+    /// The indices of the changes that must be published together with `first`: all groups that
+    /// have exchanged keys with it, directly or not. Nil if one of these groups hasn't reported.
     private static func complete(_ first: Int, _ changes: [Change]) -> [Int]? {
         let placement = changes[first].new.placement
         let others = changes.indices.filter {
@@ -127,8 +133,9 @@ extension Directory {
             ? .publishKeepingPins(shapes, isPinned: isPinned) : .publish(shapes, isPinned: isPinned)
     }
 
-    /// Whether nobody has chosen the new borders: a plan left them to the group, or they lie
-    /// between two slices of what a merge moves. The last slice may arrive after it was cancelled.
+    /// Whether the new borders arose without an operator choosing them. Either a plan let the group
+    /// choose, or the borders lie between two slices of a merge. A merge counts even if it has
+    /// ended, since its last slice may arrive after it was cancelled.
     private func isAutomatic(_ changes: [Change]) -> Bool {
         let old = changes.filter { $0.known != nil }.map(\.report.name)
         let new = changes.filter { $0.known == nil }.map(\.report.name)
@@ -145,7 +152,8 @@ extension Directory {
         return switch goal {
         case .split(_, let position, _): position == nil
         case .merge: true
-        // People order merges like this. What is left of a group that they have chosen stays.
+        // Operators request a merge as a move of all keys. If the source group is pinned, the rest
+        // of it stays pinned.
         case .move(_, let giver, _):
             goal.kind == .merge && !(table.group(giver)?.isPinned ?? true)
         default: false

@@ -20,7 +20,8 @@ extension GroupReport {
         isSplitting = group.splitOff != nil
     }
 
-    /// A replica with fewer missing entries could lead within a moment.
+    /// A replica that lags by at most this many entries counts as current: it could lead within a
+    /// moment.
     private static let currentLimitEntries = 1_000
 
     private static func progress(

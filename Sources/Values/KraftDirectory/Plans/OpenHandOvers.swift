@@ -1,9 +1,11 @@
 import KraftRouting
 import RaftCore
 
-/// The groups that may be giving keys to another one: they say so, or nobody can speak for them.
+/// The groups that may be handing keys to another group. They either report a hand-over, or have no
+/// live leader that could report it.
 ///
-/// Only the receiver can end a hand-over, so it must exist until its giver has heard the answer.
+/// Only the receiver can finish a hand-over, so it must not be removed until the giver has its
+/// answer.
 struct OpenHandOvers {
     /// `receiver` is nil if it may be any group of the keyspace.
     private var givers: [(group: GroupRecord, receiver: GroupName?)] = []

@@ -2,11 +2,12 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// Something that the cluster is to achieve, whoever leads meanwhile. It fails if it gets no
-/// further: see `PlanDeadlines`.
+/// A long-running operation on the cluster, such as a split or a migration. It survives changes of
+/// the directory's leader, and fails if it makes no progress for too long.
 ///
-/// Only the goal is stored. `PlanStep` says what is missing, from what the groups report. So there is nothing
-/// to resume, and an order that is given twice does no harm.
+/// Only the goal and the outcome are stored. The next step (`PlanStep`) is computed from what the
+/// groups report. A failover therefore has no state to resume, and an order that is given twice
+/// does no harm.
 public struct Plan: Hashable, Sendable {
     public var id: PlanID
     public var goal: Goal
@@ -17,13 +18,13 @@ public struct Plan: Hashable, Sendable {
 
     public enum Outcome: Hashable, Sendable {
         case done
-        /// Nothing more was ordered. What had been done stays.
+        /// The plan was stopped. The steps that it had completed aren't undone.
         case cancelled
         case failed(String)
     }
 }
 
-/// Plans are numbered by the version of the directory that they began with.
+/// A plan's id: the version of the directory's table at which the plan began.
 public struct PlanID: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     public let rawValue: UInt64
 
@@ -36,12 +37,14 @@ public struct PlanID: RawRepresentable, Hashable, Comparable, Sendable, CustomSt
 
 extension Plan: Keyed { var key: PlanID { id } }
 
+/// What a plan is to achieve. Each case describes the state of the cluster once the plan is done.
 public enum Goal: Hashable, Sendable {
-    /// A new group has the keys from a position on; nil: from the median on.
+    /// A new group owns the keys from the position `at` on, or from the median if `at` is nil.
     case split(GroupName, at: [UInt8]?, into: GroupName)
     /// The first group is gone, and the other one has its keys.
     case merge(GroupName, into: GroupName)
-    /// The second group has these keys of the first one, which stays, even without any.
+    /// The second group owns these keys of the first group. The first group remains, even if it is
+    /// left without keys.
     case move(KeyPart, from: GroupName, to: GroupName)
     /// The group has a replica on the second node instead of the first.
     case migrate(GroupName, from: NodeID, to: NodeID)
@@ -58,7 +61,7 @@ public enum Goal: Hashable, Sendable {
     /// - `from`: the group that it is split off.
     /// - `on`: the nodes of its replicas; empty if placement chooses them.
     case create(GroupName, KeyPart, from: GroupName, on: [NodeID])
-    /// The keyspace is listed, and its groups serve. They are made unless they exist.
+    /// The keyspace is listed, and its groups serve. Groups that don't exist yet are created.
     case createKeyspace(NewKeyspace)
     /// The keyspace is gone, with all its data.
     case deleteKeyspace(GroupName)
@@ -127,7 +130,7 @@ public enum Goal: Hashable, Sendable {
         }
     }
 
-    /// The group that gets another number of replicas.
+    /// The group whose number of replicas the plan changes; nil for other goals.
     public var replicatedGroup: GroupName? {
         if case .copies(let group, _) = self { group } else { nil }
     }
@@ -140,8 +143,10 @@ public enum Goal: Hashable, Sendable {
         }
     }
 
-    /// A group gets the number of replicas that was ordered last. The creation of a keyspace gives way to
-    /// its deletion: it outlasts the first writes, and never ends if a group's founders die.
+    /// Whether this goal supersedes a running plan with the goal `other`. The latest request for a
+    /// group's number of replicas wins. Deleting a keyspace supersedes creating it, because the
+    /// creation may still be running after the first writes, and can't finish if a group's founders
+    /// die.
     func replaces(_ other: Goal) -> Bool {
         switch (self, other) {
         case (.copies(let group, _), .copies(let same, _)): group == same && self != other
@@ -150,7 +155,7 @@ public enum Goal: Hashable, Sendable {
         }
     }
 
-    /// What both plans would change; nil if they don't disturb each other.
+    /// A description of what both goals would change; nil if they don't conflict.
     func conflict(with other: Goal) -> String? {
         let mine = groups + [newGroup].compactMap { $0 }
         let theirs = other.groups + [other.newGroup].compactMap { $0 }

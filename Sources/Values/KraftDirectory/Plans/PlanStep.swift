@@ -2,7 +2,7 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// How far a plan is, and what comes next.
+/// A plan's progress, and its next step.
 public struct PlanStep: Hashable, Sendable {
     public var phase: Phase
     /// How much of the phase is done; nil if that isn't known.
@@ -13,15 +13,15 @@ public struct PlanStep: Hashable, Sendable {
     public var next: Next
 
     public enum Next: Hashable, Sendable {
-        /// Order this, again if nothing has changed for a while.
+        /// Give this order, and repeat it if nothing changes for a while.
         case order(Action.Order)
-        /// Change the directory itself.
+        /// Propose this command to the directory.
         case record(DirectoryCommand)
         case wait(for: String)
         case end(Plan.Outcome)
     }
 
-    /// Migrations pass through all of them, other plans through some.
+    /// The phases of a plan. A migration passes through all phases, and other plans through some.
     public enum Phase: String, CaseIterable, Sendable {
         /// Nothing has been ordered yet.
         case planned
@@ -63,9 +63,10 @@ public struct PlanStep: Hashable, Sendable {
     }
 }
 
+/// Computes the next step of each kind of plan.
 extension Directory {
-    /// What brings a plan nearer to its goal, from what is known now. Depends on nothing else, so any leader
-    /// of the directory can go on with any plan.
+    /// The next step toward a plan's goal. The step depends only on the directory and the reports,
+    /// so any leader of the directory can continue any plan.
     public func nextAction(for plan: Plan, _ reports: Reports) -> PlanStep {
         if let outcome = plan.outcome { return PlanStep(phase: .complete, next: .end(outcome)) }
         return switch plan.goal {
@@ -109,7 +110,8 @@ extension Directory {
         }
     }
 
-    /// What must be done before a group that isn't listed yet can be split off, or else `split`.
+    /// The next step toward splitting the unlisted group `new` off `group`. Once nothing is in the
+    /// way, the closure `split` supplies the step.
     func divide(
         _ group: GroupRecord, into new: GroupName, _ reports: Reports,
         split: (GroupReport) -> PlanStep
@@ -145,7 +147,8 @@ extension Directory {
             if let other = OpenHandOvers(table, reports).giver(to: group) {
                 return .wait(.cleanup, for: "\(other) to say that it gives no keys to \(giver)")
             }
-            // Replicas that don't know yet that the keys are gone couldn't find out without the others.
+            // A replica can learn only from its peers that the keys are gone, so the group stays
+            // until all live replicas have caught up.
             let late = report.members.first { member in
                 member.progress != .current && reports.node(member.node)?.silence == nil
             }
@@ -177,7 +180,7 @@ extension Directory {
             ?? .order(.move(part, from: giver, to: receiver))
     }
 
-    /// What must be done before keys can go from one group to the other; nil if they can go now.
+    /// The step that must come before keys can move between the groups; nil if they can move now.
     private func give(
         from giver: GroupReport, to receiver: GroupName, _ reports: Reports
     ) -> PlanStep? {
@@ -193,8 +196,8 @@ extension Directory {
         return bring(giver, to: report, reports)
     }
 
-    /// Only a node that has both groups can order that keys go from one to the other. If there is none, one
-    /// of the giver's replicas moves. Nil if there is one.
+    /// Moves one of the giver's replicas to a node of the receiver, because only a node with both
+    /// groups can move keys between them. Nil if such a node exists already.
     private func bring(
         _ giver: GroupReport, to receiver: GroupReport, _ reports: Reports
     ) -> PlanStep? {
@@ -214,7 +217,7 @@ extension Directory {
         return .order(.change(giver.name, change))
     }
 
-    /// What must end before the group's keys can change.
+    /// What must happen before the group's keys can change; nil if they can change now.
     func hindrance(to group: GroupReport) -> String? {
         if group.leader.isNone { return "\(group.name) to have a leader" }
         if group.isChanging || group.isJoint {
@@ -226,8 +229,8 @@ extension Directory {
 
     // MARK: Replicas
 
-    /// A migration fails if its target is silent for so long, or for as long as it takes to give up
-    /// the target's replicas.
+    /// A migration fails if its target is silent for this long, or for the policy's `replaceAfter`
+    /// if that is shorter.
     static let targetTime = Nanoseconds.seconds(30)
 
     private func migrate(
@@ -310,13 +313,13 @@ extension Directory {
             else { return false }
             return reports.group(name)?.isChanging ?? false
         }
-        // Placement orders some, too.
+        // The reports also count the migrations that placement has ordered.
         return max(count, reports.migrationCount(at: node)) >= table.policy.migrationsAtOnce
     }
 
     private func copies(of name: GroupName, _ wanted: Int, _ reports: Reports) -> PlanStep {
         guard let record = table.group(name) else { return .fail("\(name) no longer exists") }
-        // Its keyspace has got another number since.
+        // The keyspace's number of copies has changed since the plan began.
         guard record.copies == wanted else {
             return PlanStep(phase: .complete, next: .end(.cancelled))
         }
@@ -334,8 +337,8 @@ extension Directory {
     // MARK: Nodes
 
     private func leave(_ node: NodeID, _ reports: Reports) -> PlanStep {
-        // A new directory lists no groups yet, and an older one not those that were just split off. The node
-        // may hold their only replica.
+        // The table may be incomplete: a fresh directory lists no groups, and a group that was just
+        // split off isn't listed yet. The node may hold the only replica of such a group.
         guard table.groupCount > 0 else {
             return .wait(.planned, for: "the directory to list the groups")
         }
@@ -351,15 +354,19 @@ extension Directory {
             ?? count(reports, "to leave node \(node)", .streaming) { $0.member(node) != nil }
     }
 
-    /// A group that gave its keys away soon after it was split off was never listed, so placement doesn't know it.
-    /// As long as such a group counts on a node, others refuse the node if it comes back with an empty folder.
-    /// Nil if there is none.
+    /// The step that moves an unlisted, empty group off the node; nil if the node has no such
+    /// group.
+    ///
+    /// A group that gave its keys away soon after it was split off was never listed, so placement
+    /// doesn't know it. While the node is a member of such a group, the other nodes refuse it if it
+    /// comes back with an empty folder.
     private func leaveEmptied(_ node: NodeID, _ reports: Reports) -> PlanStep? {
         let emptied = reports.groups.first { group in
             guard table.group(group.name) == nil, !table.isRemoved(group.id),
                 group.member(node) != nil
             else { return false }
-            // The only replica goes with its node, and without a majority nothing can change any more.
+            // Skip a group whose only replica leaves with the node, and a group that has no
+            // majority left to change its members.
             let voters = group.voters
             let rest = voters.count { table.node($0.node).map { $0.mode != .left } ?? false }
             return voters.count > 1 && rest > voters.count / 2

@@ -5,7 +5,7 @@ import RaftCore
 /// What a node tells the directory's leader: about itself, and about its groups.
 public struct NodeNews: Hashable, Sendable {
     public var node: NodeReport
-    /// Those that it leads, and those whose leader it doesn't know.
+    /// The groups that the node leads, and the groups whose leader it doesn't know.
     public var groups: [GroupReport]
 
     public init(_ node: NodeReport, _ groups: [GroupReport]) {
@@ -22,7 +22,7 @@ extension NodeNews: BinaryCodable {
         writer.write(flag: node.hasRoom)
         writer.write(list: node.groups) { $0.write($1) }
         writer.write(list: groups) { $1.encode(into: &$0) }
-        // Nodes of format 3 accept more only if somebody is missing.
+        // Nodes of format 3 accept further bytes only if the list of missing peers isn't empty.
         guard node.saysMore else { return }
         writer.write(list: node.missing) { $0.write($1) }
         writer.write(list: node.strangers) { $1.encode(into: &$0) }

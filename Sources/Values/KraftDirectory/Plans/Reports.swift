@@ -1,8 +1,8 @@
 import KraftRouting
 import RaftCore
 
-/// What nodes have said about themselves and their groups. The directory's leader collects this in memory;
-/// a new leader begins with nothing.
+/// The best known report of each node and each group. The directory's leader collects the reports
+/// in memory, so a newly elected leader starts with none.
 public struct Reports: Sendable {
     private var nodeTable = SortedTable<NodeReport>()
     private var groupTable = SortedTable<GroupReport>()
@@ -16,7 +16,8 @@ public struct Reports: Sendable {
     public func node(_ id: NodeID) -> NodeReport? { nodeTable[id] }
     public func group(_ name: GroupName) -> GroupReport? { groupTable[name] }
 
-    /// Takes over what a node says. Nodes that lag behind know less about a group than others.
+    /// Records a node's report. A group's report is ignored if the stored report is more
+    /// authoritative, since the node may lag behind.
     public mutating func take(_ node: NodeReport, _ groups: [GroupReport]) {
         nodeTable.put(node)
         for group in groups {
@@ -29,7 +30,7 @@ public struct Reports: Sendable {
         }
     }
 
-    /// In how many migrations a node takes part now, as the source or as the target.
+    /// The number of migrations that a node takes part in, as the source or as the target.
     func migrationCount(at node: NodeID) -> Int { migrations[node] ?? 0 }
 
     private mutating func countMigrations(of group: GroupReport?, by step: Int) {
@@ -39,7 +40,8 @@ public struct Reports: Sendable {
         }
     }
 
-    /// How long a node has been silent; nil if it is alive. The node may never have reported.
+    /// Records how long a node has been silent; nil if it is alive. The node need not have
+    /// reported.
     public mutating func set(silence: Nanoseconds?, of id: NodeID) {
         var node = nodeTable[id] ?? NodeReport(id, groups: [])
         guard node.silence != silence else { return }
@@ -48,8 +50,8 @@ public struct Reports: Sendable {
         nodeTable.put(node)
     }
 
-    /// Whether each group that has a replica on a node is led by another one that is alive. Otherwise the
-    /// node may have the last copy of some data.
+    /// Whether every group with a replica on this node has a live leader on another node. If not,
+    /// the node may hold the last copy of some data.
     func canSpare(_ id: NodeID) -> Bool {
         groupTable.allSatisfy { group in
             group.member(id) == nil
@@ -63,6 +65,7 @@ public struct Reports: Sendable {
     }
 }
 
+/// What the directory's leader knows about one node, mostly from the node's own report.
 public struct NodeReport: Hashable, Sendable {
     public var id: NodeID
     /// How long the node has been silent; nil if it is alive.
@@ -73,11 +76,11 @@ public struct NodeReport: Hashable, Sendable {
     public var groups: [GroupName]
     /// The members that it doesn't hear.
     public var missing: [NodeID] = []
-    /// Nodes that it refuses, because they give the id of a member but have another data folder.
+    /// Peers that the node refuses, because they use a member's id with a different data folder.
     public var strangers: [Stranger] = []
-    /// What nodes say from format 4 on.
+    /// Further details, which nodes send from format 4 on.
     public var profile: Profile?
-    /// The node itself has said nothing yet.
+    /// True for a placeholder that only records the silence of a node that hasn't reported.
     var isPresumed = false
 
     public init(
@@ -89,6 +92,7 @@ public struct NodeReport: Hashable, Sendable {
         self.hasRoom = hasRoom
     }
 
+    /// An unknown peer: a node that uses a member's id, but has a different data folder.
     public struct Stranger: Hashable, Sendable {
         public var node: NodeID
         /// The id of its data folder.
@@ -103,7 +107,7 @@ public struct NodeReport: Hashable, Sendable {
     public struct Profile: Hashable, Sendable {
         /// The keyspaces and single groups that the node's program can open, ascending.
         public var serves: [GroupName]
-        /// Empty if it has none.
+        /// The node's HTTP address; empty if it has none.
         public var http = ""
         public var datacenter: String?
         /// See `ClusterView.Node`.
@@ -123,7 +127,8 @@ public struct NodeReport: Hashable, Sendable {
 
     func canOpen(_ group: GroupRecord) -> Bool { serves(group.keyspace ?? group.name) }
 
-    /// The keyspace of one of the node's groups, by its name. Those of the key-value store have any name.
+    /// The keyspace of one of the node's groups, derived from the group's name; nil for a single
+    /// group. Groups of the key-value store may have any name.
     func keyspace(of group: GroupName) -> GroupName? {
         guard profile != nil else { return DirectoryEntries.keyspace }
         if let keyspace = group.keyspaceInName, serves(keyspace) { return keyspace }
@@ -160,11 +165,12 @@ public struct GroupReport: Hashable, Sendable {
     public var isJoint = false
 
     public var epoch: Epoch
-    /// Nil if the group keeps no account of its keys.
+    /// The keys that the group owns; nil if it doesn't track its keys.
     public var owned: KeyPart?
-    /// A new group's first state isn't yet on a majority.
+    /// A split is in progress: the child group's initial state isn't on a majority yet.
     public var isSplitting = false
-    /// The group that keys are on their way to.
+    /// The group that this group is handing keys to. The report names its own group if the
+    /// reporting node has no replica of the receiver.
     public var givesTo: GroupName?
 
     public var sizeBytes: UInt64 = 0
@@ -172,10 +178,10 @@ public struct GroupReport: Hashable, Sendable {
     public var load = ClusterView.Load()
     /// Whether the group has enough keys to be split.
     public var isDivisible = true
-    // What the directory's leader has found out.
+    // The scheduler fills in the following fields. Nodes don't send them.
     var peakSizeBytes: UInt64 = 0
     var isHotSpot = false
-    /// For groups that aren't listed yet. Nil for a group of its own.
+    /// The group's keyspace, for groups that the table doesn't list yet. Nil for a single group.
     var keyspace: GroupName? = DirectoryEntries.keyspace
 
     public init(
@@ -208,7 +214,7 @@ public struct GroupReport: Hashable, Sendable {
 
     /// How much of the group's state a replica has.
     public enum Progress: Hashable, Sendable {
-        /// The leader hasn't heard of it yet, or no longer does.
+        /// The leader hasn't heard from the replica yet, or no longer hears it.
         case unknown
         /// It fetches a snapshot, and has so many percent of the bytes.
         case snapshot(percent: Int)
@@ -220,7 +226,9 @@ public struct GroupReport: Hashable, Sendable {
     func member(_ node: NodeID) -> Member? { members.first { $0.node == node } }
     var voters: [Member] { members.filter { $0.kind != .learner } }
 
-    /// Whether this is to be kept although `node` says something else. The leader knows best.
+    /// Whether this stored report should be kept instead of `other`, which `node` has sent. The
+    /// higher incarnation, term or configuration wins. On a tie, a report that names a leader is
+    /// replaced only by a report from that leader.
     fileprivate func isNews(to other: GroupReport, from node: NodeID) -> Bool {
         if incarnation != other.incarnation { return incarnation > other.incarnation }
         if term != other.term { return term > other.term }

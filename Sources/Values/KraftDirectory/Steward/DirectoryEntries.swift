@@ -1,8 +1,8 @@
 import KraftRouting
 import RaftCore
 
-/// What the directory's leader enters without being asked: the nodes that it sees, and what there was before
-/// the directory.
+/// The records that the directory's leader adds on its own: the cluster's nodes, and the groups
+/// that were founded before the directory could list them.
 package enum DirectoryEntries {
     /// A node as the directory's leader sees it.
     public struct Node: Sendable {
@@ -12,7 +12,7 @@ package enum DirectoryEntries {
         /// Nil if this leader doesn't know it.
         public var datacenter: String?
         public var hasLeft: Bool
-        /// It has told this leader about its groups.
+        /// Whether the node has reported its groups to this leader.
         public var hasReported: Bool
 
         public init(
@@ -30,7 +30,7 @@ package enum DirectoryEntries {
         return name
     }()
 
-    /// The commands that bring the directory up to date. Repeating them does no harm.
+    /// The commands that bring the directory up to date. They are safe to repeat.
     public static func missing(
         in directory: Directory, _ nodes: [Node], _ reports: Reports, _ router: Router?
     ) -> [DirectoryCommand] {
@@ -47,7 +47,7 @@ package enum DirectoryEntries {
                     datacenter: node.datacenter ?? ""))
         }
         if node.hasLeft { return known.mode == .left ? nil : .setMode(node.id, .left) }
-        // A node that has left may come back. Until it reports, this may be old news.
+        // A node that has left may rejoin. Until it reports, this leader's view of it may be stale.
         if known.mode == .left, !node.hasReported { return nil }
         let http = node.http.isEmpty ? known.http : node.http
         let new = NodeRecord(
@@ -60,7 +60,8 @@ package enum DirectoryEntries {
         return .join(new)
     }
 
-    /// The groups that were created with the cluster, once all of them have been reported.
+    /// The commands that list the groups that were created with the cluster, once all of these
+    /// groups have been reported.
     private static func groups(
         in table: DirectoryTable, _ reports: Reports, _ router: Router?
     ) -> [DirectoryCommand] {

@@ -1,10 +1,10 @@
 import KraftRouting
 import RaftCore
 
-/// When replicas have last got nearer to other nodes. A change that is tried again and again counts
-/// only where it gets further than before.
+/// Tracks when replica migrations last made progress, for the timeouts of plans. A migration that
+/// is retried counts only once it gets further than its earlier attempts.
 struct Headway {
-    /// How far the new replicas of a group have got, at best.
+    /// The furthest stage that a group's new replicas have reached.
     private struct Mark {
         var nodes: [NodeID]
         var stage: Int
@@ -16,13 +16,13 @@ struct Headway {
     private var byNode: [NodeID: Instant] = [:]
     private var anywhere: Instant?
 
-    /// The last headway of a change that gives a replica to one of these nodes or takes one away.
-    /// Without nodes, that of any change.
+    /// When a change that adds or removes a replica on one of these nodes last made progress. With
+    /// no nodes, when any change last made progress.
     func last(at nodes: [NodeID]) -> Instant? {
         nodes.isEmpty ? anywhere : nodes.compactMap { byNode[$0] }.max()
     }
 
-    /// A group's leader has reported.
+    /// Compares a report from a group's leader with the previous report, and records any progress.
     mutating func take(_ group: GroupReport, after known: GroupReport?, at now: Instant) {
         if let known, known.configuration != group.configuration {
             let (old, new) = (known.voters.map(\.node), group.voters.map(\.node))

@@ -2,7 +2,8 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// Which nodes lead which groups, so that requests find them. It may be outdated when it arrives.
+/// The leaders of some groups, which the directory's leader sends to all nodes so that they can
+/// route requests. A hint may be stale when it arrives.
 public struct LeaderHints: Hashable, Sendable {
     public struct Hint: Hashable, Sendable {
         public var group: GroupName
@@ -13,11 +14,15 @@ public struct LeaderHints: Hashable, Sendable {
 
     init() {}
 
-    /// How many are told again each time although they may be known, so that everybody knows all in the end.
+    /// About how many unchanged hints each batch repeats, so that every node eventually learns all
+    /// leaders.
     private static let repeated = 1_000
 
-    /// - `turn`: counts up, so that all groups are repeated in turn.
-    /// - `isNews`: whether the group's leader has changed lately.
+    /// Selects the groups whose leader has changed recently, and a rotating share of the other
+    /// groups.
+    ///
+    /// - `turn`: rises with each batch, and selects the share.
+    /// - `isNews`: whether the group's leader has changed recently.
     init(_ reports: Reports, turn: Int, isNews: (GroupName) -> Bool) {
         let turns = max(1, reports.groupCount / LeaderHints.repeated)
         for (place, group) in reports.groups.enumerated() where !group.leader.isNone {

@@ -1,24 +1,25 @@
 import KraftRouting
 import RaftCore
 
-/// How many requests a group gets, and how much data it has, over the last minutes.
+/// A group's request rate and size over the last minutes.
 ///
-/// It begins anew when the group's keys change: what the group got before says nothing about it then. So a
-/// group is neither split nor merged twice in a row.
+/// The history restarts when the group's keys change, because the earlier figures describe other
+/// keys. A group must then be observed for a full window before it is split for its load or merged.
 struct LoadHistory: Hashable, Sendable {
     private var epoch = Epoch.first
     private var now: UInt64 = 0
     private var least: Extreme
     private var greatest: Extreme
     private var greatestSize: Extreme
-    /// What the group got before its keys changed; nil if that isn't known.
+    /// The sustained request rate before the group's keys last changed; nil if unknown.
     private var before: UInt64?
-    /// How many changes of its keys in a row, without the last one, have left it as busy as it was.
+    /// How many consecutive key changes, not counting the latest, have failed to reduce the load.
     private var vainChanges = 0
 
     private static let lasting = Nanoseconds.seconds(60)
-    /// After so many splits in vain, a few keys must get nearly all requests. Each one halves the range in
-    /// which the busy keys can be, so those of a 64th of the group's data are still divided.
+    /// After this many splits that didn't reduce the load, a few keys must be getting nearly all
+    /// requests. Each split halves the range that holds the busy keys, so busy keys that span a
+    /// 64th of the group's data are still divided.
     static let vainLimit = 6
 
     init(at now: Instant) {
@@ -27,7 +28,9 @@ struct LoadHistory: Hashable, Sendable {
         greatestSize = Extreme(start: now)
     }
 
-    /// - `quietTime`: how long a group must have little load and data to be merged.
+    /// Records a sample. A higher epoch restarts the history.
+    ///
+    /// - `quietTime`: how long a group must have little load and data before it is merged.
     mutating func take(
         _ requestsPerSecond: UInt64, sizeBytes: UInt64 = 0, epoch: Epoch = .first, at now: Instant,
         quietTime: Nanoseconds = PlacementPolicy().mergeAfter
@@ -44,7 +47,8 @@ struct LoadHistory: Hashable, Sendable {
         greatestSize.take(sizeBytes, at: now, window: quietTime, max)
     }
 
-    /// The group was split off another one.
+    /// Inherits the count of useless splits, and the load before the split, from the group's
+    /// parent.
     mutating func comes(from parent: LoadHistory) {
         guard before == nil else { return }
         (before, vainChanges) = (parent.before, parent.vainChanges)
@@ -60,8 +64,8 @@ struct LoadHistory: Hashable, Sendable {
     /// The most data that the group had lately.
     var peakSizeBytes: UInt64 { greatestSize.value(max) ?? .max }
 
-    /// Whether a few keys get nearly all requests: the group was split again and again, and has the same
-    /// load as before. Another split wouldn't help either, until the load has doubled.
+    /// Whether a few keys get nearly all requests: repeated splits have left the group's load
+    /// unchanged. Another split wouldn't help either, until the load has doubled.
     var isHotSpot: Bool { isAsBusy ?? false && vainChanges + 1 >= LoadHistory.vainLimit }
 
     /// Whether the last change of its keys has left the group as busy as it was; nil until that is known.
@@ -70,11 +74,11 @@ struct LoadHistory: Hashable, Sendable {
         return lasting > before - before / 10 && lasting / 2 < before
     }
 
-    /// The least or greatest number of the last one to two windows.
+    /// The minimum or maximum of the samples in the current window and the previous window.
     private struct Extreme: Hashable, Sendable {
         var start: Instant
         var current: UInt64?
-        /// Of the whole window before this one.
+        /// The result of the previous window.
         var previous: UInt64?
 
         mutating func take(

@@ -1,28 +1,30 @@
 import KraftRouting
 import RaftCore
 
-/// Ends the plans that get no further. A new leader of the directory counts from the beginning.
+/// Times out the plans that make no progress. The timers are not replicated, so they restart when
+/// the directory's leader changes.
 struct PlanDeadlines {
-    /// A split or merge that takes longer is given up, and so are keys that don't get on for so
-    /// long.
+    /// The timeout for a split, a merge, or the creation or deletion of a keyspace. A move of keys
+    /// times out after this long without progress.
     static let keysTime = Nanoseconds.seconds(600)
-    /// The same for replicas and leaders. It is longer, because placement doesn't move the replicas
-    /// of groups whose keys a plan changes.
+    /// How long a plan that moves replicas or leaders may make no progress. It is longer than
+    /// `keysTime`, because placement doesn't move a group's replicas while a plan changes its keys.
     static let replicasTime = Nanoseconds.seconds(900)
     /// How long a plan waits for nodes to join, if a group is to have more replicas than there are
     /// nodes.
     static let joinTime = Nanoseconds.seconds(60)
-    /// Other work on the same nodes counts as a plan's headway, but no plan runs for longer than
-    /// this.
+    /// The hard limit for any plan. Other work on the same nodes counts as a plan's progress, and
+    /// could otherwise keep a stuck plan alive for ever.
     static let longestTime = Nanoseconds.seconds(24 * 3_600)
 
     private struct Watch {
         let began: Instant
-        /// When the plan last got further.
+        /// When the plan last made progress.
         var since: Instant
-        /// The fewest keys that were still to move. Nil if nobody counts them.
+        /// The smallest set of keys that was still to move. Nil unless the plan is a move whose
+        /// source has reported.
         var left: KeyPart?
-        /// When the cluster last had enough nodes for it.
+        /// When the cluster last had enough nodes for the plan.
         var possibleAt: Instant
     }
 
@@ -30,10 +32,11 @@ struct PlanDeadlines {
     private var watches: [PlanID: Watch] = [:]
     var headway = Headway()
 
-    /// Returns whether the plan was seen running.
+    /// Drops a plan's timers. Returns whether the plan had any, that is, was seen running.
     mutating func forget(_ plan: PlanID) -> Bool { watches.removeValue(forKey: plan) != nil }
 
-    /// Why a running plan must be given up; nil while it has time.
+    /// Why a running plan has timed out; nil if it still has time. The first call starts its
+    /// timers.
     mutating func expiry(
         of plan: Plan, _ table: DirectoryTable, _ reports: Reports, at now: Instant
     ) -> Expiry? {
@@ -43,8 +46,8 @@ struct PlanDeadlines {
         switch plan.goal {
         case .split, .merge, .createKeyspace, .deleteKeyspace: break
         case .move(let part, let giver, _):
-            // Much data takes long. Keys that were given back don't count as new ones when they go
-            // again.
+            // A large move takes long, so each slice restarts the timer. Keys that were given back
+            // don't count as progress when they move again.
             if let left = reports.group(giver)?.owned?.intersection(part),
                 watch.left.map({ $0 != left && left.isSubset(of: $0) }) ?? true
             {
@@ -76,7 +79,7 @@ struct PlanDeadlines {
                 )
             case .late:
                 let reason = "it wasn't done in time, and waited for: \(step.waitsFor ?? "nothing")"
-                // The directory can't read a longer one.
+                // The directory can't decode a longer message.
                 let bytes = reason.utf8.map { min($0, 127) }.prefix(DirectoryLimits.messageBytes)
                 return .failed(String(decoding: bytes, as: UTF8.self))
             }

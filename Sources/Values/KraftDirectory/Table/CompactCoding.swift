@@ -56,7 +56,7 @@ extension ByteWriter {
     }
 }
 
-/// Each value has one encoding only, so these throw for any other.
+/// Decodes the directory's values. Each value has exactly one encoding, and any other bytes throw.
 extension ByteReader {
     typealias Fault = Malformed
 
@@ -122,7 +122,8 @@ extension ByteReader {
         try readBit() ? body(&self) : nil
     }
 
-    /// Each element takes at least a byte, so no count can make this allocate more than there is.
+    /// Reads a list. Each element takes at least one byte, so a count above the remaining bytes is
+    /// refused before anything is allocated.
     mutating func readList<Element>(
         upTo limit: Int = .max, _ body: (inout ByteReader) throws(Fault) -> Element
     ) throws(Fault) -> [Element] {

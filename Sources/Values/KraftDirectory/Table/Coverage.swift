@@ -1,7 +1,7 @@
 import KraftRouting
 
 extension KeyPart {
-    /// All positions of some parts. Nil if two of them overlap, or belong to different keyspaces.
+    /// The union of disjoint parts. Nil if two parts overlap, or if a part has another placement.
     ///
     /// Takes n log n steps for n intervals, however many parts there are.
     static func joined(_ parts: [KeyPart], _ placement: Placement) -> KeyPart? {
@@ -16,7 +16,7 @@ extension KeyPart {
         intervals.sort { $0.start.lexicographicallyPrecedes($1.start) }
         var borders: [[UInt8]] = []
         for interval in intervals {
-            // The last one went on without an end.
+            // The previous interval has no end, so this interval overlaps it.
             if borders.count % 2 == 1 { return nil }
             if let last = borders.last {
                 if interval.start.lexicographicallyPrecedes(last) { return nil }
@@ -40,7 +40,7 @@ extension KeyPart {
         self.init(.key, from: prefix, to: end)
     }
 
-    /// Its first position alone.
+    /// The part that holds only this part's first position; nil if this part is empty.
     var firstPosition: KeyPart? {
         guard let start = borders.first else { return nil }
         let number = start.reduce(UInt64(0)) { $0 << 8 | UInt64($1) }

@@ -3,7 +3,7 @@ import KraftRouting
 import RaftCore
 
 extension DirectoryChanges: BinaryCodable {
-    /// What nodes of format 3 read.
+    /// The layout that nodes of format 3 can read.
     private static let plain: UInt8 = 1
     /// The same, followed by the additions of each keyspace and group. Only commands of format 4 lead to it.
     private static let extended: UInt8 = 2

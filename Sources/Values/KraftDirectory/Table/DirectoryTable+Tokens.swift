@@ -1,9 +1,13 @@
 import KraftRouting
 
-/// A node takes writes with tokens only while it reaches their group. So that group outlives as many failures as a cluster of
-/// this size can, and never fewer than a group with data.
+/// Chooses the number of replicas of the group that stores the access tokens.
+///
+/// A node accepts writes with tokens only while it can reach that group. The group therefore
+/// tolerates as many failures as the cluster's size allows, up to a limit, and never fewer than a
+/// group with data.
 extension DirectoryTable {
-    /// Each node reads the tokens five times a second, and each read asks all replicas.
+    /// The usual limit on the number of replicas. Each node reads the tokens five times a second,
+    /// and each read involves all replicas.
     private static let usualTokenCopiesLimit = 7
 
     var tokenCopies: Int {
@@ -13,13 +17,15 @@ extension DirectoryTable {
         return max(policy.copies, most, min(odd, DirectoryTable.usualTokenCopiesLimit))
     }
 
-    /// The command that gives the tokens that many copies; nil if they have them, or there are no tokens.
+    /// The command that gives the tokens' group `tokenCopies` replicas. Nil if it is set to that
+    /// number already, or if the cluster has no tokens.
     var tokenCopiesChange: DirectoryCommand? {
         guard var settings = keyspace(.tokens)?.settings else { return nil }
         let (wanted, stated) = (tokenCopies, settings.copies ?? policy.copies)
         let actual = groups.first { $0.keyspace == .tokens && !$0.isAnchored }?.copies ?? stated
         guard stated != wanted || actual != wanted else { return nil }
-        // Only a change of the setting reaches a group whose number was set by hand, so that takes two commands.
+        // If the group's number was set by hand, only a change of the keyspace's setting overrides
+        // it. That takes two commands: first to the group's number, and then to the wanted number.
         settings.copies = stated == wanted ? actual : wanted
         return .setKeyspace(.tokens, settings)
     }

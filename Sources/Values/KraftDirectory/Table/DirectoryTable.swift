@@ -1,12 +1,15 @@
 import KraftRouting
 import RaftCore
 
-/// What every node should know about the cluster: nodes, keyspaces, groups, and the policy.
+/// The cluster's routing and placement metadata: nodes, keyspaces, groups, and the policy. Every
+/// node keeps a copy.
 ///
-/// Each change gets the next version. Nodes tell each other the version that they have, and fetch what
-/// changed since (`changes(since:)`). An old table costs time, never safety, since groups refuse what they
-/// don't own.
+/// Each change raises the table's version, and each record stores the version that last changed it.
+/// A node sends its version to the directory's leader, and receives the newer records
+/// (`changes(since:)`). A stale table costs a retry, never safety, because a group refuses keys
+/// that it doesn't own.
 public struct DirectoryTable: Hashable, Sendable {
+    /// Rises with each change. It is 0 for a table that has never changed.
     public private(set) var version = Epoch(0)
     public private(set) var policy = PlacementPolicy()
     private var policyVersion = Epoch(0)
@@ -17,7 +20,7 @@ public struct DirectoryTable: Hashable, Sendable {
 
     public init() {}
 
-    // MARK: Looking
+    // MARK: Reading
 
     public var nodes: some Sequence<NodeRecord> { nodeTable }
     public var keyspaces: some Sequence<KeyspaceRecord> { keyspaceTable }
@@ -35,15 +38,15 @@ public struct DirectoryTable: Hashable, Sendable {
     /// Whether a group of this name existed and is gone for good.
     public func wasRemoved(_ name: GroupName) -> Bool { leastEpoch(for: name) > .first }
 
-    /// The epoch from which a new group may have this name. A group serves whatever comes with its
-    /// name and epoch, so it must be above all epochs of a removed one.
+    /// The lowest epoch at which a new group may use this name. A group serves any request with its
+    /// name and epoch, so the epoch must be above all epochs of a removed group with that name.
     func leastEpoch(for name: GroupName) -> Epoch {
         let last = removedTable.lazy.filter { $0.name == name }.map(\.version).max()
         return last.map(DirectoryTable.epoch(after:)) ?? .first
     }
 
-    /// An epoch above all that groups had at a version of the table. Their keys change far fewer than
-    /// 2^16 times for each version.
+    /// An epoch above every epoch that a group had at this version of the table. It assumes that a
+    /// group's keys change far fewer than 2^16 times for each version.
     static func epoch(after version: Epoch) -> Epoch { Epoch(version.rawValue << 16) }
 
     /// Whether a keyspace of this name was deleted, provided that none is listed.
@@ -71,7 +74,7 @@ public struct DirectoryTable: Hashable, Sendable {
 
     // MARK: Changing
 
-    /// Begins a new version. What is put in after this belongs to it.
+    /// Begins the next version. The records that are stored afterwards are stamped with it.
     mutating func advance() { version = version.next }
 
     mutating func set(_ policy: PlacementPolicy) {
@@ -96,7 +99,8 @@ public struct DirectoryTable: Hashable, Sendable {
         groupTable.put(group)
     }
 
-    /// Its groups go with it. Other nodes then fetch the whole table, because keys lose their owners.
+    /// Removes a keyspace and its groups. Other nodes then fetch the whole table, because they
+    /// refuse incremental changes that leave keys without an owner.
     mutating func remove(keyspace name: GroupName) {
         for group in groupTable where group.keyspace == name { remove(group) }
         keyspaceTable.remove(name)
@@ -106,14 +110,15 @@ public struct DirectoryTable: Hashable, Sendable {
         groupTable.remove(group.name)
         removedTable.put(RemovedGroup(id: group.id, name: group.name, version: version))
         guard removedTable.count > DirectoryLimits.removedGroups else { return }
-        // A replica that was away since then stays on its node, where it has no majority.
+        // Forget the oldest removal. A replica of that group whose node has been down ever since is
+        // never deleted, but it has no majority.
         let oldest = removedTable.min { ($0.version, $0.id) < ($1.version, $1.id) }
         if let oldest { removedTable.remove(oldest.id) }
     }
 
-    // MARK: Spreading
+    // MARK: Replicating to other nodes
 
-    /// Everything that is newer than a version that another node has. With version 0, the whole table.
+    /// The records that have changed after version `old`. For version 0, the whole table.
     public func changes(since old: Epoch) -> DirectoryChanges {
         var changes = DirectoryChanges(from: old, to: version)
         if policyVersion > old { (changes.policy, changes.policyVersion) = (policy, policyVersion) }
@@ -124,12 +129,15 @@ public struct DirectoryTable: Hashable, Sendable {
         return changes
     }
 
-    /// Brings the table up to the version of another one. Returns false, and changes nothing, for changes
-    /// that don't begin at its own version or earlier, or that leave keys without an owner or with two.
-    /// Fetch the whole table then.
+    /// Applies changes from another node's table.
+    ///
+    /// - Parameter changes: The result of `changes(since:)` on the other table.
+    /// - Returns: False if the changes begin after this table's version, or would leave keys with
+    ///   no owner or with two owners. The table is then unchanged, and the caller should fetch the
+    ///   whole table.
     public mutating func take(_ changes: DirectoryChanges) -> Bool {
         guard changes.from <= version else { return false }
-        // The other node knows no more.
+        // The other table isn't newer.
         guard changes.to > version else { return true }
         if changes.from == Epoch(0) { return replace(with: changes) }
         guard keepsOwners(changes) else { return false }
@@ -165,7 +173,8 @@ public struct DirectoryTable: Hashable, Sendable {
         for removed in changes.removed {
             guard let group = groupTable[removed.name] else { continue }
             guard group.id == removed.id else {
-                // A group gets its id when it begins. This table may list it from before that.
+                // A group gets its real id when it is founded. This table may still list the
+                // provisional id.
                 if group.incarnation == 0, removed.version > version { return false }
                 continue
             }
@@ -195,7 +204,8 @@ public struct DirectoryTable: Hashable, Sendable {
         }
     }
 
-    /// Whether some sequence of commands leads here.
+    /// Whether the table's invariants hold: each position has exactly one owner, each group's
+    /// keyspace is listed, and no listed group counts as removed.
     var isSound: Bool {
         let owned = Owned(groupTable)
         return keyspaceTable.allSatisfy { owned.isWhole($0) }
@@ -243,15 +253,17 @@ public struct DirectoryChanges: Hashable, Sendable {
     init(from: Epoch, to: Epoch) { (self.from, self.to) = (from, to) }
 }
 
-/// How much the directory holds. Commands beyond it are refused.
+/// The directory's capacity. A command that would exceed a limit is refused, unless the limit says
+/// otherwise.
 public enum DirectoryLimits {
     public static let nodes = 1 << 14
     public static let keyspaces = 1 << 12
     public static let groups = 1 << 20
-    /// Beyond this, the oldest is forgotten.
+    /// How many removed groups are remembered. Beyond this, the oldest is forgotten.
     public static let removedGroups = 1 << 20
     public static let runningPlans = 1_024
-    /// How many plans that have ended are remembered.
+    /// How many finished plans are remembered. Beyond this, the oldest is forgotten when a plan
+    /// begins.
     public static let endedPlans = 1_024
     public static let addressBytes = 256
     public static let datacenterBytes = 64

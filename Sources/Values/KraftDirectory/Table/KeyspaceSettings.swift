@@ -2,13 +2,18 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// Where a keyspace differs from the cluster's policy. `PlacementPolicy` explains the settings; nil takes its
-/// value.
+/// A keyspace's overrides of the cluster's policy. A nil field inherits the policy's value.
+/// `PlacementPolicy` explains each setting.
 public struct KeyspaceSettings: Hashable, Sendable {
+    /// How many replicas each of the keyspace's groups has.
     public var copies: Int?
+    /// The size above which a group is split.
     public var splitSizeBytes: UInt64?
+    /// The requests per second below which a group is never split for its load.
     public var leastSplitLoad: UInt64?
+    /// How long two neighbours must stay small and quiet before they are merged.
     public var mergeAfter: Nanoseconds?
+    /// Whether groups are split and merged automatically.
     public var isDividing: Bool?
 
     public init(
@@ -20,7 +25,7 @@ public struct KeyspaceSettings: Hashable, Sendable {
         self.isDividing = isDividing
     }
 
-    /// The first setting that makes no sense; nil if all do.
+    /// A message about the first invalid setting; nil if all settings are valid.
     public var fault: String? { applied(to: PlacementPolicy()).fault }
 
     func applied(to policy: PlacementPolicy) -> PlacementPolicy {
@@ -40,7 +45,7 @@ extension KeyspaceSettings: BinaryCodable {
             copies.map { UInt64(clamping: $0) }, splitSizeBytes, leastSplitLoad,
             mergeAfter?.rawValue,
         ] {
-            // A number that can't be read would halt the directory.
+            // Clamp the number, because a number that can't be decoded would halt the directory.
             writer.write(optional: number) { $0.write(compact: min($1, 1 << 62 - 1)) }
         }
         writer.write(optional: isDividing) { $0.write(flag: $1) }
@@ -57,14 +62,19 @@ extension KeyspaceSettings: BinaryCodable {
     }
 }
 
-/// A keyspace as a program wants it to begin.
+/// The description of a keyspace to create: its name, its settings and its first groups.
 public struct NewKeyspace: Hashable, Sendable {
     var record: KeyspaceRecord
     var groups: [GroupShape]
 
     public var name: GroupName { record.name }
 
-    /// - `first`: its groups are called like the keyspace, with a dot and a number.
+    /// Describes a keyspace.
+    ///
+    /// - Parameters:
+    ///   - name: The keyspace's name.
+    ///   - first: The initial router. Its groups must have names such as `name.1`.
+    ///   - settings: The overrides of the cluster's policy.
     public init(_ name: GroupName, first: Router, settings: KeyspaceSettings = KeyspaceSettings()) {
         record = KeyspaceRecord(name, kind: first.kind, placement: first.placement)
         record.settings = settings

@@ -131,7 +131,7 @@ extension PlacementPolicy: BinaryCodable {
             splitSizeBytes, splitLoadPercent, leastSplitLoad,
         ] { writer.write(compact: number) }
         writer.write(flag: isBalancing)
-        // Versions without this setting can read the others.
+        // Releases without this setting can still read a policy that leaves it at its default.
         let hasMergeTime = mergeAfter != PlacementPolicy().mergeAfter
         var flags: UInt8 = isDividing ? 1 : 0
         if hasMergeTime { flags |= PlacementPolicy.mergeTimeFollows }

@@ -1,12 +1,12 @@
 import KraftRouting
 import RaftCore
 
-/// A node of the cluster, also after it has left.
+/// A node of the cluster. Its record remains after it has left.
 public struct NodeRecord: Hashable, Sendable {
     public var id: NodeID
-    /// Of its peer port, `host:port`.
+    /// The address of its peer port, as `host:port`.
     public var address: String
-    /// Of its HTTP port; empty if it has none.
+    /// The address of its HTTP port; empty if it has none.
     public var http: String
     /// Empty if it wasn't given one.
     public var datacenter: String
@@ -35,41 +35,45 @@ public struct KeyspaceRecord: Hashable, Sendable {
     }
 }
 
+/// A group as the directory lists it. Its members and its leader aren't stored here.
 public struct GroupRecord: Hashable, Sendable {
     public var name: GroupName
     public var id: GroupID
     public var incarnation: UInt64
-    /// Nil for a group of its own.
+    /// Nil for a single group, which belongs to no keyspace.
     public var keyspace: GroupName?
     /// What the group owned at `epoch`. Nil outside keyspaces and with custom routers.
     public var part: KeyPart?
     public var epoch: Epoch
-    /// A person or the founding has made it, or has set where its keys begin.
+    /// The group was created by an operator or with its keyspace, or an operator has set where its
+    /// keys begin. Placement doesn't merge a pinned group away.
     public var isPinned: Bool
     /// How many replicas it should have.
     public var copies: Int
-    /// The datacenter of its clients; empty if nobody said so.
+    /// The leader preference: the datacenter of the group's clients. Empty if none was set.
     public var home = ""
-    /// The nodes that are to create it. Empty once all members have it: only a leader invites others,
-    /// and there may be none without them.
+    /// The nodes that must create the group. The list is cleared only once all members have the
+    /// group, because only a leader invites other replicas, and electing a leader may need those
+    /// replicas.
     public internal(set) var founders: [NodeID] = []
-    /// Somebody has chosen its nodes, so its replicas move only if they must.
+    /// An operator has chosen the group's nodes, so its replicas move only if they must.
     public internal(set) var isAnchored = false
     public internal(set) var version = Epoch(0)
 
-    /// Whether it has never served. Then `id` isn't its real one.
+    /// Whether the group has never served. Its `id` is provisional until it has.
     var isUnfounded: Bool { incarnation == 0 && !founders.isEmpty }
 
-    /// Whether placement may merge it into the group before it. `publish` takes the pin from a
-    /// group whose border moves, so the name must also be like those that placement gives.
+    /// Whether placement may merge the group into its left neighbour. The group must be unpinned,
+    /// and its name must look generated. The second test is needed because `publish` unpins a group
+    /// whose border moves.
     var isDisposable: Bool {
         guard !isPinned, let dot = name.string.lastIndex(of: ".") else { return false }
         return name.string[dot...].dropFirst().allSatisfy(\.isNumber)
     }
 }
 
-/// A group that no longer exists. Its replicas may be deleted wherever they are; a group that is merely
-/// unknown may be newer than the table.
+/// The tombstone of a removed group. Nodes may delete the replicas of such a group. They must keep
+/// a group that is merely unlisted, because it may be newer than their table.
 public struct RemovedGroup: Hashable, Sendable {
     public var id: GroupID
     public var name: GroupName
@@ -81,7 +85,8 @@ extension KeyspaceRecord: Keyed { var key: GroupName { name } }
 extension GroupRecord: Keyed { var key: GroupName { name } }
 extension RemovedGroup: Keyed { var key: GroupID { id } }
 
-/// What a group says about itself, or what a new one is to be.
+/// A group's descriptor: its name, id, epoch and keys. It describes an existing group or a group to
+/// create.
 public struct GroupShape: Hashable, Sendable {
     public var name: GroupName
     /// Nil for a group that doesn't exist yet: the directory hands out an id.

@@ -4,13 +4,14 @@ protocol Keyed: Hashable, Sendable {
     var key: Key { get }
 }
 
-/// Records in the order of their keys.
+/// A set of records, sorted by key.
 ///
-/// They lie in pages, so a change after a copy, such as a snapshot, copies one page and not the whole
-/// table.
+/// The records are stored in copy-on-write pages. After the table is copied, for example for a
+/// snapshot, a change copies one page of records and not all of them.
 struct SortedTable<Record: Keyed>: Sendable {
-    /// In order; none is empty.
+    /// Each page has 1 to `pageLimit` records. Keys ascend strictly, within and across pages.
     private var pages: [[Record]] = []
+    /// The number of records in all pages.
     private(set) var count = 0
 
     private static var pageLimit: Int { 128 }
@@ -32,6 +33,7 @@ struct SortedTable<Record: Keyed>: Sendable {
         return low == 0 ? 0 : low - 1
     }
 
+    /// The index in a page of the first record whose key isn't less than `key`.
     private func place(of key: Record.Key, in page: Int) -> Int {
         var (low, high) = (0, pages[page].count)
         while low < high {
@@ -57,7 +59,7 @@ struct SortedTable<Record: Keyed>: Sendable {
         if pages[page].count < SortedTable.pageLimit {
             pages[page].insert(record, at: place)
         } else if place == pages[page].count {
-            // Records that come in order fill their pages.
+            // Start another page instead of splitting, so that ascending inserts leave full pages.
             pages.insert([record], at: page + 1)
         } else {
             let upper = Array(pages[page][(SortedTable.pageLimit / 2)...])
@@ -101,7 +103,8 @@ extension SortedTable: Sequence {
     var underestimatedCount: Int { count }
 }
 
-/// By the records. How they are divided into pages depends on the history.
+/// Compares and hashes only the records, because the page boundaries depend on the order of
+/// changes.
 extension SortedTable: Hashable {
     static func == (a: SortedTable, b: SortedTable) -> Bool {
         a.count == b.count && a.elementsEqual(b)
