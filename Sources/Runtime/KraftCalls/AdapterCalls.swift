@@ -1,13 +1,27 @@
-/// Both halves of the calls on one adapter of a node: it makes the calls of the node's program, and
-/// serves those of other nodes and clients.
+/// Wires up the calls to keyspaces on one adapter (event loop) of a node. The adapter both makes
+/// the calls of the node's own program, and serves those of other nodes and clients.
 ///
-/// A call starts in the `Caller`, which finds the group and retries. An attempt goes to the
-/// `GroupService` of this adapter, or through its `KeyspacePort` to that of another node. The service
-/// lines commands up for locks (`LockGate`), hands them to the engine, and answers queries. The
-/// `TransactionSweeper` finishes transactions whose callers are gone.
+/// Any node accepts a call for any key, so that programs needn't know where replicas are. A call
+/// passes through these parts:
 ///
-/// None of these has IO, a clock or random numbers of its own. They get all that from a `CallHost`, so
-/// a real node and the simulator run the same code.
+/// 1. The `Caller` finds the key's group, picks a replica and owns all retries. `NodeCalls` is its
+///    view of this node.
+/// 2. If the replica is on another node or adapter, the `KeyspacePort` sends the attempt there and
+///    matches the answer to it. The receiver finds the keyspace and its adapter in `Keyspaces`.
+/// 3. The `GroupService` beside the replica executes the attempt. It proposes a command to the
+///    engine. It answers a query from the state machine, once the engine confirms that the state is
+///    fresh enough. `HostedKeyspace` supplies all that depends on the state machine's type.
+/// 4. On a leader, the `LockGate` may first hold a command back while a transaction has its keys,
+///    so that contended commands don't fill the log with refusals.
+///
+/// The serving side never proposes a command twice and never picks another replica. Only the
+/// `Caller` knows whether an earlier attempt may have taken effect, so only it can retry safely.
+///
+/// The `TransactionSweeper` runs beside these parts. It finishes transactions whose coordinators
+/// have died, so that their locks don't stay forever.
+///
+/// None of these parts has IO, a clock or random numbers of its own. They get all that from a
+/// `CallHost`, so a real node and the simulator run the same code.
 package struct AdapterCalls: Sendable {
     package let caller: Caller
     private let sweeper: TransactionSweeper
@@ -24,6 +38,7 @@ package struct AdapterCalls: Sendable {
         sweeper = TransactionSweeper(host, node: node, caller, keyspaces)
     }
 
-    /// Sweeps from now on, until the loop ends. Must be called on the loop once it has a keyspace.
+    /// Starts the `TransactionSweeper`, which runs until the loop ends. Call it on the loop, once
+    /// the adapter has a keyspace.
     package func startSweeping() { sweeper.start() }
 }

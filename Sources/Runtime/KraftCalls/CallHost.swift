@@ -1,12 +1,13 @@
-/// What the calls of one adapter need of the node around them: its engine, state machines, timers and
-/// connections.
+/// What the calls of one adapter need of the node around them: its engine, state machines, timers
+/// and connections.
 ///
-/// `NodeDriver` is a host, and so is each node of a simulated cluster. A host carries things out and
-/// decides nothing. Everything but `execute` is confined to its loop.
+/// `NodeDriver` is a host, and so is each node of a simulated cluster. A host executes requests and
+/// makes no decisions. Everything but `execute` is confined to its loop. `AdapterCalls` gives an
+/// overview of the parts that use it.
 package protocol CallHost: AnyObject, Sendable {
     // MARK: The loop
 
-    /// Which of the node's adapters this is. The shared one is 0.
+    /// The index of this adapter in its node. The shared adapter has index 0.
     var adapterIndex: Int { get }
     /// Whether the node has dedicated adapters.
     var hasAdapters: Bool { get }
@@ -26,14 +27,14 @@ package protocol CallHost: AnyObject, Sendable {
     func execute(_ job: @escaping @Sendable () -> Void) -> Bool
     /// Calls `then` once, and never before this call returns.
     func after(milliseconds: UInt64, _ then: @escaping () -> Void)
-    /// Ends all waits of `after` now, because the node has stopped serving.
+    /// Fires all pending `after` callbacks now, because the node has stopped serving.
     func endDelays()
     func every(milliseconds: UInt64, _ body: @escaping () -> Void) -> any RepeatingTimer
 
     /// Runs `work` off the loop, and then calls `then` on the loop, unless that has ended.
     ///
-    /// - Parameter box: If it has a worker, `work` runs there and may use its machine. Otherwise `work`
-    ///   runs on a thread for slow queries.
+    /// - Parameter box: If it has a worker, `work` runs there and may use its machine. Otherwise
+    ///   `work` runs on a thread for slow queries.
     /// - Parameter deadline: `then` gets an error if `work` hasn't begun by this time.
     func offload<Value: Sendable>(
         for box: MachineBox?, deadline: Instant, _ work: @escaping @Sendable () -> Value,
@@ -46,13 +47,14 @@ package protocol CallHost: AnyObject, Sendable {
     var format: FormatVersion { get }
     /// Nil unless a group is open in this slot.
     func openReplica(at slot: GroupSlot) -> OpenReplica?
-    /// By slot: whether the group's state or leader may have changed since `TransactionSweeper` found it
-    /// without transactions. The host sets these flags, and the sweeper clears them.
+    /// Indexed by slot: whether the group's state or leader may have changed since
+    /// `TransactionSweeper` last found no transactions in it. The host sets these flags, and the
+    /// sweeper clears them.
     var isUnswept: [Bool] { get set }
-    /// Why a request has ended like this, if the engine knows.
+    /// The reason for a request's outcome, if the engine knows it.
     func cause(of outcome: Completion.Outcome, in group: GroupName) -> String?
 
-    // These end with a call of the server that the token belongs to.
+    // These three report their result to the `LoopServer` that owns the token.
     func propose(
         _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, session: SessionTag?, route: Epoch,
         token: RequestToken, deadline: Instant)
@@ -113,7 +115,8 @@ extension CallHost {
     /// See `Engine.roundTime`.
     package var roundTime: Nanoseconds { inspect { $0.roundTime } }
 
-    /// How old a lock, or an unfinished decision, gets before others than its coordinator take care of it.
+    /// The age at which a lock or an unfinished decision counts as abandoned by its coordinator, so
+    /// that others may resolve it.
     var lockAge: Nanoseconds { LockLine.leastLockAge.extended(for: roundTime) }
 
     /// See `Engine.intermediary`.
@@ -122,13 +125,13 @@ extension CallHost {
         return inspect { $0.intermediary(to: node, now: now) }
     }
 
-    /// The birth of a brief session that begins now; nil if there can be none.
+    /// The birth time for a brief session that starts now; nil if no brief session can start.
     var sessionBirth: GroupTime? {
         let now = now
         return inspect { $0.sessionBirth(now: now) }
     }
 
-    /// What the groups that keep track of their keys say about them.
+    /// The keys and epoch of each local group that tracks its keys.
     package var claims: [Claim] {
         inspect { engine in
             var claims: [Claim] = []

@@ -3,7 +3,7 @@ import KraftDirectory
 extension KraftError {
     /// The error for an outcome; nil if the request succeeded.
     ///
-    /// - `hindrance`: what keeps the group from serving, if that is known.
+    /// - Parameter hindrance: The reason why the group can't serve, if known.
     package init?(
         _ outcome: Completion.Outcome, group: GroupName?, hindrance: String? = nil
     ) {

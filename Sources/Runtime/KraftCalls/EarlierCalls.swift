@@ -1,14 +1,15 @@
-/// How `kraft-node` of format 3 asks for commands and queries of its keys. A cluster uses these messages for adopted
-/// keyspaces until it has format 4.
+/// The wire format in which a `kraft-node` in format 3 forwards commands and queries. A cluster
+/// uses these messages for adopted keyspaces until it reaches format 4.
 ///
-/// A request consists of the byte 2, its number (8 bytes), its timeout in milliseconds (4), its `Kind` (1), the route's
-/// epoch (8), the group's name (a blob) and its payload. An answer consists of the byte 3, the number, an `End` (1) and
-/// the reply. Numbers are little-endian.
+/// A request consists of the byte 2, its number (8 bytes), its timeout in milliseconds (4), its
+/// `Kind` (1), the route's epoch (8), the group's name (a blob) and its payload. An answer consists
+/// of the byte 3, the number, an `End` (1) and the reply. Numbers are little-endian.
 enum EarlierCalls {
     static let requestMark: UInt8 = 2
     static let answerMark: UInt8 = 3
 
-    /// An encoded query begins with `reads` or `page`. The store has others, which these messages can't carry.
+    /// The first byte of an encoded query is `reads` or `page`. The store has other kinds of query,
+    /// which these messages can't carry.
     private enum Kind: UInt8 {
         case reads, writes, leaderReads, page
         /// The payload begins with a session and the command's number in it (8 bytes each).
@@ -19,13 +20,14 @@ enum EarlierCalls {
         case done
         /// The reply is an error as the Redis port words it.
         case failed
+        /// The node can't serve the group, so the sender should ask another node.
         case elsewhere
-        /// The reply is what the groups there say about their keys.
+        /// The route is stale. The reply holds the claims of that node's groups.
         case moved
         case locked
     }
 
-    /// Nil if such a node can't be asked for this.
+    /// Encodes a request. Nil if format 3 has no message for it.
     static func message(_ request: KeyspaceRequest, _ number: UInt64) -> [UInt8]? {
         var payload = ByteWriter()
         let (kind, epoch): (Kind, UInt64)
@@ -106,7 +108,9 @@ enum EarlierCalls {
         return writer.bytes
     }
 
-    /// - `table`: learns where keys have gone.
+    /// Decodes an answer.
+    ///
+    /// - Parameter table: Is updated from the claims in a `moved` answer.
     static func answer(
         from reader: inout ByteReader, _ table: KeyspaceTable?
     ) throws(ByteReader.Malformed) -> KeyspaceAnswer {

@@ -1,7 +1,8 @@
-/// Requests of other nodes and of clients.
+/// Serves the requests of other nodes and of clients: validates each request, and turns it into an
+/// attempt on a local replica.
 extension GroupService {
-    /// Carries out a request on this adapter, and calls `then` once unless the loop ends first. The answer is `notFound`
-    /// if the group isn't here.
+    /// Executes a request on this adapter, and calls `then` once unless the loop ends first. The
+    /// answer is `notFound` if the group isn't here.
     func answer(
         _ request: KeyspaceRequest, _ keyspace: HostedKeyspace, then: @escaping (NodeAnswer) -> Void
     ) {
@@ -74,7 +75,9 @@ extension GroupService {
         serve(call)
     }
 
-    /// Nodes of earlier formats would fail a request that all replicas refuse during an election.
+    /// Refuses the request early if this replica can't serve it soon. Clusters in earlier formats
+    /// skip the check: their nodes would fail a request that all replicas refuse during an
+    /// election.
     private func checkReplica(
         for call: GroupCall, _ group: GroupContact, _ replica: ReplicaRole
     ) throws(KraftError) {
@@ -85,7 +88,8 @@ extension GroupService {
         throw refusal(by: group, fault)
     }
 
-    /// Programs outside the cluster decide by themselves what a command's key is, perhaps as an older version did.
+    /// Throws if a command's keys don't belong to the group that it was sent to. A client computes
+    /// the keys itself, and an older version of its code may compute different keys than this node.
     func checkKeys(
         _ attempt: Attempt, _ name: GroupName, _ keyspace: HostedKeyspace
     ) throws(KraftError) {
@@ -96,7 +100,8 @@ extension GroupService {
                 TransactionCommand.self, of: attempt.payload, as: .command)
             guard let command else { throw undecodable }
             guard table.objection(to: command, for: route) != nil else { return }
-            // The table may be old, or know of only one of the two groups between which keys have moved.
+            // The table may be old, or know of only one of the two groups between which keys have
+            // moved.
             _ = try? table.learn(claims(in: keyspace))
             if let objection = table.objection(to: command, for: route) { throw objection }
             return
@@ -134,8 +139,8 @@ extension LoopKeyspace {
         return unsafeDowncast(caller.network as AnyObject, to: NodeCalls.self).host.format
     }
 
-    /// Opens, touches or closes sessions in one group, on whichever node that is. Repeating it is harmless. Can be called
-    /// from any thread.
+    /// Opens, touches or closes sessions in one group, on whichever node that is. Repeating it is
+    /// harmless. Can be called from any thread.
     public func change(
         _ change: SessionChange, in group: GroupName, timeout: Duration
     ) async throws(KraftError) {
@@ -150,7 +155,8 @@ extension LoopKeyspace {
 }
 
 extension KraftError {
-    /// The request may come from a newer version, too.
+    /// The error for a request that this node can't serve, for example because a newer version sent
+    /// it.
     package static var cannotServe: KraftError {
         KraftError(.notFound, "this node can't serve the request")
     }

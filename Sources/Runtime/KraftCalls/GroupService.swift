@@ -1,27 +1,36 @@
-/// Makes attempts on the replicas of one adapter: those of its own `Caller`, and those that other nodes and clients
-/// ask for. It never repeats a command. Loop-confined.
+/// Executes single attempts on the replicas of one adapter. The attempts come from the adapter's
+/// own `Caller`, from other nodes and from clients. Loop-confined.
+///
+/// A command is proposed to the engine, through the `LockGate` if it has to queue for locks. The
+/// service never proposes a command twice; retries belong to the caller.
+///
+/// A query first waits until the engine confirms that the replica is fresh enough, and then runs on
+/// the state machine. A query that meets a lock is repeated until its deadline. A slow query runs
+/// off the loop, and a long poll waits in `WaitingQueries`.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class GroupService: LoopServer, @unchecked Sendable {
-    /// Before a query that has met a lock is asked again.
+    /// The pause before a query that has met a lock is repeated.
     private static let lockPauseMilliseconds: UInt64 = 3
 
-    /// How often waiting queries are checked for their ends.
+    /// How often long polls are checked for timeouts.
     private static let waitTickMilliseconds: UInt64 = 20
 
     let host: any CallHost
     private let node: NodeID
     private let keyspaces: Keyspaces
     private var tokenStart: RequestToken = 0
-    /// By token. The engine limits how many there are. Unchecked: accesses can't overlap.
+    /// The calls in flight, indexed by token without the `tokenStart` prefix. The engine limits
+    /// their number. Exclusivity is unchecked, because accesses can't overlap.
     @exclusivity(unchecked) private var calls: [GroupCall?] = []
+    /// Exactly the indexes at which `calls` is nil.
     @exclusivity(unchecked) private var freeTokens: [Int] = []
     @exclusivity(unchecked) private var waiting = WaitingQueries()
     private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
-    /// The groups whose leaders are being asked for a moment without locks.
+    /// The groups with a `makeRoom` request in flight to their leader.
     private var crowded = Set<GroupName>()
-    /// The replicas at which a read has waited too long, and until when others are asked instead.
+    /// The replicas on which a read has stalled. Until the given time, reads prefer other replicas.
     @exclusivity(unchecked) private var stalled: [GroupSlot: Instant] = [:]
 
     init(_ host: any CallHost, node: NodeID, _ keyspaces: Keyspaces) {
@@ -37,7 +46,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
         return group.host.map { unsafeDowncast($0, to: HostedKeyspace.self) }
     }
 
-    /// Leaves the replica's slot in the contact.
+    /// Returns the role of the group's local replica, and caches its slot in the contact.
     func replica(of group: GroupContact) -> ReplicaRole {
         var found = host.openReplica(at: GroupSlot(rawValue: group.slot))
         if found?.name != group.name {
@@ -45,7 +54,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
             (group.slot, found) = (slot.rawValue, host.openReplica(at: slot))
         }
         guard let found, keyspace(of: group)?.holds(found.box) == true else { return .absent }
-        // Other nodes can answer queries sooner than a state that is being restored.
+        // A replica that is being restored counts as a witness, so that queries go to other nodes.
         if found.box.readiness != .ready, host.hasLivingPeer { return .witness }
         if found.leader == node { return .leader }
         let slot = GroupSlot(rawValue: group.slot)
@@ -69,7 +78,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
         return host.inspect { $0.fault(of: slot, for: freshness, now: now) }
     }
 
-    /// Tells the caller to ask another replica.
+    /// The error that tells the caller to ask another replica.
     func refusal(by group: GroupContact, _ fault: ReplicaFault) -> KraftError {
         let (slot, now) = (GroupSlot(rawValue: group.slot), host.now)
         let cause = host.inspect { $0.cause(of: .unknown, in: slot, now: now) }
@@ -78,14 +87,15 @@ final class GroupService: LoopServer, @unchecked Sendable {
         return .replicaCannotServe(group.name, because: cause ?? "node \(node) \(guess)")
     }
 
-    /// What the groups of a keyspace that are on this adapter say about their keys.
+    /// The claims (keys and epoch) of the keyspace's groups on this adapter.
     func claims(in keyspace: HostedKeyspace) -> [Claim] {
         host.claims.filter { keyspace.contains($0.group, host.openReplica(of: $0.group)?.box) }
     }
 
     // MARK: Attempts
 
-    /// `replica(of:)` must have just found the group, and the node must be accepting requests.
+    /// Executes the call's attempt. `replica(of:)` must have just found the group, and the node
+    /// must be accepting requests.
     func serve(_ call: GroupCall) {
         guard let group = call.attempt.contact else { preconditionFailure("a call has a group") }
         let slot = GroupSlot(rawValue: group.slot)
@@ -103,12 +113,14 @@ final class GroupService: LoopServer, @unchecked Sendable {
         }
     }
 
-    /// For a command that may have waited.
+    /// Proposes a command that may have waited in the `LockGate`. The replica may be gone by now,
+    /// so it is looked up again.
     func propose(_ call: GroupCall) {
         guard let group = call.attempt.contact, host.acceptsRequests,
             replica(of: group) != .absent
         else {
-            // Its failure lets the next one in line go, and there may be thousands.
+            // Fail later, to avoid deep recursion: each failure releases the next queued command,
+            // and there may be thousands.
             return host.after(milliseconds: 0) { [self] in
                 fail(call, .refused(.groupNotFound, leader: .none))
             }
@@ -158,7 +170,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
             token: token(for: call), deadline: readDeadline(of: call, slot))
     }
 
-    /// A follower may fall behind for any reason. So it leaves some of the time to another replica.
+    /// The deadline of a read on this replica. A follower may lag for any reason, so its read times
+    /// out early and leaves time to ask another replica.
     private func readDeadline(of call: GroupCall, _ slot: GroupSlot) -> Instant {
         let (deadline, now) = (call.attempt.deadline, host.now)
         guard call.attempt.isRedirectable else { return deadline }
@@ -171,7 +184,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
         return span.map { min(deadline, now + $0) } ?? deadline
     }
 
-    /// Returns whether a read has ended at its `readDeadline`. Then its caller is told to ask another replica.
+    /// If a read has failed at its early `readDeadline`, tells the caller to ask another replica
+    /// and returns true.
     private func redirects(_ call: GroupCall, after outcome: Completion.Outcome) -> Bool {
         guard case .refused(.unavailable, let leader) = outcome, case .read = call.attempt.work,
             call.attempt.isRedirectable, host.now < call.attempt.deadline,
@@ -199,14 +213,16 @@ final class GroupService: LoopServer, @unchecked Sendable {
         return tokenStart | UInt64(free)
     }
 
-    /// Nil after `abandoned`.
+    /// Removes and returns a token's call. Nil after `abandoned`.
     private func take(_ token: RequestToken) -> GroupCall? {
         guard Int(token) < calls.count, let call = calls[Int(token)].take() else { return nil }
         freeTokens.append(Int(token))
         return call
     }
 
-    /// - `end`: of the wait of a query that has waited before.
+    /// Runs a query on the state machine, which must be fresh enough by now.
+    ///
+    /// - Parameter end: When the long poll ends, if the query has waited before.
     private func answer(_ call: GroupCall, _ slot: GroupSlot, waitingUntil end: Instant? = nil) {
         guard let group = call.attempt.contact, let keyspace = keyspace(of: group),
             let box = host.openReplica(at: slot)?.box, keyspace.holds(box)
@@ -217,6 +233,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
         give(answer, of: box, to: call, group, at: index, waitingUntil: end)
     }
 
+    /// Acts on the state machine's answer: replies, runs slow work, retries after a lock, or starts
+    /// a long poll.
     private func give(
         _ answer: EncodedAnswer, of box: MachineBox?, to call: GroupCall, _ group: GroupContact,
         at index: LogIndex, waitingUntil end: Instant?
@@ -234,7 +252,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
                 readAgain(call, group)
             }
         case .waiting(let span):
-            // The answer needs some of the time.
+            // Leave a quarter of the time for delivering the answer.
             let rest = Duration(call.attempt.deadline - host.now) * 3 / 4
             wait(
                 .init(call: call, end: end ?? host.now + Nanoseconds(min(span, rest))), group,
@@ -242,7 +260,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
         }
     }
 
-    /// A query can't pass any lock, and those who wait in line leave no gap by themselves.
+    /// Asks the leader's lock queue for a gap without locks. Queued transactions lock a key back to
+    /// back, which would starve a query that has to wait for every lock.
     private func makeRoom(in group: GroupContact) {
         guard let calls = keyspaces.calls(at: host.adapterIndex), let leader = calls.line(of: group)
         else { return gate.makeRoom(in: group.name) }
@@ -252,7 +271,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
         }
     }
 
-    /// The call has a token meanwhile, so that it ends if the node does.
+    /// Runs a slow query off the loop. The call holds a token meanwhile, so that `abandoned` fails
+    /// it at shutdown.
     private func run(
         _ work: @escaping @Sendable () -> @Sendable () -> EncodedAnswer, of box: MachineBox?,
         for call: GroupCall, at index: LogIndex, waitingUntil end: Instant?
@@ -293,7 +313,8 @@ final class GroupService: LoopServer, @unchecked Sendable {
         }
     }
 
-    /// The query was linearizable when it began to wait, and the replica has only gone on since.
+    /// Runs a long poll's query again. It needs no further freshness check: the query passed one
+    /// before it waited, and the replica has only advanced since.
     private func resume(_ waiter: WaitingQueries.Waiter) {
         let call = waiter.call
         guard let group = call.attempt.contact, host.acceptsRequests,
@@ -319,7 +340,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
 
     private func fail(_ call: GroupCall, _ outcome: Completion.Outcome) {
         if case .forgotten = outcome, case .transact = call.attempt.work {
-            // Unlike other unknown outcomes, this one stays unknown.
+            // The session has dropped this reply, so no retry can learn the outcome.
             return call.answered(.forgotten)
         }
         let reason =

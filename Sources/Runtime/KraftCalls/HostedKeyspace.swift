@@ -10,8 +10,8 @@ package class HostedKeyspace: @unchecked Sendable {
     let boxType: ObjectIdentifier
     /// What else the node keeps for the keyspace.
     package let attachment: (any Sendable)?
-    /// What stands before a transaction's command in the log, and before its reply, so that the state
-    /// machine can tell them from others.
+    /// The bytes that precede a transaction's command in the log, and its reply. They distinguish
+    /// these from ordinary commands and replies.
     let transactionPrefix: [UInt8]
     /// Nil if the machine has no transactions. Looked up once, because each sweep needs it for each
     /// group.
@@ -62,7 +62,7 @@ package class HostedKeyspace: @unchecked Sendable {
     /// Also nil if the query is about all keys.
     package func key(ofQuery bytes: [UInt8]) -> [UInt8]? { nil }
 
-    /// The box must be one that it `holds`.
+    /// Runs the call's query on a state machine. `holds(box)` must be true.
     func answer(_ call: GroupCall, from box: MachineBox, at now: GroupTime) -> EncodedAnswer {
         preconditionFailure("abstract")
     }
@@ -75,6 +75,8 @@ package class HostedKeyspace: @unchecked Sendable {
     }
 }
 
+/// A keyspace of a `KeyedStateMachine`. Each group's machine is wrapped in a
+/// `TransactionalMachine`, which keeps the locks.
 package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: HostedKeyspace,
     @unchecked Sendable
 {
@@ -134,7 +136,7 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         }
     }
 
-    /// Returns what is left for the loop.
+    /// Runs off the loop. Returns the part of finishing an answer that must run on the loop.
     private static func finishLater(
         _ answer: Held.Answer, _ query: Held.Query, _ typed: KeyspaceRead<Machine>?
     ) -> @Sendable () -> EncodedAnswer {
@@ -142,7 +144,8 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
             let encoded = finish(answer, to: query, nil)
             return { encoded }
         }
-        // Its task may read the call once it is cancelled.
+        // A cancelled task may read the call at any time, so write the answer only while the task
+        // waits.
         return { typed.isAwaited ? finish(answer, to: query, typed) : .bytes([]) }
     }
 

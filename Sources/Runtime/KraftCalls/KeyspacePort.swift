@@ -1,14 +1,16 @@
-/// Asks other nodes about groups, and answers them. Each adapter has one; only that of the shared adapter talks to other
-/// nodes. Loop-confined.
+/// The RPC layer for calls between nodes. It sends requests, matches answers by number, times
+/// requests out, and serves other nodes' requests. Each adapter has a port, but only the shared
+/// adapter's port uses the network; the other ports go through it. Loop-confined.
 ///
-/// A message consists of the byte 4 for a request or 5 for its answer, the request's number (8 bytes, little-endian),
-/// and a `KeyspaceRequest` or `KeyspaceAnswer`. Since format 4, an answer goes on with the group's leader (4 bytes) and
-/// an index (8 bytes).
+/// A message consists of the byte 4 for a request or 5 for its answer, the request's number (8
+/// bytes, little-endian), and a `KeyspaceRequest` or `KeyspaceAnswer`. Since format 4, an answer
+/// goes on with the group's leader (4 bytes) and an index (8 bytes).
 ///
-/// In format 4, a command has the byte 6 and its brief form. If it succeeds, its answer has the byte 7, the number, the
-/// leader, the index and the reply.
+/// In format 4, a command has the byte 6 and its brief form. If it succeeds, its answer has the
+/// byte 7, the number, the leader, the index and the reply.
 ///
-/// In format 5, the byte 8 asks a node to relay a request. The number is followed by its receiver (4 bytes).
+/// In format 5, the byte 8 asks a node to relay a request. The number is followed by its receiver
+/// (4 bytes).
 final class KeyspacePort: LoopServer, @unchecked Sendable {
     private enum Mark: UInt8 {
         case request = 4
@@ -19,12 +21,13 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         var node: NodeID
         var group: String
         var deadline: Instant
-        /// It is a client's, and leaves the node from here.
+        /// Whether the request counts as forwarded in the metrics: it is made for a client, and
+        /// this port sends it to another node.
         var isForwarded: Bool
         var then: (NodeAnswer) -> Void
     }
 
-    /// The limit of requests that wait for other nodes. Further ones are `overloaded`.
+    /// The most requests that may await an answer. Further requests fail with `overloaded`.
     private static let askedLimit = 16_384
     /// How long after a request's own deadline the answer may still arrive, if links are quick.
     private static let answerTimeout = Nanoseconds.milliseconds(200)
@@ -46,7 +49,9 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
 
     // MARK: Asking
 
-    /// The answer is `notFound` if the node can't be reached. Then it has certainly not seen the request.
+    /// Sends a request to a node, and passes the answer to `then`. The answer is `notFound` if the
+    /// node can't be reached; then the node has certainly not seen the request. A timeout or a lost
+    /// connection gives `outcomeUnknown`.
     ///
     /// - Parameter mayRelay: Whether the request goes through a third node if the link is cut.
     func ask(
@@ -86,7 +91,8 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         if host.speaksEarlierCalls, !request.isOfCluster,
             keyspaces.host(forGroup: request.group)?.usesEarlierCalls == true
         {
-            // A node that is still starting would give no answer. It names its HTTP port when it is done.
+            // A node that is still starting wouldn't answer. It advertises its HTTP port once it
+            // has started.
             guard host.peers.contains(where: { $0.node == node && $0.info.contains("http=") }),
                 let message = EarlierCalls.message(request, number)
             else { return false }
@@ -128,6 +134,7 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         asked.then(answer)
     }
 
+    /// Fails the matching requests with `outcomeUnknown`.
     private func lose(_ reason: String, where isLost: (Asked) -> Bool) {
         for number in asked.filter({ isLost($0.value) }).keys.sorted() {
             settle(number, NodeAnswer(KraftError(.outcomeUnknown, reason)))
@@ -187,7 +194,9 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         }
     }
 
-    /// - `request`: nil if a newer version has sent it.
+    /// Executes or relays another node's request, and sends the answer back.
+    ///
+    /// - Parameter request: Nil if it can't be decoded, as when a newer version has sent it.
     private func serve(
         _ request: KeyspaceRequest?, _ number: UInt64, for node: NodeID, isBrief: Bool = false,
         relayingTo receiver: NodeID? = nil
@@ -208,7 +217,8 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         }
         func finish(_ answer: NodeAnswer) {
             if reply(answer) { return }
-            // A shorter one may fit. If there is no connection, the other node has noticed that.
+            // The answer may be too large, so try a short error. If the connection is lost instead,
+            // the other node notices that itself.
             _ = reply(NodeAnswer(KraftError(.outcomeUnknown, "the answer is too long to be sent")))
         }
         guard let receiver else { return keyspaces.answer(request, on: host, then: finish) }

@@ -1,9 +1,10 @@
 import KraftDirectory
 import Synchronization
 
-/// The keyspaces that were opened on a node, and who answers requests about them.
+/// The registry of a node's open keyspaces, shared by all its adapters. It dispatches each incoming
+/// request to the adapter that hosts the keyspace, and keeps the directory's leader hints.
 package final class Keyspaces: Sendable {
-    /// Carries out the requests that are rare enough to afford a task.
+    /// Executes control requests, which are rare enough to run in a task each.
     package typealias RareRequests = @Sendable (KeyspaceRequest) async -> KeyspaceAnswer
 
     /// The keyspace whose groups are Kraft's own.
@@ -13,7 +14,7 @@ package final class Keyspaces: Sendable {
         var hosts: [String: HostedKeyspace] = [:]
         /// The nodes that lead groups, as far as the directory has told.
         var leaders: [GroupName: NodeID] = [:]
-        /// By the index of their adapter, while it runs.
+        /// The running adapters, by index.
         var calls: [Int: NodeCalls] = [:]
     }
 
@@ -26,7 +27,9 @@ package final class Keyspaces: Sendable {
 
     // MARK: Keyspaces
 
-    /// Adds a keyspace. Returns the one that is there already, if there is one, and whether it is new.
+    /// Registers a keyspace unless its name is taken. Returns the registered table, and whether
+    /// this call added it. Throws `conflict` if the name is registered with other borders or
+    /// another type.
     package func enter(_ host: HostedKeyspace) throws(KraftError) -> (
         table: KeyspaceTable, isNew: Bool
     ) {
@@ -43,12 +46,13 @@ package final class Keyspaces: Sendable {
         return (known.table, false)
     }
 
-    /// The keyspace was deleted. Its calls fail with `notFound` from now on, and its name can be entered again.
+    /// The keyspace was deleted. Its calls fail with `notFound` from now on, and its name can be
+    /// entered again.
     package func remove(named name: String) {
         state.withLock { $0.hosts.removeValue(forKey: name) }?.table.close()
     }
 
-    /// By name.
+    /// All keyspaces, sorted by name.
     package var hosts: [HostedKeyspace] {
         state.withLock { Array($0.hosts.values) }.sorted { $0.table.name < $1.table.name }
     }
@@ -62,7 +66,8 @@ package final class Keyspaces: Sendable {
         host(forGroup: group.string).flatMap { $0.table.contains(group) ? $0.table : nil }
     }
 
-    /// The keyspace that a group may belong to. An adopted one may have groups that its routing doesn't list yet.
+    /// The keyspace that a group may belong to. An adopted one may have groups that its routing
+    /// doesn't list yet.
     package func host(forGroup name: String) -> HostedKeyspace? {
         guard let group = GroupName(name) else { return nil }
         // No keyspace's name has a dot.
@@ -76,7 +81,7 @@ package final class Keyspaces: Sendable {
             ?? candidates.min { $0.table.name < $1.table.name }
     }
 
-    /// The node that probably leads a group. Nothing depends on it but how soon a request gets there.
+    /// The node that probably leads a group. A wrong hint only slows a request down.
     package func leader(of group: GroupName) -> NodeID? { state.withLock { $0.leaders[group] } }
 
     package func learn(_ leaders: LeaderHints) {
@@ -85,7 +90,8 @@ package final class Keyspaces: Sendable {
         }
     }
 
-    /// Takes over what the directory lists, and forgets the leaders of groups that are gone.
+    /// Updates the routing tables from the directory, and drops the leader hints of groups that are
+    /// gone.
     package func learn(_ table: DirectoryTable) {
         for keyspace in table.keyspaces {
             _ = try? self.table(named: keyspace.name.string)?.learn(table.claims(of: keyspace.name))
@@ -115,7 +121,7 @@ package final class Keyspaces: Sendable {
 
     // MARK: Requests
 
-    /// Carries out a request, and calls `then` on the adapter's loop unless that ends first.
+    /// Executes a request, and calls `then` on the adapter's loop unless that loop ends first.
     package func answer(
         _ request: KeyspaceRequest, on adapter: any CallHost, then: @escaping (NodeAnswer) -> Void
     ) {

@@ -1,17 +1,23 @@
-/// Keeps a `LockLine` for each group of one adapter in which attempts at transactions wait for each other. Other groups
-/// have none, and their commands pass untouched. Loop-confined.
+/// Holds commands back on a leader while transactions have their keys, and proposes them when their
+/// turn comes. Loop-confined.
+///
+/// Each contended group has a `LockLine`, the queue that decides the order. The gate keeps the
+/// waiting calls, drives the queues' clock and executes their decisions. Other groups have no
+/// queue, and their commands pass straight through.
 final class LockGate {
     private struct Waiter {
         var call: GroupCall
-        /// Of the attempt, if this is its `prepare`.
+        /// The transaction attempt's id, if the command is a `prepare` that queues to lock its
+        /// keys.
         var id: TransactionID?
 
-        /// Even the shortest command has its call.
+        /// The payload, plus a flat allowance for the call itself.
         var sizeBytes: Int { call.attempt.payload.count + 1_024 }
     }
 
     private static let tickMilliseconds: UInt64 = 4
-    /// The limit of the commands that wait. Further ones go into the log, which refuses them if their keys are locked.
+    /// The most bytes of waiting commands. Further commands go straight into the log, and are
+    /// refused there if their keys are locked.
     private static let sizeLimitBytes = 16 << 20
 
     private unowned let service: GroupService
@@ -19,6 +25,7 @@ final class LockGate {
     @exclusivity(unchecked) private var lines: [GroupName: LockLine] = [:]
     private var waiters: [LockLine.Item: Waiter] = [:]
     private var lastNumber = 0
+    /// The sum of `sizeBytes` over `waiters`.
     private var sizeBytes = 0
     private var timer: (any RepeatingTimer)?
 
@@ -26,12 +33,12 @@ final class LockGate {
 
     private var now: Instant { service.host.now }
 
-    /// Whether `take` has to see a command.
+    /// Whether a command must go through `take`: its group has a queue, or the command starts one.
     @inline(__always)
     func concerns(_ call: GroupCall, _ group: GroupContact) -> Bool {
         if !lines.isEmpty, lines[group.name] != nil { return true }
         guard case .transact = call.attempt.work else { return false }
-        // In format 3, the commands of other nodes can't join a line, and would never find its keys free.
+        // In format 3, commands from other nodes can't join a queue, so a queue would starve them.
         return TransactionCommand.waitsInLine(call.attempt.payload)
             && !service.host.speaksEarlierCalls
     }
@@ -59,7 +66,7 @@ final class LockGate {
     /// See `LockLine.makeRoom`.
     func makeRoom(in group: GroupName) { lines[group]?.makeRoom(at: now) }
 
-    /// Takes all calls out that wait. None of them has had an effect.
+    /// Removes and returns all waiting calls. None of them has had an effect.
     func removeAll() -> [GroupCall] {
         defer { (lines, waiters, sizeBytes) = ([:], [:], 0) }
         return waiters.sorted { $0.key < $1.key }.map(\.value.call)
@@ -73,7 +80,7 @@ final class LockGate {
         lastNumber += 1
         let (waiter, number, now) = (Waiter(call: call, id: id), lastNumber, now)
         waiters[number] = waiter
-        // The commit needs some of the time.
+        // Wait for at most half of the time, and leave the rest for the commit.
         let end = now + Nanoseconds(Duration(call.attempt.deadline - now) / 2)
         sizeBytes += waiter.sizeBytes
         if timer == nil {
@@ -109,7 +116,7 @@ final class LockGate {
                 service.propose(waiter.id.map { watched(waiter.call, $0, group) } ?? waiter.call)
             case .turnAway(let number):
                 guard let waiter = remove(number) else { continue }
-                // Its coordinator may be the one that is calling.
+                // Answer later: the waiter's coordinator may be on the stack now.
                 service.host.after(milliseconds: 0) { waiter.call.answered(.locked) }
             }
         }
@@ -121,7 +128,7 @@ final class LockGate {
         return waiter
     }
 
-    /// The same `prepare`, which leaves the line unless it has locked its keys.
+    /// Wraps a `prepare`, so that its attempt leaves the queue if it fails to lock its keys.
     private func watched(_ call: GroupCall, _ id: TransactionID, _ group: GroupName) -> GroupCall {
         let watched = ClosureCall { [self] outcome in
             switch outcome {
@@ -139,7 +146,7 @@ final class LockGate {
 }
 
 extension GroupCall {
-    /// Answers a transaction's command that isn't in the log.
+    /// Answers a transaction's command directly, without a log entry.
     func answered(_ reply: TransactionReply) {
         var writer = ByteWriter()
         reply.encode(into: &writer)

@@ -1,5 +1,5 @@
-/// A server on the node's own loop, such as the HTTP port. It makes requests without a lock, a hop or
-/// an allocation. All calls come on the loop.
+/// A server on the node's own loop, such as the HTTP port. It makes requests without a lock, a hop
+/// or an allocation. All calls come on the loop.
 package protocol LoopServer: AnyObject {
     /// A proposal ended, or a read failed before it was ready. `reply` is valid during the call.
     func completed(

@@ -1,5 +1,5 @@
-/// A group's state machine with its type erased. Belongs to the loop, except during a restore, or to
-/// its worker if it has one.
+/// A group's state machine with its type erased. Belongs to the loop, except during a restore, or
+/// to its worker if it has one.
 ///
 /// `@unchecked Sendable`: a caller creates it and hands it to the loop for good. During a restore
 /// it is used on the pool, and `readiness` keeps the loop from touching the machine.
@@ -15,7 +15,8 @@ package class MachineBox: @unchecked Sendable {
     /// Loop-confined.
     @exclusivity(unchecked) package final var readiness = Readiness.ready
 
-    /// Loop-confined. If it is set, the loop must leave the machine to it.
+    /// The worker that owns the machine, if any. While it is set, the loop must not touch the
+    /// machine. Loop-confined.
     @exclusivity(unchecked) package final var anyWorker: AnyObject?
 
     package var kind: MachineKind { preconditionFailure("abstract") }
@@ -92,7 +93,8 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
 
     package init(_ machine: S) { self.machine = machine }
 
-    /// Passes the machine on without a copy, which would retain and release everything that it holds.
+    /// Passes the machine on without a copy, which would retain and release everything that it
+    /// holds.
     package func withMachine<Result>(_ body: (borrowing S) -> Result) -> Result {
         // Only an `inout` argument is passed in place.
         func lend(_ machine: inout S) -> Result { body(machine) }
@@ -160,7 +162,8 @@ package final class TypedMachineBox<S: StateMachine & Sendable>: MachineBox, @un
 }
 
 extension StateMachine {
-    /// An object would change under the worker.
+    /// Whether a query runs off the loop, on a copy of the machine. A class instance can't be
+    /// copied, so its queries never do.
     @inline(__always)
     package static func needsWorker(_ query: Query) -> Bool {
         isSlow(query) && !(self is AnyObject.Type)

@@ -1,4 +1,5 @@
-/// The world of one adapter's `Caller`: the replicas on its loop, and other nodes. Loop-confined.
+/// The `CallNetwork` of one adapter's `Caller`. It reaches the local replicas through the
+/// `GroupService`, and other nodes through the `KeyspacePort`. Loop-confined.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class NodeCalls: CallNetwork, @unchecked Sendable {
@@ -15,7 +16,8 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
     ) {
         (self.host, self.keyspaces) = (host, keyspaces)
         (self.requestTimeout, self.evicts) = (requestTimeout, evicts)
-        // The port comes first, because the service ends the pauses that the port's last answers begin.
+        // The port registers first, so it stops first. Its last answers start retry pauses, which
+        // the service then ends.
         port = KeyspacePort(host, node: node, keyspaces)
         service = GroupService(host, node: node, keyspaces)
     }
@@ -37,8 +39,9 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
             host.isFenced ? "the node has stopped serving" : "the node is shutting down")
     }
 
-    /// Those that this node hears, first those that report having groups. Then come those behind a
-    /// cut link. Further adapters of this node come last.
+    /// The nodes to ask, in order: live peers that report having groups, other live peers, and
+    /// peers that are reachable only through a relay. This node comes last if it has other
+    /// adapters.
     var nodes: [NodeID] {
         let all = host.peers
         let peers = all.filter { $0.isAlive && !$0.hasLeft }

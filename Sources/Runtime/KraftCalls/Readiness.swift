@@ -1,7 +1,7 @@
 /// Decides whether a node is ready to serve.
 ///
-/// It remembers what was in the logs of the node's groups at the start. Until the node has applied all
-/// of that, it knows neither its newest data nor which keys its groups own.
+/// It remembers what was in the logs of the node's groups at the start. Until the node has applied
+/// all of that, it knows neither its newest data nor which keys its groups own.
 package struct Readiness: Equatable, Sendable {
     /// What a node knows about itself at one moment.
     package struct Observation {
@@ -19,7 +19,8 @@ package struct Readiness: Equatable, Sendable {
             (self.groups, self.peers) = (groups, peers)
         }
 
-        /// Why the node or one of its groups can't work; nil if all can. Kraft's own groups don't count.
+        /// Why the node or one of its groups can't work; nil if all can. Kraft's own groups don't
+        /// count.
         package var fault: String? { fault(excusing: []) }
 
         /// - Parameter electing: The groups that may be without a leader.
@@ -30,7 +31,7 @@ package struct Readiness: Equatable, Sendable {
             for group in groups where !group.name.isInternal {
                 if group.state == .divided { return "group \(group.name) has a conflict" }
                 guard [.running, .unrestored, .halted].contains(group.state) else { continue }
-                // Nobody can lead in its place.
+                // A node with a stalled disk still leads only if no other node can take over.
                 if isDiskStalled, group.role == .leader { return "this node's disk hangs" }
                 guard !bypassed.contains(group.name) else { continue }
                 if group.leader.isNone && !electing.contains(group.name)
@@ -42,7 +43,8 @@ package struct Readiness: Equatable, Sendable {
             return nil
         }
 
-        /// The keyspaces' groups whose calls go around a cut link, to a majority of their voters.
+        /// The keyspace groups whose calls can still reach a majority of voters, by a relay around
+        /// a cut link.
         private func bypassedGroups(absent: Set<NodeID>) -> Set<GroupName> {
             let relayed: Set<NodeID> = Set(peers.filter(\.hasIntermediary).map(\.node))
             guard !relayed.isEmpty else { return [] }
@@ -58,10 +60,12 @@ package struct Readiness: Equatable, Sendable {
     /// How long the program may take to open a group. It may never do so.
     package static let openingTime = Nanoseconds.seconds(15)
 
-    /// For how long an election among living nodes leaves a node ready. Requests wait for its end.
+    /// How long an election among live nodes may last before this node is unready. Requests wait
+    /// for the election meanwhile.
     package static let electionTime = Nanoseconds.seconds(3)
 
-    /// When each group was first seen without a leader. Nil unless the node was ready when it was last asked.
+    /// When each group was first seen without a leader. Nil unless the node was ready when it was
+    /// last asked.
     private var elections: [GroupName: Instant]?
     /// The last index of each group that isn't known to be applied yet.
     private var ends: [GroupName: LogIndex] = [:]
@@ -77,7 +81,8 @@ package struct Readiness: Equatable, Sendable {
     package mutating func reason(_ node: Observation, at now: Instant) -> String? {
         let away = Set(node.peers.filter { !$0.isAlive || !$0.isConnected }.map(\.node))
         var starts: [GroupName: Instant] = [:]
-        // Leaders move all the time in a large cluster. Each move would make all nodes of its group unready.
+        // Leaders move all the time in a large cluster. Each move would make all nodes of its group
+        // unready.
         for group in node.groups where group.leader.isNone && group.state == .running {
             guard let elections, !group.voters.contains(where: away.contains) else { continue }
             let start = elections[group.name] ?? now
@@ -96,7 +101,9 @@ package struct Readiness: Equatable, Sendable {
         return nil
     }
 
-    /// Groups that apply nothing here, such as damaged ones, aren't waited for: other nodes serve them.
+    /// Describes a group that is still applying the log that it had at startup; nil if there is
+    /// none. Skips groups that apply nothing here, such as damaged groups, because other nodes
+    /// serve them.
     package mutating func unappliedLog(_ groups: [GroupStatus], at now: Instant = .zero) -> String?
     {
         guard !ends.isEmpty else { return nil }

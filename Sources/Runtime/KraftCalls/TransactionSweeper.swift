@@ -1,13 +1,17 @@
-/// Finishes what attempts at transactions have left behind in the groups that one adapter leads, because their
-/// coordinators are gone or slow. Loop-confined.
+/// Resolves the locks and decisions that dead or slow coordinators have left in the groups that one
+/// adapter leads. Loop-confined.
+///
+/// A timer scans the groups that have changed or still hold transactions, and looks for leftovers
+/// older than `CallHost.lockAge`. For each leftover, the `Caller` runs a `TransactionCleaner`,
+/// which completes the transaction as its primary has decided.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class TransactionSweeper: @unchecked Sendable {
     private static let intervalMilliseconds: UInt64 = 250
-    /// The limit of what one sweep takes care of in a group.
+    /// The most leftovers that one sweep takes from one group.
     private static let limit = 64
 
-    /// Every so many sweeps look at all groups, so that no lock can stay for good.
+    /// One sweep in this many scans all groups, so that a missed flag can't leave a lock forever.
     private static let wholePeriod = 240
 
     /// An attempt that is being cleaned up in a group.
@@ -28,7 +32,7 @@ final class TransactionSweeper: @unchecked Sendable {
         (self.host, self.node, self.caller, self.keyspaces) = (host, node, caller, keyspaces)
     }
 
-    /// Sweeps from now on, until the loop ends.
+    /// Starts the periodic sweeps, which run until the loop ends.
     func start() {
         guard timer == nil else { return }
         timer = host.every(milliseconds: TransactionSweeper.intervalMilliseconds) {
@@ -69,7 +73,8 @@ final class TransactionSweeper: @unchecked Sendable {
         }
     }
 
-    /// Nil if the group has no locks or decisions at all.
+    /// Returns a group's old locks and decisions. Nil if the group has no locks or decisions of any
+    /// age.
     ///
     /// - Parameter start: A random number, so that no leftover is always beyond the limit.
     private static func leftovers(
@@ -88,7 +93,7 @@ final class TransactionSweeper: @unchecked Sendable {
         let names = leftover.otherKeyspaces
         let others = names.compactMap { keyspaces.table(named: $0) }
         let cleaning = Cleaning(group: group, id: leftover.head.id)
-        // Without the other keyspaces nobody can tell how it has ended.
+        // The outcome can't be resolved here unless all of the transaction's keyspaces are open.
         guard others.count == names.count, underWay.insert(cleaning).inserted else { return }
         caller.clean(leftover, in: [table] + others) { [self] in underWay.remove(cleaning) }
     }

@@ -1,14 +1,15 @@
-/// The queries that wait for the states of their groups to change: see `KeyedStateMachine.patience(for:)`.
+/// The long polls of one adapter: queries that wait for their group's state to change. See
+/// `KeyedStateMachine.patience(for:)`.
 struct WaitingQueries {
     struct Waiter {
         var call: GroupCall
-        /// Then it is answered in any case.
+        /// When the query is answered even if nothing has changed.
         var end: Instant
     }
 
     private struct Line {
         var group: GroupName
-        /// The state that the waiters have seen.
+        /// The applied index when the first of these waiters was added.
         var index: LogIndex
         var waiters: [Waiter] = []
     }
@@ -16,11 +17,12 @@ struct WaitingQueries {
     static let limit = 65_536
 
     private var lines: [GroupSlot: Line] = [:]
+    /// The number of waiters in all `lines`. `0 <= count <= limit`.
     private var count = 0
 
     var isEmpty: Bool { count == 0 }
 
-    /// False if too many wait.
+    /// Adds a waiter. Returns false instead if `limit` is reached.
     mutating func add(_ waiter: Waiter, to group: GroupName, _ slot: GroupSlot, at index: LogIndex)
         -> Bool
     {
@@ -30,9 +32,9 @@ struct WaitingQueries {
         return true
     }
 
-    /// Takes out the waiters of groups that have changed.
+    /// Removes and returns the waiters of groups whose applied index has changed.
     ///
-    /// - `index`: how far a group has applied its log; nil if it has gone.
+    /// - Parameter index: Returns a group's applied index, or nil if the group is gone.
     mutating func takeChanged(_ index: (GroupName, GroupSlot) -> LogIndex?) -> [Waiter] {
         let slots = lines.compactMap { index($1.group, $0) == $1.index ? nil : $0 }
             .sorted { $0.rawValue < $1.rawValue }
@@ -41,6 +43,7 @@ struct WaitingQueries {
         return taken
     }
 
+    /// Removes and returns the waiters that have timed out.
     mutating func takeEnded(at now: Instant) -> [Waiter] {
         var taken: [Waiter] = []
         let ended = lines.filter { $0.value.waiters.contains { $0.end <= now } }

@@ -21,7 +21,8 @@ final class ClientLoop: EventLoopDelegate, @unchecked Sendable {
         try loop.start()
     }
 
-    /// The link has something to send when the turn ends: requests that come together are sent together.
+    /// Schedules a flush of the link at the end of this loop turn, so that the turn's requests go
+    /// out together.
     func touch(_ link: NodeLink) { touched.append(link) }
 
     func loopTurnEnds() {

@@ -2,7 +2,8 @@ import KraftHTTPClient
 import KraftKeyspaces
 import KraftLoop
 
-/// The nodes of a cluster, as far as a client knows them, and its connections to them. Loop-confined.
+/// A client's `CallNetwork`: discovers the cluster's nodes from the seeds, and keeps a `NodeLink`
+/// to each. Loop-confined.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class ClientNodes: CallNetwork, @unchecked Sendable {
@@ -16,10 +17,10 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
     private var addresses: [NodeID: String] = [:]
     /// By address.
     private var links: [String: NodeLink] = [:]
-    /// When nodes may be asked for the addresses of all again.
+    /// The earliest time of the next discovery round.
     private var nextLook = Instant.zero
     private(set) var obstacleToCalls: KraftError?
-    /// Why no node could be reached when nodes were last looked for.
+    /// The latest failure of a discovery request.
     private(set) var lastFailure = KraftError(.unavailable, "no node can be reached")
 
     init(
@@ -48,13 +49,14 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
 
     // MARK: Finding nodes
 
-    /// Those that are known now. Looks for further ones.
+    /// The nodes that are known now. Reading this also starts a discovery round if one is due.
     var nodes: [NodeID] {
         look()
         return addresses.keys.sorted()
     }
 
-    /// Asks all known nodes for the addresses of all.
+    /// Asks the seeds and all known nodes for the cluster's addresses, at most once per
+    /// `lookInterval`.
     private func look() {
         guard obstacleToCalls == nil, nextLook <= now else { return }
         nextLook = now + ClientNodes.lookInterval
@@ -70,7 +72,7 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
             let isRefusal = [.unauthenticated, .forbidden].contains(KraftError.Code(rawValue: code))
             lastFailure = KraftError(isRefusal ? .init(rawValue: code) : .unavailable, message)
         case .done(let bytes):
-            // Those that aren't named now may only be down.
+            // Keep the nodes that this answer omits: they may only be down.
             for node in ByteReader.value([ClientAddress].self, of: bytes, as: .reply) ?? [] {
                 addresses[NodeID(node.node)] = node.address
             }

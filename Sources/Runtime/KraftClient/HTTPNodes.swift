@@ -13,12 +13,13 @@ package struct NodeRequest: Sendable {
     var body: [UInt8]?
     /// Whether it may change something. Its outcome can then be unknown.
     package var isWrite = false
-    /// The session of a write, and its number there: it takes effect once, however often it is sent.
+    /// A write's session and sequence number. With a tag, the write takes effect once however often
+    /// it is sent.
     var tag: (session: String, sequence: UInt64)?
 
-    /// It may be sent again without a session.
+    /// Whether the request is safe to resend without a session.
     package var isIdempotent = false
-    /// How long the node may wait, beside the request's time.
+    /// How long the node may hold a long poll, in addition to the request's timeout.
     package var wait = Duration.zero
 
     var isRepeatable: Bool { !isWrite || tag != nil || isIdempotent }
@@ -30,7 +31,8 @@ extension NodeRequest {
     }
 }
 
-/// The HTTP interfaces of some `kraft-node`s. Speaks with one, and goes on to the next if that fails.
+/// Sends HTTP requests to a list of `kraft-node`s, with failover: it uses one node until that node
+/// fails, and then the next.
 package final class HTTPNodes: Sendable {
     /// Sends a request to the node in its URL.
     typealias Send =
@@ -42,7 +44,7 @@ package final class HTTPNodes: Sendable {
 
     private let addresses: [String]
     private let send: Send
-    /// The place of the node that is asked next.
+    /// The index of the node to ask next, modulo the number of addresses.
     private let place = Mutex(0)
 
     init(_ addresses: [String], send: @escaping Send) {
@@ -64,9 +66,10 @@ package final class HTTPNodes: Sendable {
         }
     }
 
-    /// Asks one node after the other until one has carried the request out.
+    /// Tries the nodes in turn until one executes the request, or the deadline passes.
     ///
-    /// Throws `outcomeUnknown` only for writes, `locked` and `sessionExpired` only for those in a session.
+    /// Throws `outcomeUnknown` only for writes. Throws `locked` and `sessionExpired` only for
+    /// writes in a session.
     package func ask(
         _ request: NodeRequest, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> HTTPClientAnswer {
@@ -76,7 +79,8 @@ package final class HTTPNodes: Sendable {
             () async throws(KraftError) -> Backoff.Outcome<HTTPClientAnswer> in
             let place = self.place.withLock { $0 }
             let rest = deadline.timeLeft
-            // A node that has lost the others keeps requests until their time is up.
+            // A partitioned node holds a request until it times out. So a repeatable request gets
+            // only a part of the remaining time.
             let time = request.isRepeatable ? min(rest, max(.seconds(1), rest / 4)) : rest
             var failure: KraftError
             do throws(KraftError) {
@@ -89,7 +93,7 @@ package final class HTTPNodes: Sendable {
             // Another request may have gone on to the next node already.
             if isOfNode { self.place.withLock { next in if next == place { next += 1 } } }
             if failure.code == .outcomeUnknown { isUnknown = true }
-            // These are true of all attempts, since a session remembers what it has answered.
+            // These errors hold for all attempts, because a session repeats its recorded answer.
             let isFinal = [.conflict, .locked].contains(failure.code)
             if isUnknown, !isFinal { failure = KraftError(.outcomeUnknown, failure.message) }
             guard isOfNode, request.isRepeatable || !isUnknown else { throw failure }
@@ -151,7 +155,7 @@ package final class HTTPNodes: Sendable {
             case (404, _): .notFound
             case (409, "locked"): .locked
             case (409, "session_expired"): .sessionExpired
-            // The others can serve the request.
+            // Other nodes can serve the request.
             case (409, "divided"): .unavailable
             // A proxy's own 409 isn't what the session remembers.
             case (409, _) where fault != nil: .conflict
@@ -160,7 +164,8 @@ package final class HTTPNodes: Sendable {
             case (507, _) where fault != nil: .full
             case (501, _): .notImplemented
             case (503, _) where fault != nil: .unavailable
-            // Others may come from a proxy, after the node has carried out the request. Some proxies say 503 then.
+            // Any other status may come from a proxy, after the node has executed the request. Some
+            // proxies send 503 in that case.
             default: isWrite ? .outcomeUnknown : .unavailable
             }
         let message = fault?.message ?? String(decoding: answer.body.prefix(200), as: UTF8.self)

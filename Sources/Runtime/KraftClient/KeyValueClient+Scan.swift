@@ -13,11 +13,14 @@ extension KeyValueClient {
         public var keyBytes: [UInt8]
         public var value: Value
 
-        /// The key as text. All keys that this client writes are text, but others may write any bytes.
+        /// The key as text. All keys that this client writes are text, but others may write any
+        /// bytes.
         public var key: String { String(decoding: keyBytes, as: UTF8.self) }
     }
 
-    /// All keys of the cluster, or some of them, in byte order, with their values.
+    /// Lists keys with their values, in byte order. A scan is not a snapshot. A key that exists
+    /// during the whole scan appears exactly once. A key that is added or removed meanwhile may or
+    /// may not appear.
     ///
     /// <!-- snippet: let keys: KeyValueClient -->
     /// ```swift
@@ -26,13 +29,11 @@ extension KeyValueClient {
     /// }
     /// ```
     ///
-    /// - `prefix`: only keys that begin with it.
-    /// - `start`: the first key.
-    /// - `end`: the first key after the range. Empty texts limit nothing.
-    /// - `timeout`: for each page of up to 1,000 keys. They are read when the loop gets there.
-    ///
-    /// The keys aren't from a single moment. One that exists during the whole scan appears exactly once. One that is added
-    /// or removed meanwhile may appear or not.
+    /// - Parameter prefix: Only keys with this prefix are listed.
+    /// - Parameter start: The start of the range (inclusive). Empty means no lower bound.
+    /// - Parameter end: The end of the range (exclusive). Empty means no upper bound.
+    /// - Parameter timeout: The timeout of each page of up to 1,000 keys.
+    /// - Returns: A sequence that fetches each page when the iteration reaches it.
     public func scan(
         prefix: String = "", from start: String = "", upTo end: String = "",
         timeout: Duration? = nil
@@ -49,7 +50,7 @@ extension KeyValueClient {
         public typealias Failure = KraftError
 
         let client: KeyValueClient
-        /// As parameters.
+        /// The prefix and the end, as URL query parameters.
         let range: String
         /// In base64, like all keys in a scan's requests and answers.
         let start: String

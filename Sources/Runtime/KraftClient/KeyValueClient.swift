@@ -3,13 +3,14 @@ import KraftHTTPClient
 import KraftKeyspaces
 import KraftLoop
 
-/// The keys of a cluster of `kraft-node`s, for programs outside it.
+/// A client for the key-value store of a `kraft-node` cluster.
 ///
-/// Speaks HTTP with one node, and goes on to the next if that fails. Any node can answer.
+/// The client sends HTTP requests to one node, and fails over to the next. Any node can serve any
+/// key.
 ///
-/// Each write takes effect once, even if it has to be sent again because an answer was lost. It throws `outcomeUnknown`
-/// only if the time ran out before there was an answer, the task was cancelled, or a retry was refused.
-/// After any other error it has no effect.
+/// Each write takes effect once, even if it is resent after a lost answer. A write throws
+/// `outcomeUnknown` only if it timed out without an answer, its task was cancelled, or a retry was
+/// refused. After any other error, the write had no effect.
 ///
 /// ```swift
 /// let keys = try KeyValueClient(nodes: ["127.0.0.1:8001", "127.0.0.1:8002"])
@@ -18,14 +19,17 @@ import KraftLoop
 /// let greeting = try await keys.get("greeting")?.text
 /// ```
 public final class KeyValueClient: Sendable {
+    /// A key's value and version.
     public struct Value: Hashable, Sendable {
         public var bytes: [UInt8]
         /// Rises with each change of the key.
         public var version: UInt64
 
+        /// The bytes, decoded as UTF-8.
         public var text: String { String(decoding: bytes, as: UTF8.self) }
     }
 
+    /// One write of a transaction: see `transact`.
     public enum Write: Hashable, Sendable {
         case set(String, to: String)
         case delete(String)
@@ -37,21 +41,27 @@ public final class KeyValueClient: Sendable {
     private let writes: SessionWrites
     private let requestTimeout: Duration
 
-    /// Connects to nothing yet.
+    /// Creates a client. It connects on first use.
     ///
-    /// - `nodes`: the HTTP addresses of some nodes, as `host:port`. It uses no others.
-    /// - `requestTimeout`: of requests that name none.
-    ///
-    /// Throws `configuration` for something that isn't an address.
+    /// - Parameter nodes: The HTTP addresses of some nodes, as `host:port`. The client uses no
+    ///   other nodes.
+    /// - Parameter requestTimeout: The timeout of requests that specify none.
+    /// - Throws: `configuration` if `nodes` is empty or has an invalid address.
     public convenience init(
         nodes: [String], requestTimeout: Duration = .seconds(5)
     ) throws(KraftError) {
         try self.init(nodes: nodes, tls: nil, token: nil, requestTimeout: requestTimeout)
     }
 
-    /// For a secured cluster. Requests throw `unauthenticated` or `forbidden` if the token doesn't allow them.
+    /// Creates a client for a secured cluster. Its requests throw `unauthenticated` or `forbidden`
+    /// if the token doesn't allow them.
     ///
-    /// - `tls`: from `TLSCertificates.client` in `KraftTLS`. A node's certificate must name its host in `nodes`.
+    /// - Parameter nodes: The HTTP addresses of some nodes, as `host:port`.
+    /// - Parameter tls: From `TLSCertificates.client` in `KraftTLS`. A node's certificate must name
+    ///   the host that `nodes` gives for it.
+    /// - Parameter token: The access token to present to the nodes.
+    /// - Parameter requestTimeout: The timeout of requests that specify none.
+    /// - Throws: `configuration` for invalid addresses or credentials.
     public convenience init(
         nodes: [String], tls: TLSCertificates?, token: String?,
         requestTimeout: Duration = .seconds(5)
@@ -95,7 +105,7 @@ public final class KeyValueClient: Sendable {
         }
     }
 
-    /// Gives a key a value. Returns the key's new version.
+    /// Sets a key's value.
     ///
     /// <!-- snippet: let keys: KeyValueClient -->
     /// ```swift
@@ -104,11 +114,15 @@ public final class KeyValueClient: Sendable {
     /// try await keys.set("lock", to: "worker-7", ifVersion: 0, ttl: .seconds(30))
     /// ```
     ///
-    /// - `version`: that the key must have now. 0 means that it must not exist.
-    /// - `ttl`: after this time the key is gone; at least a millisecond. Without it the key stays, even if it had an
-    ///   expiry before.
-    ///
-    /// Throws `conflict` if the key has another version.
+    /// - Parameter key: The key to set.
+    /// - Parameter value: The value, stored as UTF-8.
+    /// - Parameter version: If set, the key must have this version. 0 means that the key must not
+    ///   exist.
+    /// - Parameter ttl: The key expires after this time, which is at least a millisecond. Nil
+    ///   removes any earlier expiry.
+    /// - Parameter timeout: Nil means the client's `requestTimeout`.
+    /// - Returns: The key's version after the write.
+    /// - Throws: `conflict` if the key has another version.
     @discardableResult
     public func set(
         _ key: String, to value: String, ifVersion version: UInt64? = nil, ttl: Duration? = nil,
@@ -118,7 +132,7 @@ public final class KeyValueClient: Sendable {
             key, to: Array(value.utf8), ifVersion: version, ttl: ttl, timeout: timeout)
     }
 
-    /// The same for a value that isn't text.
+    /// Sets a key's value to any bytes. Otherwise like `set` with a string.
     @discardableResult
     public func set(
         _ key: String, to value: [UInt8], ifVersion version: UInt64? = nil, ttl: Duration? = nil,
@@ -130,16 +144,18 @@ public final class KeyValueClient: Sendable {
             .put, KeyValueClient.path(key), query, value, \.version, timeout)
     }
 
-    /// Removes a key. Returns whether it had a value.
+    /// Removes a key.
     ///
     /// <!-- snippet: let keys: KeyValueClient -->
     /// ```swift
     /// let existed = try await keys.delete("greeting")
     /// ```
     ///
-    /// - `version`: that the key must have now.
-    ///
-    /// Throws `conflict` if the key has another version.
+    /// - Parameter key: The key to remove.
+    /// - Parameter version: If set, the key must have this version.
+    /// - Parameter timeout: Nil means the client's `requestTimeout`.
+    /// - Returns: Whether the key had a value.
+    /// - Throws: `conflict` if the key has another version.
     @discardableResult
     public func delete(
         _ key: String, ifVersion version: UInt64? = nil, timeout: Duration? = nil
@@ -149,7 +165,7 @@ public final class KeyValueClient: Sendable {
             \.existed, timeout)
     }
 
-    /// Adds to a key's number, which is 0 if the key has no value. Returns the sum.
+    /// Adds to a key's integer value. A missing key counts as 0.
     ///
     /// <!-- snippet: let keys: KeyValueClient -->
     /// ```swift
@@ -157,7 +173,11 @@ public final class KeyValueClient: Sendable {
     /// try await keys.increment("stock", by: -3)
     /// ```
     ///
-    /// Throws `conflict` if the value isn't a whole number, or the sum has more than 64 bits.
+    /// - Parameter key: The key of the counter.
+    /// - Parameter number: The amount to add. It may be negative.
+    /// - Parameter timeout: Nil means the client's `requestTimeout`.
+    /// - Returns: The sum.
+    /// - Throws: `conflict` if the value isn't an integer, or the sum overflows 64 bits.
     @discardableResult
     public func increment(
         _ key: String, by number: Int = 1, timeout: Duration? = nil
@@ -181,7 +201,7 @@ public final class KeyValueClient: Sendable {
         try await append(Array(text.utf8), to: key, timeout: timeout)
     }
 
-    /// The same for bytes that aren't text.
+    /// Appends any bytes to a key's value. Returns the value's length in bytes afterwards.
     @discardableResult
     public func append(
         _ bytes: [UInt8], to key: String, timeout: Duration? = nil
@@ -193,7 +213,7 @@ public final class KeyValueClient: Sendable {
 
     // MARK: Several keys
 
-    /// Carries out all of these writes or none, in order, wherever their keys are.
+    /// Executes writes atomically and in order. Their keys may be in different groups.
     ///
     /// <!-- snippet: let keys: KeyValueClient -->
     /// ```swift
@@ -205,9 +225,11 @@ public final class KeyValueClient: Sendable {
     /// }
     /// ```
     ///
-    /// - `versions`: of keys that must not have changed. 0 means that the key must not exist.
-    ///
-    /// Throws `conflict` if one has changed, or a value isn't a number.
+    /// - Parameter writes: The writes. Either all take effect, or none does.
+    /// - Parameter versions: The versions that these keys must have. 0 means that the key must not
+    ///   exist.
+    /// - Parameter timeout: Nil means the client's `requestTimeout`.
+    /// - Throws: `conflict` if a key has another version, or an incremented value isn't an integer.
     public func transact(
         _ writes: [Write], if versions: [String: UInt64] = [:], timeout: Duration? = nil
     ) async throws(KraftError) {

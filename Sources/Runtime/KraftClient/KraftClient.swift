@@ -3,10 +3,21 @@ import KraftKeyspaces
 import KraftLoop
 import Synchronization
 
-/// Uses the keyspaces of a cluster from a program outside it.
+/// A client for the keyspaces of a cluster, for programs outside the cluster.
 ///
-/// Needs some addresses at which nodes listen for clients (`KraftConfiguration.clientListen`), and finds the others by
-/// itself. It has one connection to each node that it asks, made when it is needed.
+/// The client starts from seeds, which are addresses at which nodes listen for clients
+/// (`KraftConfiguration.clientListen`). It discovers the other nodes from the seeds. It opens one
+/// connection to each node on first use, and reconnects after a failure.
+///
+/// The client routes requests itself, with the same code as a node. It keeps a routing table for
+/// each keyspace, and learns each group's leader from the answers. So a request usually goes
+/// straight to the leader. A stale table or leader hint costs a retry, never safety.
+///
+/// Commands are sent in sessions that the client manages, so a retry after a lost answer doesn't
+/// execute a command twice. After any error but `outcomeUnknown`, a request had no effect.
+///
+/// All clients of a process share one event loop, which sends concurrent requests to a node
+/// together. Any task can use a client. For the keys of `kraft-node`, use `KeyValueClient` instead.
 ///
 /// <!-- snippet:
 /// func use<Accounts: KeyspaceSchema>(_: Accounts.Type, _ deposit: Accounts.Command) async throws {
@@ -23,13 +34,13 @@ public final class KraftClient: Sendable {
     private let caller: Caller
     private let tables = Mutex([String: KeyspaceTable]())
 
-    /// Connects to nothing yet.
+    /// Creates a client. It connects on first use.
     ///
-    /// - `seeds`: addresses of nodes, as `host:port`. One that can be reached is enough.
-    /// - `clusterID`: as in the nodes' configuration. Nodes of another cluster are refused.
-    /// - `requestTimeout`: of requests that name none.
-    ///
-    /// Throws `configuration` for something that isn't an address.
+    /// - Parameter seeds: Addresses of nodes, as `host:port`. One reachable seed is enough.
+    /// - Parameter clusterID: The cluster's id, as in the nodes' configuration. Nodes of another
+    ///   cluster are refused.
+    /// - Parameter requestTimeout: The timeout of requests that specify none.
+    /// - Throws: `configuration` if there is no seed, or a seed isn't an address.
     public convenience init(
         seeds: [String], clusterID: String = "kraft", requestTimeout: Duration = .seconds(5)
     ) throws(KraftError) {
@@ -38,10 +49,16 @@ public final class KraftClient: Sendable {
         )
     }
 
-    /// For a secured cluster. Requests throw `unauthenticated` or `forbidden` if the token doesn't allow them.
+    /// Creates a client for a secured cluster. Its requests throw `unauthenticated` or `forbidden`
+    /// if the token doesn't allow them.
     ///
-    /// - `tls`: from `TLSCertificates.client` in `KraftTLS`. The certificate of any node of the cluster is accepted,
-    ///   at any address.
+    /// - Parameter seeds: Addresses of nodes, as `host:port`. One reachable seed is enough.
+    /// - Parameter clusterID: The cluster's id, as in the nodes' configuration.
+    /// - Parameter tls: From `TLSCertificates.client` in `KraftTLS`. The certificate of any node of
+    ///   the cluster is accepted, at any address.
+    /// - Parameter token: The access token to present to the nodes.
+    /// - Parameter requestTimeout: The timeout of requests that specify none.
+    /// - Throws: `configuration` for invalid seeds or credentials.
     public init(
         seeds: [String], clusterID: String = "kraft", tls: TLSCertificates?, token: String?,
         requestTimeout: Duration = .seconds(5)
@@ -61,13 +78,16 @@ public final class KraftClient: Sendable {
         caller = Caller(nodes)
     }
 
-    /// Finds a keyspace that the cluster has. Its requests then go to the leaders of its groups, and follow keys that
-    /// move.
+    /// Looks up a keyspace of the cluster. The keyspace's requests go to the leaders of its groups,
+    /// and follow keys that move.
     ///
-    /// - `schema`: must name the same types as the nodes' state machine. Its `Query` and `Answer` must be
-    ///   `BinaryCodable`, too.
-    ///
-    /// Throws `notFound` if no node has opened it in time, `unavailable` if none can be reached.
+    /// - Parameter name: The name with which the nodes have opened the keyspace.
+    /// - Parameter schema: Must name the same types as the nodes' state machine. Its `Query` and
+    ///   `Answer` must also be `BinaryCodable`.
+    /// - Parameter timeout: The time for the lookup. Nil means the client's `requestTimeout`.
+    /// - Returns: A handle for requests to the keyspace.
+    /// - Throws: `notFound` if no node has opened the keyspace in time. `unavailable` if no node
+    ///   can be reached.
     public func keyspace<Schema: KeyspaceSchema>(
         _ name: String, of schema: Schema.Type = Schema.self, timeout: Duration? = nil
     ) async throws(KraftError) -> Keyspace<Schema> {
@@ -112,7 +132,8 @@ public final class KraftClient: Sendable {
         }
     }
 
-    /// Closes all connections. Requests of its keyspaces fail with `unavailable` from then on. Happens by itself when
-    /// neither the client nor its keyspaces are used any more.
+    /// Closes all connections. From then on, requests to the client's keyspaces fail with
+    /// `unavailable`. The connections also close when the client and all its keyspaces are
+    /// released.
     public func close() { _ = nodes.execute { [nodes] in nodes.close() } }
 }

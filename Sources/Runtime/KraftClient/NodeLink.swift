@@ -2,7 +2,12 @@ import KraftHTTPClient
 import KraftKeyspaces
 import KraftLoop
 
-/// A client's connection to one node. Made when there is something to ask, and again if it was lost.
+/// A client's connection to one node. It connects on the first request, and reconnects on the next
+/// request after a failure.
+///
+/// Requests are numbered and pipelined. A request that was never sent usually fails with
+/// `notFound`, so the caller can safely try another node. A request that may have been sent fails
+/// with `outcomeUnknown`.
 ///
 /// `@unchecked Sendable`: loop-confined; other threads only pass it to the loop.
 final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
@@ -18,7 +23,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         var deadline: UInt64
     }
 
-    /// The limit of requests without an answer. Further ones are `overloaded`.
+    /// The most unanswered requests. Further requests fail with `overloaded`.
     private static let askedLimit = 16_384
     /// While more bytes than this wait to be sent, further requests are `overloaded`.
     private static let queueLimitBytes = 64 << 20
@@ -29,10 +34,11 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     private static let connectPause: UInt64 = 500_000_000
     /// How long after a request's own deadline the answer may still arrive.
     private static let patience: UInt64 = 200_000_000
-    /// A node that owes answers gives a sign of life every 500 ms.
+    /// The connection is dropped after this much silence. A node with unanswered requests sends a
+    /// heartbeat every 500 ms.
     private static let silenceLimit: UInt64 = 2_000_000_000
 
-    /// The number of the hello, and of signs of life.
+    /// The message number of the hello and of heartbeats.
     private static let helloNumber: UInt64 = 0
 
     private let address: String
@@ -54,8 +60,8 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     private var timer: LoopTimer?
     private var connectDeadline: UInt64 = 0
     private var nextConnect: UInt64 = 0
-    /// Why the node couldn't be reached the last time. Until it can, no request waits for it, since others may answer
-    /// meanwhile.
+    /// Why the node was last unreachable; nil once it has answered a hello. While this is set,
+    /// requests fail at once, so that callers try other nodes.
     private var failure: KraftError?
     /// Since when the node owes an answer and has sent nothing.
     private var silentSince: UInt64 = 0
@@ -111,7 +117,8 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         startTimer()
     }
 
-    /// A longer request would make the node close the connection, and so end all others.
+    /// Sends a request unless it exceeds the node's size limit. The node would close the connection
+    /// on such a request, and so fail all other requests.
     private func post(_ number: UInt64, _ content: [UInt8]) {
         guard content.count <= requestSizeLimitBytes else {
             let reason = "\(address) takes requests of at most \(requestSizeLimitBytes) bytes"
@@ -137,7 +144,8 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
 
     // MARK: Connecting
 
-    /// Sets `failure` if that isn't possible now.
+    /// Starts to connect, unless the pause after a failure still lasts. `failure` is set if no
+    /// connection attempt is in progress afterwards.
     private func connect() {
         guard loop.now >= nextConnect else { return }
         guard let target = NetworkAddress(address) else { return lose("this is no address") }
@@ -181,8 +189,9 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
 
     /// Ends the connection and all requests.
     ///
-    /// - `isDown`: whether the node can't be reached any more, although it could.
-    /// - `code`: for requests that the node hasn't seen.
+    /// - Parameter isDown: Whether to treat the node as unreachable although the connection was
+    ///   open.
+    /// - Parameter code: The error code for requests that the node hasn't seen.
     private func lose(_ reason: String, isDown: Bool = false, code: KraftError.Code = .notFound) {
         let message = "\(address): \(reason)"
         if state != .open || isDown {
@@ -219,7 +228,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     private func take(_ number: UInt64, _ content: [UInt8]) {
         let answer = ByteReader.value(NodeAnswer.self, of: content, as: .reply)
         if number == NodeLink.helloNumber {
-            // Signs of life are empty.
+            // Heartbeats are empty.
             if state == .greeting, let answer { greeted(answer.content) }
             return
         }
@@ -243,7 +252,8 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
 
     private func tick() {
         let now = loop.now
-        // A request that waits for the connection is never sent once its caller was told that it has failed.
+        // A request that waits for the connection is never sent once its caller was told that it
+        // has failed.
         let code = state == .open ? KraftError.Code.outcomeUnknown : .notFound
         for number in asked.filter({ $0.value.deadline <= now }).keys {
             guard let request = asked.removeValue(forKey: number) else { continue }

@@ -3,20 +3,22 @@ import KraftKeyspaces
 import KraftLoop
 import Synchronization
 
-/// Carries out a client's writes in a session, so that each takes effect once.
+/// Sends the writes of a `KeyValueClient` in sessions, so that a retried write takes effect once.
 ///
-/// No write is sent without one. It is a brief session if the cluster has those, and then no group is needed to begin it.
+/// Every write gets a ticket from a `SessionPool`. If the pool has none, one task opens a session
+/// while the writes wait. The session is brief if the cluster supports that, because a brief
+/// session can start without any group being available.
 final class SessionWrites: Sendable {
     private struct State {
         var sessions = SessionPool()
-        /// What nodes call the sessions.
+        /// The token by which nodes know each session. The ids are local to the pool.
         var tokens: [SessionID: String] = [:]
         var isOpening = false
         /// Why the last session could not be opened.
         var failure: KraftError?
     }
 
-    /// Opening a session may take this long, or as long as the write that waits for it.
+    /// The minimum timeout for opening a session. A later deadline of the waiting write extends it.
     private static let minimumOpeningTimeout: Duration = .seconds(2)
     private static let pauseAfterFailure: Duration = .milliseconds(100)
 
@@ -25,6 +27,8 @@ final class SessionWrites: Sendable {
 
     init(_ nodes: HTTPNodes) { self.nodes = nodes }
 
+    /// Executes a write. `HTTPNodes` resends it with the same ticket while its outcome is unknown.
+    /// This method retries with a fresh ticket after a refusal that had no effect.
     func carryOut<Answer: JSONBody>(
         _ request: NodeRequest, as type: Answer.Type, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Answer {
@@ -54,7 +58,8 @@ final class SessionWrites: Sendable {
 
     private var now: Instant { Instant(nanoseconds: EventLoop.clock) }
 
-    /// A number for a new write, and its session's token. Throws `unavailable` if there is none by the deadline.
+    /// A number for a new write, and its session's token. Throws `unavailable` if there is none by
+    /// the deadline.
     private func ticket(
         deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> (SessionPool.Ticket, String) {
@@ -70,7 +75,8 @@ final class SessionWrites: Sendable {
                 return nil
             }
             if let taken { return .done(taken) }
-            // A task of its own: others wait for the session, too, even if this write is cancelled.
+            // A separate task, because other writes need the session even if this write is
+            // cancelled.
             if mustOpen { Task { await open(until: deadline) } }
             let failure = KraftError(
                 .unavailable,

@@ -1,10 +1,11 @@
-/// A named set of keys that several groups serve together, typed by their state machine. Made by
-/// `KraftMultiRaft.keyspace`.
+/// A named set of keys that is sharded over several Raft groups, typed by their state machine. Get
+/// a keyspace from `KraftMultiRaft.keyspace` on a node, or from `KraftClient.keyspace` outside the
+/// cluster.
 ///
-/// Requests can be made on any node. Each goes to the group that owns the key, and is repeated until the
-/// deadline if that group has no leader or its keys are moving. A command takes effect once, however often
-/// it is repeated, even if its key changes groups meanwhile. Any error other than `outcomeUnknown`
-/// guarantees that nothing took effect.
+/// Requests can be made on any node. Each goes to the group that owns the key, and is repeated
+/// until the deadline if that group has no leader or its keys are moving. A command takes effect
+/// once, however often it is repeated, even if its key changes groups meanwhile. Any error other
+/// than `outcomeUnknown` guarantees that nothing took effect.
 ///
 /// <!-- snippet:
 /// func use<Accounts: KeyedStateMachine & Sendable>(
@@ -27,10 +28,11 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
 
     var table: KeyspaceTable { onLoop.table }
 
+    /// The name with which the keyspace was opened.
     public var name: String { table.name }
 
-    /// The groups that own keys and the keys that each owns, as far as this node knows. In the order of their
-    /// first keys.
+    /// The groups that own keys and the keys that each owns, as far as this node knows. In the
+    /// order of their first keys.
     public var groups: [Claim] { table.claims }
 
     /// The group that owns a key, as far as this node knows.
@@ -40,7 +42,12 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
 
     /// Replicates a command in the group that owns its key, and returns the state machine's reply.
     ///
-    /// - `timeout`: for all attempts together; nil means the configuration's `requestTimeout`.
+    /// - Parameter command: The command. Its key selects the group.
+    /// - Parameter timeout: The time for all attempts together. Nil means the configuration's
+    ///   `requestTimeout`.
+    /// - Returns: The reply from applying the command.
+    /// - Throws: `outcomeUnknown` if the command may have taken effect. After any other error, it
+    ///   did not and never will.
     public func propose(
         _ command: Schema.Command, timeout: Duration? = nil
     ) async throws(KraftError) -> Schema.Reply {
@@ -57,8 +64,13 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         }
     }
 
-    /// Proposes many commands at once. Returns one result for each, in order. What goes to the same node is sent
-    /// together. They take effect in any order, and each succeeds or fails on its own.
+    /// Proposes many commands concurrently. Commands for the same node are sent together. The
+    /// commands take effect in any order, and each succeeds or fails on its own.
+    ///
+    /// - Parameter commands: The commands. Their keys may be in different groups.
+    /// - Parameter timeout: The time for all attempts of one command. Nil means the configuration's
+    ///   `requestTimeout`.
+    /// - Returns: One result for each command, in order.
     public func propose(
         _ commands: [Schema.Command], timeout: Duration? = nil
     ) async -> [Result<Schema.Reply, KraftError>] {
@@ -71,7 +83,15 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         }
     }
 
-    /// Answers a query about one key. Throws `badRequest` for a query about all of them.
+    /// Answers a query about one key, from the group that owns the key.
+    ///
+    /// - Parameter query: The query. It must have a key.
+    /// - Parameter consistency: How fresh the answer must be.
+    /// - Parameter timeout: The time for all attempts together. Nil means the configuration's
+    ///   `requestTimeout`.
+    /// - Returns: The state machine's answer.
+    /// - Throws: `badRequest` if the query has no key; use `readAll` for such a query.
+    ///   `unavailable` if no replica answers in time.
     public func read(
         _ query: Schema.Query, _ consistency: ReadConsistency = .linearizable,
         timeout: Duration? = nil
@@ -82,12 +102,20 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         return try await answer(to: query, consistency, from: .key(key), span(timeout))
     }
 
-    /// Asks all groups that own keys, in parallel. Returns their answers in the order of `groups`.
+    /// Sends a query to all groups that own keys, in parallel.
     ///
-    /// Each key is in the state of exactly one of the groups that answered. But these answer one by one, so
-    /// of two writes to different groups, the answers may show only the later one.
+    /// Each key is covered by exactly one answer. But the answers are not one snapshot: of two
+    /// writes to different groups, they may show only the later write.
     ///
-    /// - `part`: asks only the groups that own some of these keys. Nil means all keys.
+    /// - Parameter query: The query that each group answers.
+    /// - Parameter consistency: How fresh each answer must be.
+    /// - Parameter part: Restricts the query to the groups that own some of these keys. Nil means
+    ///   all keys.
+    /// - Parameter timeout: The time for all attempts together. Nil means the configuration's
+    ///   `requestTimeout`.
+    /// - Returns: One answer for each group that was asked, in the order of `groups`.
+    /// - Throws: `unavailable` if some group doesn't answer in time. `badRequest` if `part` is of
+    ///   another kind (range or hash) than the keyspace.
     public func readAll(
         _ query: Schema.Query, _ consistency: ReadConsistency = .linearizable,
         in part: KeyPart? = nil, timeout: Duration? = nil
@@ -115,8 +143,8 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         }
     }
 
-    /// Asks all groups that own keys, in parallel, and merges their answers: into `initial`, one after the other in
-    /// the order of `groups`. Otherwise like `readAll` without a merge.
+    /// Like `readAll` without a merge, but folds the answers into `initial` with `merge`, in the
+    /// order of `groups`.
     ///
     /// <!-- snippet:
     /// func use<Scores: KeyspaceSchema>(
@@ -181,9 +209,10 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         Environment.now + (timeout ?? onLoop.caller.network.requestTimeout)
     }
 
-    /// Decides when to ask all groups again. Throws if that would be useless.
+    /// Decides whether a failed round over all groups is repeated at once or after a pause. Throws
+    /// if a retry can't help.
     ///
-    /// - `version`: of the table that the failed round has used.
+    /// - Parameter version: The version of the table that the failed round used.
     func recover<Value>(
         from error: KraftError, _ version: Epoch, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Backoff.Outcome<Value> {

@@ -1,24 +1,28 @@
 import Synchronization
 
-/// Which group of a keyspace owns which keys, as far as this node or client knows. An old table costs a retry,
-/// never safety, because groups refuse what isn't theirs.
+/// A keyspace's routing table: which group owns which keys, as far as this node or client knows.
+/// Thread-safe.
+///
+/// The table starts with the keyspace's initial groups, and learns of splits and merges from
+/// claims. A `Claim` states a group's keys at an epoch. A stale table costs a retry, never safety,
+/// because groups refuse keys that they don't own.
 package final class KeyspaceTable: Sendable {
     package let name: String
-    /// How the keyspace began. Nil if its groups were opened by the program, and may have any name. Those refuse
-    /// other routes from the beginning.
+    /// How the keys were divided at first. Nil for an adopted keyspace, whose groups the program
+    /// has opened and named itself. Such groups refuse stale routes from the start.
     package let division: KeyDivision?
-    /// The routing with which it began.
+    /// The initial routing.
     package let first: Router
     /// The first groups, by name.
     package let firstGroups: [GroupName]
     /// What its groups reply if a transaction has locked a key.
     package let lockedReply: [UInt8]
-    /// Stands for the node or client that has it.
+    /// Identifies the node or client that the table belongs to. Only its identity is used.
     let owner: (any AnyObject & Sendable)?
     /// What the first groups own at their first epoch.
     private let firstParts: [GroupName: KeyPart]
     private let state: Mutex<State>
-    // Each request reads these, without the lock.
+    // Each request reads these without the lock. `latest` mirrors the router's version.
     private let latest: Atomic<UInt64>
     private let closed = Atomic(false)
     private let spans = Atomic(false)
@@ -55,8 +59,9 @@ package final class KeyspaceTable: Sendable {
         latest = Atomic(first.version.rawValue)
     }
 
-    /// Whether the group is one of the keyspace: `accounts.2` is, and so is `accounts.2.5`, which was split
-    /// off it. Without a `division`, whether the routing lists it.
+    /// Whether the group belongs to the keyspace. With a `division` the name decides: `accounts.2`
+    /// belongs to `accounts`, and so does `accounts.2.5`, which was split off it. Without a
+    /// `division`, the routing must list the group.
     package func contains(_ group: GroupName) -> Bool {
         guard division != nil else { return state.withLock { $0.router.epoch(of: group) != nil } }
         guard group.string.hasPrefix("\(name).") else { return false }
@@ -68,6 +73,7 @@ package final class KeyspaceTable: Sendable {
     /// What a group owns before its keys first change; nil for one that was split off another.
     package func firstPart(of group: GroupName) -> KeyPart? { firstParts[group] }
 
+    /// Whether both tables have the same initial groups with the same keys.
     package func beganLike(_ other: KeyspaceTable) -> Bool { firstParts == other.firstParts }
 
     /// The keyspace was deleted: its calls fail from now on.
@@ -75,24 +81,24 @@ package final class KeyspaceTable: Sendable {
     package var isClosed: Bool { closed.load(ordering: .relaxed) }
     var deletion: KraftError { KraftError(.notFound, "the keyspace \(name) was deleted") }
 
-    /// Whether the cluster is known to have transactions over several keyspaces.
+    /// Whether the cluster is known to support transactions over several keyspaces.
     var maySpan: Bool { spans.load(ordering: .relaxed) }
     func allowSpanning() { spans.store(true, ordering: .relaxed) }
 
     // MARK: Looking up
 
-    /// The group that owns the key, and the version of the table that says so. Epoch 0 means that the key is
-    /// on its way to a group that isn't known yet.
+    /// The group that owns the key, and the version of the table that says so. Epoch 0 means that
+    /// the key is on its way to a group that isn't known yet.
     package func route(_ key: [UInt8]) -> (route: Route, version: Epoch) {
         state.withLock { ($0.router.route(key), $0.router.version) }
     }
 
     package var router: Router { state.withLock { $0.router } }
 
-    /// Rises with everything that is learned.
+    /// Increases whenever the routing changes.
     package var version: Epoch { Epoch(latest.load(ordering: .acquiring)) }
 
-    /// The groups that own keys, in the order of their first ones.
+    /// The groups that own keys, sorted by their first key.
     package var claims: [Claim] {
         let router = state.withLock { $0.router }
         return router.parts.compactMap { group, part -> Claim? in
@@ -101,8 +107,8 @@ package final class KeyspaceTable: Sendable {
         }.sorted { $0.part.borders[0].lexicographicallyPrecedes($1.part.borders[0]) }
     }
 
-    /// The groups to ask about these keys; nil means all keys. `obstacle` is set if nobody serves some of them
-    /// now.
+    /// The groups that own some of these keys; nil means all keys. `obstacle` is set if some of the
+    /// keys have no known owner now.
     func owners(
         of part: KeyPart?
     ) throws(KraftError) -> (owners: [Router.Owner], obstacle: KraftError?) {
@@ -129,10 +135,11 @@ package final class KeyspaceTable: Sendable {
     /// The epoch at which a group's keys are known here; 0 if they aren't.
     package func epoch(of group: GroupName) -> Epoch { router.epoch(of: group) ?? Epoch(0) }
 
-    /// Why a transaction's command can't be passed on to a group; nil if it can. Programs outside the cluster may
-    /// send any.
+    /// Why a transaction's command must not be proposed to a group; nil if it may be. The check is
+    /// needed because a client can send a command with any keys.
     ///
-    /// Never `staleRoute`: that says that no attempt has taken effect, which only the group's log knows.
+    /// The error is never `staleRoute`. That code promises that no attempt has taken effect, which
+    /// only the group's log can tell.
     package func objection(to command: TransactionCommand, for route: Route) -> KraftError? {
         let router = self.router
         let known = router.epoch(of: route.group) ?? Epoch(0)
@@ -151,17 +158,18 @@ package final class KeyspaceTable: Sendable {
 
     static let foreignKeys = "the keys aren't those of the group"
 
-    /// Whether the group refuses keys that aren't its own. One that doesn't keep track of its keys yet can't.
+    /// Whether the group is known to track its keys, and so refuses keys that it doesn't own.
     package func isTracking(_ group: GroupName) -> Bool {
         division == nil || state.withLock { $0.tracking.contains(group) }
     }
 
     // MARK: Learning
 
-    /// Takes over what groups say about their keys. Returns false if nothing is new. Throws `conflict` if the
-    /// keyspace began with other borders than this node was given.
+    /// Updates the routing from groups' claims. Returns whether it has changed. Throws `conflict`
+    /// if the keyspace was created with other borders than this node was given.
     ///
-    /// Without a `division` it can't tell its groups by their names, so they must all be its own.
+    /// Without a `division`, the table can't recognize its groups by name. Then all claims must be
+    /// from this keyspace.
     @discardableResult
     package func learn(_ claims: [Claim]) throws(KraftError) -> Bool {
         let claims = division == nil ? claims : claims.filter { contains($0.group) }

@@ -26,7 +26,8 @@ extension KraftError {
     }
 }
 
-/// Other nodes tell these from errors with the same code by their messages, so those are part of the wire format.
+/// Nodes recognize these errors by their messages, because other errors have the same codes. So the
+/// messages are part of the wire format.
 extension KraftError {
     package static func lockedForTooLong(_ group: GroupName?) -> KraftError {
         KraftError(.unavailable, "a transaction has locked the key for too long", group: group)
@@ -55,7 +56,8 @@ extension KraftError {
     /// Whether sending the command again is useless.
     var isForgotten: Bool { message == KraftError.forgotten(nil).message }
 
-    /// Nodes of format 3 refuse a route by their table, which says nothing about earlier attempts.
+    /// Corrects the code of a refusal from a node in format 3. Such a node refuses a route by its
+    /// routing table alone, which says nothing about earlier attempts.
     var byItsMeaning: KraftError {
         guard code == .staleRoute, message == KeyspaceTable.foreignKeys else { return self }
         return KraftError(.unavailable, message, group: group)

@@ -1,5 +1,6 @@
 extension Array where Element: Sendable {
-    /// Runs `body` for all elements, at most `limit` at a time. The results have the order of the elements.
+    /// Runs `body` for all elements, at most `limit` at a time. The results have the order of the
+    /// elements.
     package func mapAtOnce<Value: Sendable>(
         limit: Int = 1_024, _ body: @escaping @Sendable (Element) async -> Value
     ) async -> [Value] {

@@ -1,8 +1,8 @@
-/// What a `BackupService` needs of its node. Each call concerns the node's replicas of the service's
-/// groups. A host carries things out and decides nothing.
+/// What a `BackupService` needs from its node. Each call concerns the node's replicas of the
+/// service's groups. A host executes requests and makes no decisions.
 package protocol BackupHost: Sendable {
     func groupNames() async throws(KraftError) -> [GroupName]
-    /// Of the groups that the node leads.
+    /// The marks of the groups that the node leads.
     func marks(withDigests: Bool) async throws(KraftError) -> [BackupMark]
 
     // MARK: Backups
@@ -11,7 +11,7 @@ package protocol BackupHost: Sendable {
     func spanningTransactions(
         deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Set<TransactionID>
-    /// Makes proposals wait for so long, or until `endPause`.
+    /// Holds proposals back for `length`, or until `endPause`.
     func pause(for length: Duration) async
     /// Whether the groups that the node leads have applied all that they have accepted.
     func isAtRest() async -> Bool
@@ -30,8 +30,8 @@ package protocol BackupHost: Sendable {
         _ name: GroupName, deadline: ContinuousClock.Instant, withDigest: Bool,
         _ make: @escaping @Sendable (BackupMark) -> RestoreOrder?
     ) async throws(KraftError)
-    /// Throws unless the group waits for this piece, and its state machine can read the slice that the
-    /// piece completes.
+    /// Throws unless the group waits for this piece, and its state machine can read the slice that
+    /// the piece completes.
     func check(_ piece: RestorePiece, for name: GroupName) async throws(KraftError)
     func reassign(
         _ change: Reassignment.Change, deadline: ContinuousClock.Instant

@@ -1,6 +1,6 @@
 extension BackupNodes {
-    /// Finds out which group is to own which keys. Throws `unavailable` unless all nodes answer and all their groups have
-    /// leaders, because a group that says nothing may own any key.
+    /// Finds out which group is to own which keys. Throws `unavailable` unless all nodes answer and
+    /// all their groups have leaders, because a group that says nothing may own any key.
     package func reassignment(
         timeout: Duration
     ) async throws(KraftError) -> [(change: Reassignment.Change, leader: NodeID)] {

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// What a node is asked by whoever takes or restores a backup of many groups.
+/// A request to a node's `BackupService`: one step of a backup or restore.
 package enum BackupRequest: Codable, BinaryCodable, Sendable {
     /// The marks of the groups that the node leads.
     case look(withDigests: Bool)
@@ -26,7 +26,8 @@ package enum BackupRequest: Codable, BinaryCodable, Sendable {
 }
 
 extension BackupService {
-    /// What a request does, for an audit line. Nil for the many that only carry a backup or restore on.
+    /// Describes a request for the audit log. Nil for requests that only continue a backup or
+    /// restore.
     package static func summary(of request: [UInt8]) -> String? {
         switch ByteReader.value(BackupRequest.self, of: request, as: .command) {
         case .freeze?: "takes a backup"
@@ -73,7 +74,7 @@ extension BackupNodes {
     /// The groups of which these nodes return marks, by name. Throws `unavailable` unless they have
     /// each key exactly once.
     ///
-    /// - `only`: these groups are wanted, whichever keys they have.
+    /// - Parameter only: Selects these groups, whichever keys they own.
     func groups(
         _ request: BackupRequest, of nodes: [NodeID], only: [String]? = nil, timeout: Duration
     ) async throws(KraftError) -> [LedGroup] {
@@ -134,7 +135,7 @@ package func outcome<Value>(
 }
 
 extension Array where Element: Sendable {
-    /// Like `mapAtOnce`, but after an error no more elements are begun.
+    /// Like `mapAtOnce`, but starts no further element after an error.
     package func map<Value: Sendable>(
         atOnce limit: Int, _ body: @escaping @Sendable (Element) async throws(KraftError) -> Value
     ) async throws(KraftError) -> [Value] {

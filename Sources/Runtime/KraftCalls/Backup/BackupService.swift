@@ -1,14 +1,15 @@
-/// A node's share in backups and restores of a set of groups that own keys together.
+/// The node's side of backups and restores, for one set of groups that share a key space. It
+/// executes the `BackupRequest`s that `ClusterBackup` and `ClusterRestore` send.
 package final class BackupService: Sendable {
-    /// The longest that anybody can make writes wait.
+    /// The longest pause of writes that a request can ask for.
     private static let pauseLimit = Duration.seconds(4)
 
     package let contains: @Sendable (GroupName) -> Bool
     package let firstPart: @Sendable (GroupName) -> KeyPart?
     private let frozen = FrozenCuts()
 
-    /// - `contains`: whether a group is one of the set.
-    /// - `firstPart`: what a group owns that doesn't keep track of its keys.
+    /// - Parameter contains: Whether a group belongs to the set.
+    /// - Parameter firstPart: The keys of a group that doesn't track its keys.
     package init(
         contains: @escaping @Sendable (GroupName) -> Bool,
         firstPart: @escaping @Sendable (GroupName) -> KeyPart?
@@ -16,7 +17,7 @@ package final class BackupService: Sendable {
         (self.contains, self.firstPart) = (contains, firstPart)
     }
 
-    /// Carries out an encoded `BackupRequest`.
+    /// Executes an encoded `BackupRequest`.
     package func answer(
         _ request: [UInt8], on host: some BackupHost, timeout: Duration
     ) async -> KeyspaceAnswer {
@@ -84,8 +85,9 @@ package final class BackupService: Sendable {
         return name
     }
 
-    /// A restore undoes transactions whose decision is in another keyspace. So those that may have been acknowledged by
-    /// now must have reached these groups before the cut.
+    /// Waits until the transactions that hold locks here now, and whose primary is in another
+    /// keyspace, have finished. A restore rolls such transactions back. So any that may already be
+    /// acknowledged must be applied here before the cut.
     private func awaitSpanningTransactions(
         _ host: some BackupHost, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
@@ -122,7 +124,7 @@ package final class BackupService: Sendable {
         }
         return try await marks.map(atOnce: 1_024) { [self] mark throws(KraftError) in
             let name = try member(mark.name.string)
-            // Another leader may have gone on without this one's knowledge.
+            // This node may have been deposed without knowing it.
             try await host.barrier(name, deadline: deadline)
             return (name, try await host.freeze(mark, cut: cut))
         }

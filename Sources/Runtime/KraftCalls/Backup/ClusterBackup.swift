@@ -1,5 +1,14 @@
-/// Takes a backup that is one cut of all groups of some keyspaces, and writes a file for each. See
-/// docs/decisions/0040-backups.md.
+/// Takes a consistent backup of all groups of some keyspaces, and writes one file for each group.
+///
+/// The backup is a *cut*: the states of all groups at one moment. It takes four steps:
+///
+/// 1. Look: check that every key has a group with a leader.
+/// 2. Pause: all leaders hold back proposals, and report a mark of each group's state.
+/// 3. Freeze: each leader keeps its groups' states if they still match the marks, and resumes
+///    writes.
+/// 4. Read: download the frozen states in chunks, and then release them.
+///
+/// A transient failure starts the backup over. See docs/decisions/0040-backups.md.
 package struct ClusterBackup: Sendable {
     /// How long to look for a moment at which all groups have leaders and pause together.
     private static let searchLimit = Duration.seconds(30)
@@ -13,12 +22,13 @@ package struct ClusterBackup: Sendable {
     private let parts: [Part]
     private let timeout: Duration
 
-    /// - `timeout`: for each request.
+    /// - Parameter timeout: The timeout of each request.
     package init(_ parts: [Part], timeout: Duration) {
         (self.parts, self.timeout) = (parts, timeout)
     }
 
-    /// Describes the files of each part, ascending by group. After an error there are none.
+    /// Takes the backup. Returns a description of each part's files, sorted by group. After an
+    /// error, no files remain.
     package func run() async throws(KraftError) -> [[BackupFacts]] {
         var attempts = 0
         while true {
@@ -61,7 +71,8 @@ package struct ClusterBackup: Sendable {
         return try await Backoff().retry(until: deadline) { () async throws(KraftError) in
             let began = Environment.now
             do throws(KraftError) {
-                // Writes aren't paused for a cut that can't succeed, nor for nodes that don't answer.
+                // Look first, so that writes aren't paused for a cut that must fail or a node that
+                // doesn't answer.
                 let groups = try await each { _, part throws(KraftError) in
                     try await part.nodes.groups(
                         .look(withDigests: false), of: await part.nodes.all(), timeout: timeout)
@@ -73,7 +84,8 @@ package struct ClusterBackup: Sendable {
                 return .done(try await cut(on: groups.map(ClusterBackup.leaders), pause: pause))
             } catch {
                 guard error.isPassing else { throw error }
-                // Writes get at least as much time as they have lost.
+                // Before the next attempt, let writes run for as long as this attempt may have
+                // paused them.
                 let lost = min(Environment.now - began, pause)
                 if lost == pause { pause = min(pause * 2, .seconds(4)) }
                 try? await Environment.sleep(for: min(lost, deadline.timeLeft))
@@ -111,7 +123,8 @@ package struct ClusterBackup: Sendable {
         }
     }
 
-    /// A node that doesn't hear this ends the cut by itself.
+    /// Releases the cut on all leaders. A node that misses this request releases the cut after a
+    /// timeout.
     private func end(_ cut: UInt64, on leaders: [[NodeID]]) async {
         _ = try? await each { place, part in
             await leaders[place].mapAtOnce { node in

@@ -1,6 +1,11 @@
 package enum RestorePhase: CaseIterable { case closing, loading, opening }
 
-/// Restores a backup into the groups of a cluster. Carries out the steps of a `RestorePlan`.
+/// Restores a backup into the empty groups of a cluster.
+///
+/// A restore has three phases: it closes the groups to requests, loads their keys, and opens them.
+/// Each round reads the groups' marks from their leaders, and executes the step that `RestorePlan`
+/// derives from them. The progress is thus in the groups, and an interrupted restore can be run
+/// again.
 package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalState & Sendable>:
     Sendable
 {
@@ -16,8 +21,8 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     private let timeout: Duration
     private var plan: RestorePlan
 
-    /// - `only`: the groups that get their keys; nil means all.
-    /// - `timeout`: for each request.
+    /// - Parameter only: The groups to restore; nil means all.
+    /// - Parameter timeout: The timeout of each request.
     package init(
         _ contents: BackupContents<Machine>, into nodes: any BackupNodes, only: [String]? = nil,
         timeout: Duration
@@ -27,8 +32,9 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         plan = RestorePlan(backup: contents.id, attempt: Environment.randomNumber())
     }
 
-    /// The groups that get keys. Changes nothing, unless an interrupted restore has closed groups in
-    /// vain: these serve again if `mayCancel`.
+    /// Checks that the restore can start, and returns the groups that will get keys. Changes
+    /// nothing, with one exception: if the check fails and `mayCancel` is set, it reopens the
+    /// groups that an interrupted restore has closed.
     ///
     /// Throws `conflict` if a group has data that would be lost.
     package func check(mayCancel: Bool) async throws(KraftError) -> [LedGroup] {
@@ -39,9 +45,10 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         return groups.filter { !$0.mark.owned.isEmpty }
     }
 
-    /// Prepares what these groups get, and sends nothing. Throws what would end the restore half-way.
+    /// A dry run: prepares the data for these groups, but sends nothing. Throws the errors that
+    /// would otherwise stop the restore halfway.
     ///
-    /// - `inspect`: sees each load first.
+    /// - Parameter inspect: Called with each group's data before its size is checked.
     package func rehearse(
         for groups: [LedGroup], in format: FormatVersion,
         inspect: (LedGroup, RestoreLoad<Machine>) throws(KraftError) -> Void = { _, _ in }
@@ -61,7 +68,8 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     /// Returns when all groups serve the backup.
     package func run() async throws(KraftError) { try await run(upTo: .opening) }
 
-    /// Several keyspaces of one backup take each phase together.
+    /// Runs the restore through this phase. This lets the keyspaces of one backup go through the
+    /// phases together.
     package func run(upTo phase: RestorePhase) async throws(KraftError) {
         var restore = self
         try await restore.carryOut(upTo: phase)

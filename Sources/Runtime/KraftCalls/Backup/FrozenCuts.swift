@@ -2,7 +2,8 @@ import Synchronization
 
 /// The frozen groups that a node keeps until their backups have been read.
 final class FrozenCuts: Sendable {
-    /// Each cut keeps the old version of all that is written meanwhile.
+    /// The most cuts at a time. Each cut retains the old version of all data that is written while
+    /// it exists.
     private static let countLimit = 4
     /// A cut that nobody reads for so long is freed.
     private static let idleLimit = Duration.seconds(60)
@@ -37,7 +38,8 @@ final class FrozenCuts: Sendable {
         }
     }
 
-    /// Frees a cut that is idle. Otherwise returns when it may be.
+    /// Frees the cut if it has been idle for too long. Returns when to check again, or nil if the
+    /// cut is gone.
     private func expire(_ cut: UInt64) -> ContinuousClock.Instant? {
         guard let lastUse = cuts.withLock({ $0[cut]?.lastUse }) else { return nil }
         if lastUse + FrozenCuts.idleLimit > Environment.now {
@@ -47,7 +49,7 @@ final class FrozenCuts: Sendable {
         return nil
     }
 
-    /// Returns how many groups the cut had if all of them were read, and otherwise 0.
+    /// Frees a cut. Returns its number of groups if all were read completely, and otherwise 0.
     @discardableResult
     func remove(_ cut: UInt64) -> Int {
         guard let kept = cuts.withLock({ $0.removeValue(forKey: cut) }) else { return 0 }

@@ -1,6 +1,8 @@
-/// A call whose caller is a task.
+/// A `GroupCall` that a Swift task awaits. It passes the call to the loop, and resumes the task
+/// with the result or on cancellation.
 ///
-/// `@unchecked Sendable`: it belongs to the task until it is passed to the loop, and again once the task is resumed.
+/// `@unchecked Sendable`: it belongs to the task until it is passed to the loop, and again once the
+/// task is resumed.
 package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
     private let task: SuspendedTask = SuspendedTask()
     // Unchecked: see above.
@@ -9,14 +11,15 @@ package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
     /// The group that the reply is from. The call itself may go on after its task was cancelled.
     @exclusivity(unchecked) package private(set) final var source: GroupName?
 
-    /// Runs `start` on the caller's loop, and returns the reply. Returns soon if the task is cancelled.
+    /// Runs `start` on the caller's loop, and returns the reply. Returns soon if the task is
+    /// cancelled.
     package final func reply(
         by caller: Caller, start: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> [UInt8] {
         try await run(by: caller) { [self] in if isAwaited { start() } }.withBytes { Array($0) }
     }
 
-    /// Like `reply`, with two allocations less. The job must do nothing unless `isAwaited`.
+    /// Like `reply`, but saves two allocations. The job must do nothing unless `isAwaited`.
     final func run(
         by caller: Caller, _ job: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> ReplyBytes {
@@ -31,7 +34,8 @@ package class AwaitedGroupCall: GroupCall, @unchecked Sendable {
         return bytes
     }
 
-    /// Whether the task still waits. Afterwards it may read the call at any time.
+    /// Whether the task still waits. Once this is false, the task may read the call at any time, so
+    /// the loop must not write a result.
     package final var isAwaited: Bool { !task.hasEnded }
 
     package final override func succeeded(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {
@@ -72,9 +76,9 @@ package final class KeyspaceRead<Schema: KeyspaceSchema>: AwaitedGroupCall, @unc
 }
 
 extension Caller {
-    /// Asks any node that has the group for something that is no command or query.
+    /// Sends a control request, such as opening a session, to any node that has the group.
     ///
-    /// - `isRepeated`: whether the caller asks again after `unavailable`.
+    /// - Parameter isRepeated: Whether the caller retries after `unavailable`.
     package func ask(
         _ group: GroupName, in table: KeyspaceTable?, _ work: KeyspaceRequest.Work,
         timeout: Duration, isRepeated: Bool = false
@@ -87,14 +91,16 @@ extension Caller {
         }
     }
 
-    /// Asks one node; `none` is this one. The answer is `notFound` if it hasn't seen the request.
+    /// Asks one node; `none` means this node. The answer is `notFound` if the node hasn't seen the
+    /// request.
     package func ask(_ node: NodeID, _ request: KeyspaceRequest) async -> NodeAnswer {
         await onLoop(or: NodeAnswer(.loopHasEnded)) { [network] then in
             network.ask(node, request, then: then)
         }
     }
 
-    /// Runs `body` on the loop, and waits until it has called its argument.
+    /// Runs `body` on the loop, and returns the value that `body` passes to its callback. Returns
+    /// `ended` if the loop has ended.
     package func onLoop<Value: Sendable>(
         or ended: Value, _ body: @escaping @Sendable (@escaping (Value) -> Void) -> Void
     ) async -> Value {

@@ -1,5 +1,6 @@
-/// What a `Caller` needs of the world: a loop with its clock, and ways to groups. A node is one, and so are a client's
-/// connections. It decides nothing.
+/// What a `Caller` needs from its environment: an event loop, a clock, and access to local replicas
+/// and other nodes. `NodeCalls` implements it for a node, and `ClientNodes` for a client. The retry
+/// policy stays in the caller.
 ///
 /// Everything but `requestTimeout` and `execute` is confined to the loop.
 package protocol CallNetwork: AnyObject, Sendable {
@@ -19,7 +20,8 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// Why no further attempt can succeed; nil while some may.
     var obstacleToCalls: KraftError? { get }
 
-    /// How long a group may take to commit, if the network measures that. Otherwise the caller does.
+    /// How long a group may take to commit. Nil if the network doesn't measure that; the caller
+    /// then uses its own measurements.
     var roundTime: Nanoseconds? { get }
 
     // MARK: Other nodes
@@ -30,19 +32,21 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// The node that probably leads a group.
     func leader(of group: GroupContact) -> NodeID?
 
-    /// The other node on which commands for a group that is here can wait for locks: see `LockLine`.
+    /// The other node on which a local group's commands can queue for locks: see `LockLine`.
     func line(of group: GroupContact) -> NodeID?
 
-    /// Calls `then` once. The answer is `notFound` if the node hasn't seen the request.
+    /// Sends a request to a node, and calls `then` once. The answer is `notFound` if the node
+    /// hasn't seen the request.
     ///
-    /// - `node`: `none` is this one.
+    /// - Parameter node: `none` means this node.
     func ask(_ node: NodeID, _ request: KeyspaceRequest, then: @escaping (NodeAnswer) -> Void)
 
     // MARK: This node
 
     func replica(of group: GroupContact) -> ReplicaRole
 
-    /// Whether another replica would serve a call better than the one that `replica(of:)` has just found.
+    /// Whether another replica would serve a call better than the one that `replica(of:)` has just
+    /// found.
     func shouldRedirect(_ call: GroupCall) -> Bool
 
     /// Makes a call's attempt on the replica that `replica(of:)` has just found.
@@ -56,13 +60,14 @@ package protocol CallNetwork: AnyObject, Sendable {
     /// Roughly what the group's clock shows; zero if that isn't known here.
     func time(of group: GroupContact) -> GroupTime
 
-    /// The same for the cluster's clock, which some groups' are ahead of. Nil outside the cluster.
+    /// Roughly what the cluster's clock shows. A group's clock may be ahead of it. Nil in a client.
     var clusterTime: GroupTime? { get }
 
     /// Whether a command that finds the memory full may soon find room.
     var evicts: Bool { get }
 
-    /// Whether this node or another one has so little memory left that groups may have to evict keys.
+    /// Whether this node or another one has so little memory left that groups may have to evict
+    /// keys.
     var isMemoryShort: Bool { get }
 
     /// How many thousandths of its keys a group should evict now; 0 unless it is led here.
@@ -77,13 +82,13 @@ package enum SessionStart {
     case brief(birth: GroupTime)
     /// It must be opened in the group's log.
     case opened
-    /// A node knows.
+    /// This side can't tell, so the caller must ask a node.
     case unknown
-    /// Some nodes take no commands in sessions.
+    /// Some nodes don't accept commands with a session tag.
     case impossible
 }
 
-/// A client has no replicas.
+/// The defaults suit a client, which has no replicas.
 extension CallNetwork {
     package func randomNumber() -> UInt64 { Environment.randomNumber() }
     package func leader(of group: GroupContact) -> NodeID? { nil }

@@ -1,11 +1,13 @@
-/// What a call may need before its attempt: a group that keeps track of its keys, a session, newer routing.
+/// The steps that may have to precede an attempt: making the group track its keys, starting a
+/// session, and refreshing the routing table.
 extension Caller {
     /// How long other nodes may take to say which keys their groups own.
     private static let claimsTimeout = Nanoseconds.milliseconds(500)
-    /// The groups on this node are asked at most this often, because all of them are.
+    /// The minimum interval between background scans of the local groups' keys. A scan visits every
+    /// group.
     private static let lookInterval = Nanoseconds.milliseconds(1)
 
-    /// Makes certain that the group refuses keys that aren't its own, and goes on with the call.
+    /// Makes sure that the group refuses keys that it doesn't own, and then resumes the call.
     func track(_ contact: GroupContact, for call: GroupCall) {
         guard let table = contact.table, !table.isTracking(contact.name) else {
             contact.isTracking = true
@@ -17,7 +19,8 @@ extension Caller {
         }
     }
 
-    /// Asks the group something, unless another call does, and goes on with the call.
+    /// Sends a preparatory request to the group, passes the reply to `take`, and resumes the call.
+    /// A group has one such request in flight at most; other calls back off meanwhile.
     private func prepare(
         _ work: KeyspaceRequest.Work, _ contact: GroupContact, for call: GroupCall,
         take: @escaping (UnsafeRawBufferPointer) throws(KraftError) -> Void
@@ -31,7 +34,7 @@ extension Caller {
         let preparation = ClosureCall { [self] outcome in
             contact.isPreparing = false
             do throws(KraftError) {
-                // Nodes of format 3 refuse to name a birth.
+                // Nodes in format 3 reject the request for a birth time.
                 if case .open(session: 0) = work, case .failure(let error) = outcome,
                     error.code == .badRequest
                 {
@@ -55,7 +58,9 @@ extension Caller {
 
     // MARK: Sessions
 
-    /// Gives the call a number in a session of the group. False if that takes time: then the call goes on by itself.
+    /// Gives the call a ticket from the group's session pool, if the cluster supports sessions.
+    /// Returns true if the attempt can continue now. After false, this method has arranged to
+    /// resume or fail the call.
     func enterSession(_ call: GroupCall, _ contact: GroupContact) -> Bool {
         let now = network.now
         if let ticket = contact.sessions.take(at: now) {
@@ -89,9 +94,9 @@ extension Caller {
         return false
     }
 
-    /// The call's number won't be sent again.
+    /// Returns the call's ticket, if it has one, to the pool. Its number won't be sent again.
     ///
-    /// - `failure`: nil if the group has carried it out.
+    /// - Parameter failure: Nil if the group has executed the command.
     @inline(__always)
     func leaveSession(_ call: GroupCall, _ failure: KraftError.Code?) {
         guard let ticket = call.progress.ticket else { return }
@@ -101,8 +106,8 @@ extension Caller {
 
     // MARK: Routing
 
-    /// Updates the keyspace's table with what its groups say about their keys. Asks other nodes only if the groups here
-    /// say nothing new.
+    /// Updates the keyspace's routing table from the groups' claims. Asks the other nodes only if
+    /// the local groups report no change. Concurrent refreshes share one round of requests.
     func refresh(_ lane: Lane, then: (() -> Void)? = nil) {
         if then != nil || network.now >= lane.nextLook {
             lane.nextLook = network.now + Caller.lookInterval
@@ -132,7 +137,7 @@ extension Caller {
         heard()
     }
 
-    /// Returns whether the groups here have said something new.
+    /// Updates the table from the claims of the local groups. Returns whether it has changed.
     @discardableResult
     func learnHere(_ table: KeyspaceTable) -> Bool {
         (try? table.learn(network.claims(in: table))) ?? false

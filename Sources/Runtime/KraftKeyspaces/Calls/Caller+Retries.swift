@@ -1,15 +1,18 @@
-/// What follows an attempt. This is the only retry policy of calls to groups.
+/// Handles the result of an attempt: ends the call, or retries it. This is the only retry policy
+/// for calls to groups.
 extension Caller {
+    /// Handles a group's reply. It ends the call, unless it reports a lock that the call waits for.
     func take(_ reply: UnsafeRawBufferPointer, at index: LogIndex, for call: GroupCall) {
         call.progress.isInFlight = false
-        // The group has said what became of all attempts.
+        // The reply settles the outcome of all earlier attempts too.
         call.progress.retryState?.doubt = nil
         leaveSession(call, nil)
         if let lane = call.progress.lane, reply.count == lane.table.lockedReply.count,
             reply.elementsEqual(lane.table.lockedReply)
         {
-            // Each try of a write is an entry in the group's log, and a lock stays as long as its home has no majority.
-            // So their pauses grow. A query must not miss the moment that is left for it.
+            // Each attempt of a write costs a log entry, and a lock stays for as long as its
+            // transaction's primary has no quorum. So writes keep backing off. A query resets its
+            // backoff, so that it doesn't miss the short gap that the lock queue leaves for it.
             if call.attempt.hasEffect {
                 call.attempt.contact?.noteLock(at: network.now)
             } else {
@@ -23,6 +26,8 @@ extension Caller {
         call.succeeded(reply, at: index)
     }
 
+    /// Handles a failed attempt. Asks another node if this node lacks the group, or if a request
+    /// without side effects was lost. Leaves all other errors to `retry`.
     func take(_ error: KraftError, for call: GroupCall) {
         call.progress.isInFlight = false
         let isLost = error.code == .outcomeUnknown && !call.attempt.hasEffect
@@ -44,7 +49,8 @@ extension Caller {
         askNext(call, contact, after: error)
     }
 
-    /// Sends a command of a session again while its outcome is unknown.
+    /// Resends a command with the same session tag while its outcome is unknown. Leaves all other
+    /// calls to `recover`.
     func retry(_ call: GroupCall, after error: KraftError) {
         guard call.attempt.tag != nil, let group = call.group,
             error.code == .outcomeUnknown || call.progress.isInDoubt
@@ -62,7 +68,8 @@ extension Caller {
         }
     }
 
-    /// Starts afresh if that makes sense. No attempt has had an effect, unless the error says that this is unknown.
+    /// Releases the call's ticket, and then starts over if the error is transient, or fails the
+    /// call. No attempt has had an effect, unless the error is `outcomeUnknown`.
     func recover(_ call: GroupCall, from error: KraftError) {
         let wasPooled = call.progress.ticket != nil
         leaveSession(call, error.code)
@@ -79,7 +86,8 @@ extension Caller {
             return attempt(call)
         case .sessionExpired where wasPooled: return pause(call, or: failure)
         case .unavailable, .overloaded:
-            // A replica that refuses at once would have let the call wait for a leader.
+            // A replica's early refusal is retried for every call. Had the replica not refused, the
+            // call would have waited there for a leader.
             if call.isPatient || call.progress.retryState?.refusal?.message == error.message {
                 return pause(call, or: error)
             }
@@ -99,6 +107,8 @@ extension Caller {
         network.after(pause) { [self] in attempt(call) }
     }
 
+    /// Fails the call. The error becomes `outcomeUnknown` if an earlier attempt may have taken
+    /// effect.
     func giveUp(_ call: GroupCall, _ error: KraftError) {
         var error = call.progress.retryState?.doubt?.unknown(error) ?? error
         if error.group == nil { error.group = call.group }
@@ -109,7 +119,7 @@ extension Caller {
 
     private func end(_ call: GroupCall) {
         call.progress = CallProgress()
-        // Its owner may want to change the bytes in place.
+        // Drop this reference, so that the owner can reuse its buffer without a copy.
         call.attempt.payload = []
     }
 

@@ -1,23 +1,48 @@
-/// Carries calls to groups: finds the group of a key and a node that has it, and tries again while that is safe and
-/// there is time. Each loop of a node has one, and so has each client. Loop-confined.
+/// Delivers commands and queries to the groups of keyspaces, and retries them while that is safe
+/// and there is time. Each loop of a node has one `Caller`, and so has each client. Loop-confined.
 ///
-/// It has no IO, clock, dice or tasks of its own: see `CallNetwork`.
+/// Leaders change, replicas move, and groups split or merge while a call is in flight. The caller
+/// hides all that from `Keyspace` and `LoopKeyspace`. A call (`GroupCall`) is a series of attempts,
+/// and each attempt takes these steps:
+///
+/// 1. Route. The caller looks the key up in its `Lane`, a lock-free copy of the keyspace's routing
+///    table. The result is a group and the epoch of that group's keys.
+/// 2. Prepare. Before its first use, a group is told to track its keys, so that it refuses stale
+///    routes. A command that may be sent twice gets a ticket from the group's `SessionPool`.
+/// 3. Send. A suitable replica on this node serves the attempt. Otherwise the caller asks the node
+///    that served the group last or probably leads it, and then the other nodes in turn.
+/// 4. Finish or retry. A reply ends the call, unless it reports a lock that the call waits for.
+///    After `staleRoute` the caller refreshes the routing table, and a call that follows a key is
+///    routed again. Other transient errors back off, if the call asks for retries.
+///
+/// Two rules keep a command from executing twice. First, a command whose outcome is unknown is sent
+/// again only if it has a session tag, and then with the same tag and to the same group. Second, it
+/// follows its key to another group only after the first group's log has refused the route. So
+/// after any error but `outcomeUnknown`, the call had no effect and never will.
+///
+/// Routing tables and leader hints may be stale. That costs a retry, never safety, because the
+/// group checks the epoch of each attempt.
+///
+/// The caller has no IO, clock, random numbers or tasks of its own. It gets them from a
+/// `CallNetwork`, so nodes, clients and the simulator run the same code.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 package final class Caller: @unchecked Sendable {
     /// Where a call goes.
     package enum Target: Sendable {
-        /// To the group that owns the key, whichever that is by then.
+        /// The group that owns the key. The call follows the key if it moves.
         case key([UInt8])
-        /// The call fails with `staleRoute` if the group's keys have changed. `place`: see `Lane.contact`.
+        /// One group at one epoch. The call fails with `staleRoute` if the group's keys have
+        /// changed. `place` is an index hint: see `Lane.contact`.
         case route(Route, place: Int = 0)
     }
 
-    /// For how many groups outside keyspaces it remembers who has them.
+    /// The most entries in `strangers`. At the limit, the cache is cleared.
     private static let strangerLimit = 4_096
 
     package let network: any CallNetwork
     @exclusivity(unchecked) private var lanes: [Lane] = []
+    /// The contacts of groups that are called by name, outside any keyspace.
     private var strangers: [GroupName: GroupContact] = [:]
     var transactions = TransactionsUnderWay()
 
@@ -31,6 +56,7 @@ package final class Caller: @unchecked Sendable {
         timeout.extended(for: network.roundTime ?? answerTime.value)
     }
 
+    /// Returns this caller's up-to-date view of a keyspace, and creates it on first use.
     func lane(of table: KeyspaceTable) -> Lane {
         if let known = lanes.first(where: { $0.table === table }) {
             known.update()
@@ -44,7 +70,8 @@ package final class Caller: @unchecked Sendable {
 
     // MARK: Starting
 
-    /// Starts a call whose `attempt` says what to do. It may end before this returns.
+    /// Starts a command or query. The call's `attempt` must already hold the work. The call may end
+    /// before this method returns.
     package func start(
         _ call: GroupCall, to target: Target, in table: KeyspaceTable,
         session: GroupCall.Session = .none, timeout: Nanoseconds, isRepeated: Bool = false
@@ -62,7 +89,7 @@ package final class Caller: @unchecked Sendable {
         attempt(call)
     }
 
-    /// Starts a call that is no command or query, to any node that has the group.
+    /// Starts a control request, such as opening a session. Any node that has the group may answer.
     package func start(
         _ call: GroupCall, _ work: KeyspaceRequest.Work, to group: GroupName,
         in table: KeyspaceTable?, timeout: Nanoseconds, isRepeated: Bool = false
@@ -96,7 +123,8 @@ package final class Caller: @unchecked Sendable {
         (call.attempt.tag, call.attempt.node) = (nil, .none)
     }
 
-    /// Makes no further attempt. Returns what the call's owner may be told at once.
+    /// Stops further attempts. Returns the error that the call's owner may report at once, which
+    /// says whether the call may still take effect.
     package func cancel(_ call: GroupCall) -> KraftError {
         guard call.progress.caller != nil else { return .cancelled() }
         call.progress.isCancelled = true
@@ -107,11 +135,14 @@ package final class Caller: @unchecked Sendable {
 
     // MARK: Attempts
 
+    /// Makes one attempt: routes the call, prepares the group, and picks the replica or node to
+    /// ask.
     func attempt(_ call: GroupCall) {
         if let lane = call.progress.lane {
             lane.update()
             call.progress.version = lane.router.version
-            // Only the group that may have carried a command out can tell.
+            // A command with an unknown outcome stays with its group, which alone knows whether it
+            // was executed.
             if let key = call.progress.key, !call.progress.isInDoubt {
                 (call.attempt.contact, call.attempt.epoch) = lane.owner(of: key)
             }
@@ -125,7 +156,7 @@ package final class Caller: @unchecked Sendable {
         guard call.attempt.epoch > Epoch(0) else {
             return recover(call, from: KeyspaceTable.onTheirWay(contact.name))
         }
-        // A group that was merged away can't refuse the route any more.
+        // A group that was merged away can't answer `staleRoute`, so the table has to decide.
         if call.progress.retryState != nil, !call.attempt.hasEffect,
             call.progress.lane?.router.epoch(of: contact.name) ?? .first > call.attempt.epoch
         {
@@ -152,7 +183,8 @@ package final class Caller: @unchecked Sendable {
         askNext(call, contact)
     }
 
-    /// Serves a redirected call here after all. False if it wasn't redirected, or the replica is gone.
+    /// Serves a redirected call on the local replica after all. Returns false if the call wasn't
+    /// redirected, or the replica can't serve it any more.
     private func fallBack(_ call: GroupCall, _ contact: GroupContact, isFinal: Bool) -> Bool {
         guard call.progress.retryState?.fallsBack == true,
             canServe(call, network.replica(of: contact))
@@ -162,6 +194,7 @@ package final class Caller: @unchecked Sendable {
         return true
     }
 
+    /// Hands the attempt to the local replica. With `isFinal`, the replica may not redirect it.
     private func serve(_ call: GroupCall, isFinal: Bool = false) {
         call.attempt.isRedirectable = !isFinal && !call.staysHere
         call.progress.isInFlight = true
@@ -169,7 +202,8 @@ package final class Caller: @unchecked Sendable {
         network.serve(call)
     }
 
-    /// The replica here would put the command into the leader's log at once.
+    /// Whether the command should go to the leader's node, where it can queue for locks. A local
+    /// follower would forward it straight into the leader's log, past the queue.
     private func waitsInLine(_ call: GroupCall, _ contact: GroupContact) -> Bool {
         switch call.attempt.work {
         case .write:
@@ -182,6 +216,7 @@ package final class Caller: @unchecked Sendable {
         return !call.staysHere && !call.progress.isInDoubt
     }
 
+    /// Why the call can make no further attempt; nil if it can.
     func obstacle(to call: GroupCall) -> KraftError? {
         if call.progress.isCancelled { return .cancelled(call.group) }
         if let table = call.attempt.contact?.table, table.isClosed { return table.deletion }
@@ -206,7 +241,8 @@ package final class Caller: @unchecked Sendable {
         }
     }
 
-    /// Asks the next node that may have the group. The one that has failed last comes last.
+    /// Asks the next node that may have the group. The node that failed most recently is asked
+    /// last. When no node is left, falls back to the local replica, retries or fails.
     func askNext(_ call: GroupCall, _ contact: GroupContact, after refusal: KraftError? = nil) {
         guard !call.staysHere else {
             let error = KraftError(.notFound, "the group isn't on this node", group: contact.name)
@@ -235,7 +271,7 @@ package final class Caller: @unchecked Sendable {
                 call, after: KraftError(.unavailable, refusal.message, group: contact.name))
         }
         if contact.table == nil, let refusal { return giveUp(call, refusal) }
-        // A group that was merged away can't say so.
+        // The group may have been merged away, and then no node answers `staleRoute` for it.
         if let table = contact.table { refresh(lane(of: table)) }
         let reason = refusal.flatMap { $0.code == .notFound ? nil : $0.message }
         retry(
@@ -244,11 +280,14 @@ package final class Caller: @unchecked Sendable {
                 .unavailable, reason ?? "no reachable node has the group", group: contact.name))
     }
 
-    /// - `mayServe`: the replica here takes the call if that node doesn't.
+    /// Sends the attempt to one node.
+    ///
+    /// - Parameter mayServe: Whether the local replica serves the call if that node refuses it.
     private func ask(_ node: NodeID, _ call: GroupCall, mayServe: Bool = false) {
         guard let contact = call.attempt.contact else { preconditionFailure("a call has a group") }
         var time = Duration(call.progress.deadline - network.now)
-        // A node that has lost the others keeps requests until their time is up.
+        // A partitioned node holds a request until it times out. So a request that is safe to
+        // repeat gets only a part of the remaining time.
         if call.progress.isRepeated, call.attempt.tag != nil || !call.attempt.hasEffect {
             time = min(time, max(Duration(extended(.seconds(1))), time / 4))
         }
@@ -266,7 +305,7 @@ package final class Caller: @unchecked Sendable {
             do throws(KraftError) {
                 let reply = try answer.content.get(contact.name)
                 if call.attempt.hasEffect { answerTime.add(network.now - start) }
-                // Any node that has the group would do, but the leader needs nobody else.
+                // Prefer the leader next time: it serves the call without another hop.
                 if !node.isNone { contact.wasServed(by: answer.leader ?? node) }
                 reply.withUnsafeBytes { take($0, at: answer.index, for: call) }
             } catch {
@@ -291,7 +330,7 @@ package final class Caller: @unchecked Sendable {
 }
 
 extension GroupCall {
-    /// The attempt as another node is asked for it.
+    /// The current attempt as a request to another node.
     fileprivate func encodedWork() throws(KraftError) -> KeyspaceRequest.Work {
         let (session, sequence) = (attempt.tag?.session.rawValue ?? 0, attempt.tag?.sequence ?? 0)
         let (command, epoch) = (attempt.payload, attempt.epoch.rawValue)

@@ -1,19 +1,20 @@
-/// A command or query on its way to a group, on whichever node that is. Subclass it to learn how it ends, and start it
-/// with a `LoopKeyspace`. It can be started again once it has ended.
+/// One command or query to a group, on whichever node the group is. Subclass it and override
+/// `succeeded` and `failed` to get the result. Start it with a `LoopKeyspace`. A call that has
+/// ended can be started again.
 ///
 /// `@unchecked Sendable`: confined to the loop while it is under way.
 open class GroupCall: @unchecked Sendable {
-    /// How a command takes effect only once, although it is sent again.
+    /// The session that keeps a retried command from taking effect twice.
     public enum Session {
         /// In a session of this node or client.
         case pooled
-        /// The same, unless this node leads the group. That is cheaper, but if it loses the lead just then, the outcome
-        /// may be unknown.
+        /// Like `pooled`, but without a session if this node leads the group. That is cheaper, but
+        /// the outcome may be unknown if the node loses leadership during the call.
         case pooledIfForwarded
-        /// In the caller's own session. A reply that says that the key is locked ends the call, because the session
-        /// remembers it.
+        /// In the caller's own session. A reply that says that the key is locked ends the call,
+        /// because the session remembers it.
         case given(SessionTag)
-        /// It isn't sent again once it may have taken effect.
+        /// No session. The command isn't sent again once it may have taken effect.
         case none
     }
 
@@ -25,7 +26,8 @@ open class GroupCall: @unchecked Sendable {
 
     /// Whether a group that is unavailable or overloaded is asked again until the deadline.
     public final var isPatient = false
-    /// Whether a command or query is repeated while a transaction has locked its keys. Otherwise the reply says so.
+    /// Whether a command or query is repeated while a transaction has locked its keys. Otherwise
+    /// the reply says so.
     public final var waitsForLocks = true
     /// Whether only the group's leader may answer a query.
     public final var needsLeader = false
@@ -43,19 +45,21 @@ open class GroupCall: @unchecked Sendable {
     /// The node that has answered; `none` if it was this one.
     public final var node: NodeID { attempt.node }
 
-    /// The group has answered. `reply` is valid during the call.
+    /// Called when the group has answered.
     ///
-    /// - `index`: where the command is in the group's log, or how far the replica that has answered a query had
-    ///   applied it. Zero if the other node doesn't say.
+    /// - Parameter reply: Valid only until this method returns.
+    /// - Parameter index: The log index of a command. For a query, the applied index of the replica
+    ///   that answered. Zero if the other node doesn't report it.
     open func succeeded(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {}
 
-    /// Any code but `outcomeUnknown` means that the call had no effect and never will.
+    /// Called when the call has failed. Any code but `outcomeUnknown` means that the call had no
+    /// effect and never will.
     open func failed(_ error: KraftError) {}
 
     /// The bytes of a query. Asked for only if they are needed.
     open func encodedQuery() throws(KraftError) -> [UInt8] { attempt.payload }
 
-    // MARK: For those who carry attempts out
+    // MARK: Results of attempts
 
     package final func answered(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {
         guard let caller = progress.caller else { return succeeded(reply, at: index) }
@@ -77,7 +81,7 @@ package struct Attempt {
     package var tag: SessionTag?
     package var consistency = ReadConsistency.linearizable
     package var deadline = Instant.zero
-    /// A query waits only for locks up to this one.
+    /// A query waits only for locks that were taken at or before this log index.
     package var lastLock = LogIndex(.max)
     /// Whether a query may still wait for the state to change.
     package var mayWait = true
@@ -86,7 +90,7 @@ package struct Attempt {
     /// `none` for this node.
     package var node = NodeID.none
 
-    /// Whether the call may change something, so that it matters how often it is carried out.
+    /// Whether the call may change state, so that executing it twice would matter.
     var hasEffect: Bool {
         switch work {
         case .write, .transact, .other(.cluster), .other(.backup): true
@@ -97,7 +101,8 @@ package struct Attempt {
 
 /// What a `Caller` knows about a call between its attempts.
 struct CallProgress {
-    /// Nil unless the call is under way, and for those that a node serves for others.
+    /// Set while the call is in flight. Always nil for a call that this node serves for another
+    /// node or a client.
     var caller: Caller?
     var lane: Lane?
     /// If set, the call follows this key from group to group.
@@ -105,9 +110,10 @@ struct CallProgress {
     var session = GroupCall.Session.none
     var ticket: SessionPool.Ticket?
     var deadline = Instant.zero
-    /// Of the routing table that the attempt has used.
+    /// The version of the routing table that the current attempt used.
     var version = Epoch(0)
-    /// Whether somebody asks again after `unavailable`. Then no node may take all the time.
+    /// Whether the call is retried after `unavailable`. If so, and if resending is safe, one node
+    /// gets only a part of the remaining time.
     var isRepeated = false
     var isInFlight = false
     var isCancelled = false
@@ -116,6 +122,7 @@ struct CallProgress {
     /// Nil until an attempt has failed.
     var retryState: RetryState?
 
+    /// Whether an earlier attempt may have taken effect.
     var isInDoubt: Bool { retryState?.doubt != nil }
 }
 
@@ -124,9 +131,9 @@ final class RetryState {
     var backoff: Backoff = Backoff()
     /// Set while the outcome of some attempt is unknown.
     var doubt: SessionRetries?
-    /// The nodes to ask if the present one doesn't have the group. Nil until they are needed.
+    /// The nodes to ask next if the current node doesn't have the group. Nil until needed.
     var others: ArraySlice<NodeID>?
-    /// The replica here takes the call if none of them does.
+    /// Whether the local replica serves the call if no other node does.
     var fallsBack = false
     /// The latest refusal by a replica that may serve the call later.
     var refusal: KraftError?

@@ -3,23 +3,25 @@ package final class GroupContact {
     package let name: GroupName
     /// Nil for a group that is asked by its name alone.
     package let table: KeyspaceTable?
-    // For the network, which finds its replica faster with them.
+    // Caches for the `CallNetwork`: the local replica's slot, and its hosted keyspace.
     @exclusivity(unchecked) package var slot = 0
     @exclusivity(unchecked) package var host: AnyObject?
 
     /// Whether the group is known to refuse keys that aren't its own.
     @exclusivity(unchecked) var isTracking: Bool
     @exclusivity(unchecked) var sessions = SessionPool()
-    /// Some call makes the group keep track of its keys, or begins a session. The others wait.
+    /// Set while one call makes the group track its keys, or starts a session. Other calls that
+    /// need either back off.
     var isPreparing = false
-    /// Why that has failed the last time.
+    /// Why the last preparation failed; nil if it succeeded.
     var obstacle: KraftError?
-    /// The node that was asked last. `isServing` is false if it has the group, but couldn't serve it.
+    /// The node that last served the group or failed to. `isServing` is false after a failure.
     private(set) var holder: (node: NodeID, isServing: Bool)?
-    /// What the group's clock has shown, and when. Some may be days ahead of others.
+    /// A reading of the group's clock, and when it was taken. One group's clock may be days ahead
+    /// of another's.
     private var clock: (time: GroupTime, seen: Instant)?
     private var lastLockMet: Instant?
-    /// Of the transactions whose home it is.
+    /// The lock conflicts of transactions whose primary is this group.
     @exclusivity(unchecked) var losses = FirstAttempts()
 
     package init(_ name: GroupName, in table: KeyspaceTable?) {
@@ -30,7 +32,7 @@ package final class GroupContact {
     func wasServed(by node: NodeID) { holder = (node, true) }
 
     func wasNotServed(by node: NodeID) {
-        // Another call may have found a better one meanwhile.
+        // Another call may have found a working node meanwhile.
         if let holder, holder.isServing, holder.node != node { return }
         holder = (node, false)
     }
@@ -38,12 +40,13 @@ package final class GroupContact {
     /// A lock has refused a write.
     func noteLock(at now: Instant) { lastLockMet = now }
 
-    /// Whether writes may well meet locks. Keys for which transactions wait in line are never free in between.
+    /// Whether a write has met a lock within `span`. Further writes should then join the leader's
+    /// lock queue, because a key that transactions queue for is never free between them.
     func isContended(at now: Instant, within span: @autoclosure () -> Nanoseconds) -> Bool {
         lastLockMet.map { now < $0 + span() } ?? false
     }
 
-    /// Zero as long as that isn't known: the first attempt at a transaction finds out.
+    /// Estimates the group's clock. Zero until a transaction's attempt has reported a reading.
     func time(at now: Instant) -> GroupTime {
         clock.map { $0.time + Duration(now - $0.seen) } ?? .zero
     }
@@ -53,17 +56,20 @@ package final class GroupContact {
     }
 }
 
-/// A keyspace as one `Caller` sees it: a copy of its routing that needs no lock, and its groups. Loop-confined.
+/// A keyspace as one `Caller` sees it: a copy of its routing that needs no lock, and its groups.
+/// Loop-confined.
 final class Lane {
     let table: KeyspaceTable
-    /// Unchecked, like the others: accesses can't overlap, and each request makes several.
+    /// Exclusivity is unchecked here and in `contacts`: accesses can't overlap, and each request
+    /// makes several.
     @exclusivity(unchecked) private(set) var router: Router
     /// In the order of the router's owners.
     @exclusivity(unchecked) private var contacts: [GroupContact] = []
     private var named: [GroupName: GroupContact] = [:]
     /// When the groups on this node may be asked for their keys again.
     var nextLook = Instant.zero
-    /// Those who wait for other nodes to say which keys their groups own. Nil while none is asked.
+    /// The callbacks that wait for other nodes to report their groups' keys. Nil unless such a
+    /// refresh is in flight.
     var refreshing: [() -> Void]?
 
     init(_ table: KeyspaceTable) {
@@ -71,7 +77,7 @@ final class Lane {
         listContacts()
     }
 
-    /// Takes over what the table has learned.
+    /// Copies the shared table's routing if it has changed.
     @inline(__always)
     func update() {
         guard table.version != router.version else { return }
@@ -92,7 +98,9 @@ final class Lane {
         return (contacts[place], router.owners[place].epoch)
     }
 
-    /// - `place`: where the group probably is among the router's owners.
+    /// Returns a group's contact. A group that the routing doesn't list gets a temporary contact.
+    ///
+    /// - Parameter place: The group's likely index among the router's owners. It saves a lookup.
     func contact(_ group: GroupName, at place: Int = 0) -> GroupContact {
         if contacts.indices.contains(place), contacts[place].name == group {
             return contacts[place]

@@ -1,7 +1,8 @@
-/// A keyspace for code that runs on the loop, such as a server's port. Its calls need no task and no lock.
+/// A keyspace for code that runs on the loop, such as a server's port. Its calls need no task and
+/// no lock.
 ///
-/// Use everything here on the loop only (`execute`), except where it says otherwise. A call may end before the method
-/// that starts it returns.
+/// Use everything here on the loop only (`execute`), except where it says otherwise. A call may end
+/// before the method that starts it returns.
 public final class LoopKeyspace: Sendable {
     package let caller: Caller
     package let table: KeyspaceTable
@@ -16,8 +17,8 @@ public final class LoopKeyspace: Sendable {
         caller.network.execute(job)
     }
 
-    /// Calls `then` once, to the nearest two milliseconds, or earlier if the node ends. Returns false instead once the
-    /// node has stopped serving.
+    /// Calls `then` once, to the nearest two milliseconds, or earlier if the node ends. Returns
+    /// false instead once the node has stopped serving.
     public func after(_ pause: Duration, _ then: @escaping () -> Void) -> Bool {
         guard caller.network.obstacleToCalls == nil else { return false }
         caller.network.after(pause, then)
@@ -29,7 +30,8 @@ public final class LoopKeyspace: Sendable {
     /// Which group owns which keys, as far as this node knows. Can be read from any thread.
     public var router: Router { table.router }
 
-    /// Updates `router` with what the groups on this node say about their keys. Returns whether that is new.
+    /// Updates `router` with what the groups on this node say about their keys. Returns whether
+    /// that is new.
     @discardableResult
     public func learn() -> Bool { caller.learnHere(table) }
 
@@ -49,7 +51,8 @@ public final class LoopKeyspace: Sendable {
         return replica == .leader || replica == .follower
     }
 
-    /// The groups that this node leads and that should evict keys now, each with how many thousandths of them.
+    /// The groups that this node leads and that should evict keys now, each with the share of its
+    /// keys to evict, in thousandths.
     package var evictions: [(route: Route, perMille: Int)] {
         guard caller.network.isMemoryShort else { return [] }
         let lane = caller.lane(of: table)
@@ -82,7 +85,7 @@ public final class LoopKeyspace: Sendable {
 
     /// Replicates an encoded command. Fails with `staleRoute` if the group's keys have changed.
     ///
-    /// - `place`: where the group is among the router's owners, if that is known. It saves a search.
+    /// - Parameter place: The group's index among the router's owners, if known. It saves a lookup.
     public func propose(
         _ command: [UInt8], to route: Route, place: Int = 0,
         in session: GroupCall.Session = .pooled, timeout: Nanoseconds, _ call: GroupCall
@@ -101,8 +104,8 @@ public final class LoopKeyspace: Sendable {
         caller.start(call, to: .route(route, place: place), in: table, timeout: timeout)
     }
 
-    /// Answers encoded queries, each from its group and all at once. Waits for groups that are unavailable. For a task,
-    /// on any thread.
+    /// Answers encoded queries in parallel, each from its group. Retries unavailable groups until
+    /// the timeout. A task can call this from any thread.
     public func read(
         _ queries: [(route: Route, query: [UInt8])], _ consistency: ReadConsistency,
         timeout: Duration
@@ -126,10 +129,10 @@ public final class LoopKeyspace: Sendable {
 
     // MARK: Transactions
 
-    /// Carries out a transaction. If others are in the way or the routing changes, tries again until the timeout.
-    /// `then` is called once.
+    /// Executes a transaction, and calls `then` once. Retries after lock conflicts and routing
+    /// changes until the timeout.
     ///
-    /// - `session`: in which it takes effect once, however often it is carried out.
+    /// With a `session`, the transaction takes effect at most once for that tag.
     public func carryOut(
         _ transaction: Transaction, in session: SessionTag? = nil, timeout: Nanoseconds,
         then: @escaping (Transaction.Outcome) -> Void
@@ -138,7 +141,8 @@ public final class LoopKeyspace: Sendable {
         run.start(timeout: timeout, isPatient: false, then: then)
     }
 
-    /// The same for a task, on any thread. A cancelled task waits for the outcome as well.
+    /// Executes a transaction for a task, from any thread. A cancelled task still waits for the
+    /// outcome.
     public func carryOut(
         _ transaction: Transaction, in session: SessionTag?, timeout: Duration
     ) async -> Transaction.Outcome {
@@ -147,8 +151,9 @@ public final class LoopKeyspace: Sendable {
         }
     }
 
-    /// Refuses further transactions of this loop, and waits up to `patience` for those that are under way. A node that
-    /// is shutting down can't send their next commands, so they would end with an unknown outcome. For any thread.
+    /// Rejects further transactions on this loop, and waits up to `patience` for those in flight.
+    /// Call it before shutdown: a stopping node can't send a transaction's remaining commands, so
+    /// the outcome would be unknown. Can be called from any thread.
     public func drainTransactions(patience: Duration) async {
         let deadline = Environment.now + patience
         while deadline > Environment.now {

@@ -22,8 +22,8 @@ package struct SuspendedTask: ~Copyable, Sendable {
     /// Runs `start`, and suspends until `resume`. Returns false without running `start` if the task
     /// is cancelled already.
     ///
-    /// - Parameter onCancel: Must end the call soon, unless it has ended. It runs on any thread, and
-    ///   may overtake `start`.
+    /// - Parameter onCancel: Must end the call soon, unless it has ended. It runs on any thread,
+    ///   and may overtake `start`.
     package func wait(start: () -> Void, onCancel: @Sendable () -> Void) async -> Bool {
         await withTaskCancellationHandler {
             await withUnsafeContinuation { (task: Continuation) in
@@ -35,8 +35,8 @@ package struct SuspendedTask: ~Copyable, Sendable {
         }
     }
 
-    /// Claims the right to end the call. Only one of all that try succeeds. It may write the result,
-    /// and must then call `resume`. Until then the task doesn't touch the call.
+    /// Claims the right to end the call. Only one of all that try succeeds. It may write the
+    /// result, and must then call `resume`. Until then the task doesn't touch the call.
     package func claim() -> Bool {
         phase.exchange(.ended, ordering: .acquiringAndReleasing) == .waiting
     }

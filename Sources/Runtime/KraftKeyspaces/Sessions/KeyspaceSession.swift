@@ -1,14 +1,16 @@
 import Synchronization
 
-/// A session in which each transaction takes effect once, however often the caller makes it. From
-/// `Keyspace.openSession`.
+/// A session that makes transactions safe to retry: each numbered transaction takes effect at most
+/// once, however often the caller submits it. Get a session from `Keyspace.openSession`.
 ///
-/// Number the transactions from 1. If an outcome is unknown, repeat the transaction with the same number: it takes
-/// effect if it hasn't yet, and the replies are the same. Until there is an answer, only the 255 numbers after it may
-/// be used. After 30 seconds without a transaction, the session may have ended.
+/// Number the transactions from 1. After `outcomeUnknown`, repeat the transaction with the same
+/// number. The transaction then takes effect if it hasn't yet, and returns the same replies if it
+/// has. While a number has no answer, use only the 255 numbers that follow it. A session that runs
+/// no transaction for 30 seconds may expire.
 ///
-/// If a group has no room for the session, it is a brief one. Then repeat a transaction within 20 seconds of its
-/// first attempt. Later, the error may be `sessionExpired`.
+/// If a group has no room for another opened session, you get a brief session, which groups
+/// remember for a shorter time. In a brief session, repeat a transaction within 20 seconds of its
+/// first attempt. A later retry may fail with `sessionExpired`.
 ///
 /// <!-- snippet:
 /// func use<Accounts: KeyedStateMachine>(
@@ -36,13 +38,19 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
         self.history = Mutex(history)
     }
 
-    /// Like `Keyspace.transaction`, but takes effect only once for each number.
+    /// Executes a transaction like `Keyspace.transaction`, but at most once for each number.
     ///
-    /// Also throws `conflict` if another transaction was in the way. Then nothing took effect, and the number is
-    /// used up.
-    ///
-    /// If the number was used before, and the groups don't say how that ended, the error is `outcomeUnknown`, or
-    /// `sessionExpired` if the session has ended. The transaction may have taken effect that time.
+    /// - Parameter commands: The commands, in the order in which they execute.
+    /// - Parameter number: Identifies the transaction in this session, from 1 to 2^62 - 1. A retry
+    ///   uses the same number.
+    /// - Parameter timeout: The time for all attempts together. Nil means the configuration's
+    ///   `requestTimeout`.
+    /// - Returns: One reply for each command, in order.
+    /// - Throws: The errors of `Keyspace.transaction`. Also `conflict` if another transaction held
+    ///   a lock: then nothing took effect, and the number is used up. If the number was used before
+    ///   and the groups don't report that outcome, the error is `outcomeUnknown`, or
+    ///   `sessionExpired` if the session has expired. In both cases the earlier submission may have
+    ///   taken effect.
     @discardableResult
     public func transaction(
         _ commands: [Schema.Command], number: UInt64, timeout: Duration? = nil
@@ -71,14 +79,16 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
             commands, in: tag, isRepeated: isRepeated, timeout: deadline.timeLeft)
     }
 
-    /// Keeps the session open in all groups. Any of them may have to remember a transaction.
+    /// Renews the session in all groups, because any group may have to record a transaction's
+    /// outcome.
     private func open(deadline: ContinuousClock.Instant) async throws(KraftError) {
         let start = Environment.now
         _ = try await keyspace.openSession(id, mayBeBrief: false, deadline: deadline)
         history.withLock { $0.wasOpened(at: start) }
     }
 
-    /// If this fails, new numbers get the last birth. That is safe: groups refuse it if it is too old.
+    /// Fetches a fresh birth time for a brief session. If that fails, further numbers keep the
+    /// previous birth time. That is safe, because groups refuse a birth time that is too old.
     private func renewBirth(deadline: ContinuousClock.Instant) async {
         let start = Environment.now
         guard let birth = await keyspace.onLoop.sessionBirth(deadline: deadline) else { return }
@@ -88,6 +98,11 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
 
 extension Keyspace {
     /// Opens a session for transactions that the caller may have to repeat.
+    ///
+    /// - Parameter timeout: The time for all attempts together. Nil means the configuration's
+    ///   `requestTimeout`.
+    /// - Returns: A session whose numbers are all unused.
+    /// - Throws: `unavailable` or `overloaded` if some group doesn't accept the session in time.
     public func openSession(
         timeout: Duration? = nil
     ) async throws(KraftError) -> KeyspaceSession<Schema> {
@@ -99,7 +114,10 @@ extension Keyspace {
         return KeyspaceSession(self, id, history)
     }
 
-    /// Returns a birth if a group has no room for the session, and it is a brief one instead.
+    /// Opens or renews the session in every group of the keyspace.
+    ///
+    /// - Returns: Nil if all groups have opened the session. If `mayBeBrief` is set and a group has
+    ///   no room, the birth time of a brief session to use instead.
     fileprivate func openSession(
         _ id: SessionID, mayBeBrief: Bool, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> GroupTime? {
@@ -124,7 +142,8 @@ extension Keyspace {
             if let failure = failures.first ?? obstacle {
                 return try await recover(from: failure, version, deadline)
             }
-            // A group that was split before the session came to it has not passed it on.
+            // A group that split before it opened the session has not copied the session to the
+            // other half. So repeat the round if the routing has changed.
             await onLoop.refresh()
             return table.version == version ? .done(nil) : .proceed
         }
@@ -132,7 +151,8 @@ extension Keyspace {
 }
 
 extension LoopKeyspace {
-    /// The birth of a brief session that begins now; nil if there can be none.
+    /// Asks a node for the birth time of a brief session that starts now. Nil if the cluster has no
+    /// brief sessions, or the request fails.
     func sessionBirth(deadline: ContinuousClock.Instant) async -> GroupTime? {
         guard let group = table.claims.first?.group,
             let reply = try? await ask(group, .open(session: 0), deadline: deadline)

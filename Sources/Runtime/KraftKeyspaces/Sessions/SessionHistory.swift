@@ -1,25 +1,35 @@
-/// What the client of a session knows about its use. A plain value.
+/// The client-side state of a `KeyspaceSession`: which numbers it has used, and when it was last
+/// renewed. A plain value.
+///
+/// The session needs this state to recognize a retry. A retry must carry the same tag as the first
+/// attempt, and its failure doesn't prove that the transaction had no effect.
 struct SessionHistory: Sendable {
     /// What has to happen before the next transaction.
     enum Need: Sendable { case nothing, renewal, otherSession }
 
-    /// All groups have heard of the session at this time or later.
+    /// Every group has opened or renewed the session at this time or later. Never decreases.
     private var lastUse: ContinuousClock.Instant
-    /// The last number that was used, by its remainder. Any lower one has left the window that groups remember.
+    /// A ring: element `i` is the highest used number that equals `i` modulo the ring's size, or 0.
+    /// A lower number with the same remainder has left the window that groups remember.
     private var numbers = [UInt64](repeating: 0, count: SessionNumbers.limit)
-    /// Set if the session is brief: the birth that new numbers get, and since when it is known.
+    /// Nil unless the session is brief. Holds the birth time for unused numbers, and when that
+    /// birth time was requested.
     private var young: (birth: GroupTime, since: ContinuousClock.Instant)?
-    /// The births with which `numbers` were first used.
+    /// `births[i]` is the birth time with which `numbers[i]` was first used.
     private var births = [GroupTime](repeating: .zero, count: SessionNumbers.limit)
 
     init(_ now: ContinuousClock.Instant) { lastUse = now }
 
-    /// An idle session is good for at least half of its time to live: a transaction can be its last use although
-    /// the session didn't have to be renewed before.
+    /// Decides whether an opened session can be used as it is, must be renewed, or is too old. A
+    /// brief session needs no renewal.
+    ///
+    /// A transaction renews the session once a quarter of the time to live has passed, and the
+    /// session is abandoned after three quarters. So it survives at least half of its time to live
+    /// after any transaction.
     func need(at now: ContinuousClock.Instant) -> Need {
         guard young == nil else { return .nothing }
         let age = lastUse.duration(to: now)
-        // A group that doesn't remember the session any more would take it for a new one.
+        // A group that has expired the session would open it again, without its recorded replies.
         guard age < SessionPool.timeToLive * 3 / 4 else { return .otherSession }
         return age > SessionPool.timeToLive / 4 ? .renewal : .nothing
     }
@@ -28,6 +38,7 @@ struct SessionHistory: Sendable {
         lastUse = max(lastUse, time)
     }
 
+    /// Whether the session is brief, and its birth time is too old for further numbers.
     func needsBirth(at now: ContinuousClock.Instant) -> Bool {
         young.map { $0.since + SessionPool.briefUse <= now } ?? false
     }
@@ -36,7 +47,8 @@ struct SessionHistory: Sendable {
         young = (birth, time)
     }
 
-    /// What all attempts with a number are sent as, once it is used. Nil if that isn't known any more.
+    /// The tag that every attempt with this number carries. Call `use` first. Nil if the session is
+    /// brief and the number's birth time has left the ring.
     func tag(of number: UInt64, in id: SessionID) -> SessionTag? {
         guard young != nil else { return SessionTag(session: id, sequence: number) }
         let place = Int(number % UInt64(numbers.count))
@@ -44,7 +56,8 @@ struct SessionHistory: Sendable {
         return SessionTag(brief: id, born: births[place], number: number)
     }
 
-    /// Whether an earlier transaction with this number may have taken effect.
+    /// Records that a number is used. Returns true if an earlier transaction with this number may
+    /// have taken effect.
     mutating func use(_ number: UInt64) -> Bool {
         let place = Int(number % UInt64(numbers.count))
         guard numbers[place] < number else { return true }

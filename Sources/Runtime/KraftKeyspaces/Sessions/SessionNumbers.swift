@@ -1,21 +1,28 @@
-/// Numbers a session's commands, and limits how many are in flight to what a group can remember: a number is issued
-/// once the one 256 before it has been given back.
+/// Issues the sequence numbers of one session from a sliding window.
+///
+/// A group remembers the replies to only `limit` consecutive numbers of a session. So number `n` is
+/// issued only after all numbers up to `n - limit` have been given back, and no command in flight
+/// can leave the group's window.
 struct SessionNumbers: Sendable {
     static let limit = 256
 
+    /// The next number to issue. `lowest <= next <= lowest + limit`.
     private var next: UInt64 = 1
     /// The lowest number that hasn't been given back.
     private var lowest: UInt64 = 1
-    /// Which numbers from `lowest` on have been given back, by their remainder.
+    /// A ring, indexed by number modulo `limit`: which numbers in `lowest..<next` have been given
+    /// back.
     private var isBack = [Bool](repeating: false, count: SessionNumbers.limit)
 
     var hasRoom: Bool { next - lowest < UInt64(SessionNumbers.limit) }
 
+    /// Issues the next number. Requires `hasRoom`.
     mutating func take() -> UInt64 {
         defer { next += 1 }
         return next
     }
 
+    /// Releases a number whose command won't be sent again. Call it once for each issued number.
     mutating func giveBack(_ number: UInt64) {
         let limit = UInt64(SessionNumbers.limit)
         isBack[Int(number % limit)] = true

@@ -1,22 +1,37 @@
-/// The sessions in which the commands of a node or client take effect once: those to one group, or all of those to
-/// `kraft-node`. A plain value.
+/// The sessions that a node or client uses to retry commands without executing them twice. A plain
+/// value.
 ///
-/// They are brief ones if the cluster has those, and others take their place every few seconds. Otherwise they are
-/// opened, and only their use keeps them alive, so that idle groups have nothing to do.
+/// A `Caller` has one pool for each group. A `KeyValueClient` has one pool for all its writes. Each
+/// command takes a `Ticket`, which is a session and a sequence number, and keeps the ticket for all
+/// its retries. A session allows 256 commands in flight, so a busy pool holds several sessions.
+///
+/// There are two kinds of session:
+///
+/// - A brief session costs no log entry to open. Its tags carry its birth time, which is the
+///   cluster's time when the session started, and groups expire brief sessions oldest first. The
+///   pool prefers this kind, and retires each session after `briefUse`.
+/// - An opened session is registered through the group's log. Only successful commands keep it
+///   alive. The pool sends no keep-alives, so idle groups have no work.
+///
+/// The pool starts no session itself. When `take` returns nil and `hasRoom` is true, the owner
+/// starts a session and calls `add`. See docs/decisions/0041-brief-sessions.md.
 package struct SessionPool: Sendable {
     package static let timeToLive: Duration = .seconds(60)
     /// How long a brief session takes new commands. The rest of its life is for their retries.
     static let briefUse: Duration = .seconds(10)
-    /// How many sessions take new commands at once. Opened ones are fewer, because a group has only so many.
+    /// The most sessions in a pool. The limit for opened sessions is lower, because a group has a
+    /// fixed capacity for them and can't evict them.
     private static let limit = (brief: 16, opened: 4)
 
     package enum Kind: Sendable {
         case opened
-        /// The birth is nil if a node puts it into the tags.
+        /// Holds the birth time, or nil if the node that receives a command adds the birth time to
+        /// its tag.
         case brief(GroupTime?)
     }
 
-    /// The right to send one command, as often as its outcome is unknown.
+    /// A session and sequence number for one command. Every retry of the command uses the same
+    /// ticket.
     package struct Ticket: Sendable {
         package let session: SessionID
         package let tag: SessionTag
@@ -28,13 +43,14 @@ package struct SessionPool: Sendable {
         var id: SessionID
         var kind: Kind
         var numbers = SessionNumbers()
-        /// It takes new commands until then.
+        /// The session issues no tickets from this time on.
         var end: Instant
     }
 
     private var sessions: [Session] = []
-    /// False if the next session must be opened: the cluster has no brief ones, or a group has just refused a young one.
-    /// Then its clock may have gone back.
+    /// False if the next session must be an opened session. Either the cluster has no brief
+    /// sessions, or a group has just refused a recent brief session as expired, which suggests that
+    /// a clock went back.
     package private(set) var mayBeBrief = true
 
     package init() {}
@@ -50,14 +66,17 @@ package struct SessionPool: Sendable {
     package mutating func allowBriefOnes() { mayBeBrief = true }
     package mutating func refuseBriefOnes() { mayBeBrief = false }
 
-    /// - `start`: when it was asked for.
+    /// Adds a session that the owner has started.
+    ///
+    /// - Parameter start: When the owner requested the session. Its lifetime counts from then.
     package mutating func add(_ id: SessionID, _ kind: Kind, at start: Instant) {
         var use = SessionPool.briefUse
         if case .opened = kind { (use, mayBeBrief) = (SessionPool.timeToLive / 2, true) }
         sessions.append(Session(id: id, kind: kind, end: start + Nanoseconds(use)))
     }
 
-    /// Nil if no session has room. Each ticket must be given back.
+    /// Retires old sessions and issues a ticket. Nil if no session has room. Each ticket must be
+    /// given back.
     package mutating func take(at now: Instant) -> Ticket? {
         if sessions.contains(where: { $0.end <= now }) { sessions.removeAll { $0.end <= now } }
         guard let place = sessions.firstIndex(where: { $0.numbers.hasRoom }) else { return nil }
@@ -69,7 +88,10 @@ package struct SessionPool: Sendable {
         return Ticket(session: id, tag: tag, number: number, taken: now)
     }
 
-    /// - `failure`: nil if the command was carried out.
+    /// Releases a ticket. A success extends the life of an opened session, and `sessionExpired`
+    /// removes the session.
+    ///
+    /// - Parameter failure: Nil if the command was executed.
     package mutating func giveBack(_ ticket: Ticket, _ failure: KraftError.Code?, at now: Instant) {
         guard let place = sessions.firstIndex(where: { $0.id == ticket.session }) else { return }
         sessions[place].numbers.giveBack(ticket.number)

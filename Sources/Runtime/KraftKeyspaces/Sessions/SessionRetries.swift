@@ -1,4 +1,8 @@
-/// Decides what to do after a failed attempt within a session. A plain value.
+/// The retry policy for one command that has a session tag. A plain value.
+///
+/// After an attempt with an unknown outcome, the command is sent again with the same tag until the
+/// group replies or time runs out. From then on, most errors are reported as `outcomeUnknown`,
+/// because they say nothing about the earlier attempt.
 package struct SessionRetries {
     let group: GroupName
     /// Whether the outcome of some attempt is unknown. Then the error of a later attempt doesn't
@@ -8,10 +12,11 @@ package struct SessionRetries {
 
     package init(group: GroupName) { self.group = group }
 
-    /// How long to wait before the next attempt. If there should be none, throws the error for the
-    /// caller.
+    /// Returns how long to wait before the next attempt.
     ///
-    /// - `rest`: the remaining time.
+    /// - Parameter error: Why the last attempt failed.
+    /// - Parameter rest: The time until the deadline.
+    /// - Throws: The error to report to the caller, if there should be no further attempt.
     package mutating func pause(
         after error: KraftError, rest: Duration
     ) throws(KraftError) -> Duration {
@@ -19,8 +24,9 @@ package struct SessionRetries {
         // The outcome of every attempt is known, so this error is conclusive.
         guard isUnknown else { throw error }
         switch error.code {
-        // Only the group's log refuses a route. It has looked the command up in its session first, and epochs
-        // only rise, so this holds for all attempts. Any other refusal may be one node's opinion.
+        // `staleRoute` comes only from applying the log entry, after the group has looked for the
+        // command in its session. Epochs only rise, so no attempt has taken effect or ever will.
+        // Any other error may reflect just one node's view.
         case .staleRoute: throw error
         case .outcomeUnknown, .unavailable, .overloaded, .full: break
         default: throw unknown(error)
@@ -29,7 +35,8 @@ package struct SessionRetries {
         return pause
     }
 
-    /// The error for a caller whose last attempt has failed like this.
+    /// Wraps the last attempt's error in `outcomeUnknown`, because an earlier attempt may have
+    /// taken effect.
     func unknown(_ error: KraftError) -> KraftError {
         guard error.code != .outcomeUnknown else { return error }
         return KraftError(

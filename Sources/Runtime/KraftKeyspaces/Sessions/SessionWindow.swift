@@ -1,8 +1,10 @@
 import Synchronization
 
-/// The numbers of a `GroupSession`. Callers that find no room wait in a queue, which is limited in length and time.
+/// Issues the sequence numbers of a `GroupSession` to concurrent tasks. While the window of
+/// `SessionNumbers` is full, tasks wait in a FIFO queue. The queue's length is limited, and each
+/// task waits only until its deadline.
 package final class SessionWindow: Sendable {
-    /// The limit of callers that wait for room. Further ones fail with `overloaded`.
+    /// The most tasks that may wait for a number. Further tasks fail with `overloaded`.
     private static let waiterLimit = 1_024
 
     private struct Waiter {
@@ -14,6 +16,7 @@ package final class SessionWindow: Sendable {
         var numbers = SessionNumbers()
         var waiters: [Waiter] = []
         var nextWaiter: UInt64 = 0
+        /// Set once the window is closed. Then `waiters` is empty.
         var error: KraftError?
 
         /// Nil if the caller has to wait.
@@ -26,12 +29,14 @@ package final class SessionWindow: Sendable {
     private let state = Mutex(State())
     private let group: GroupName?
 
-    /// - `group`: for errors. Nil if the session belongs to several.
+    /// - Parameter group: The group to name in errors. Nil if the session spans several groups.
     package init(group: GroupName?) { self.group = group }
 
-    /// The next number. Throws the error given to `close`, `overloaded` if there is no room by the
-    /// deadline, `cancelled` if the task is cancelled. Each number must later be passed to
-    /// `answered`.
+    /// Returns the next number, and waits for room if necessary. Pass each number to `answered`
+    /// later.
+    ///
+    /// - Throws: The error given to `close`. `overloaded` if the queue is full or the deadline
+    ///   passes. `cancelled` if the task is cancelled while it waits.
     package func take(deadline: ContinuousClock.Instant) async throws(KraftError) -> UInt64 {
         if let atOnce = state.withLock({ $0.takeAtOnce() }) { return try atOnce.get() }
         let id = state.withLock { state in

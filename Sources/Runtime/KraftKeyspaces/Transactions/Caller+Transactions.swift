@@ -1,19 +1,25 @@
-/// What a `Caller` knows about all its transactions.
+/// The state that all transactions of one `Caller` share.
 struct TransactionsUnderWay {
+    /// The number of transactions that have started and whose coordinators haven't finished.
     var count = 0
-    /// The node is about to shut down.
+    /// Set when the node is about to shut down. Further transactions are rejected.
     var isDraining = false
-    /// Attempts that their homes may forget.
+    /// Finished attempts whose primaries haven't been told yet that they may drop the decision.
     fileprivate var settled: [(head: TransactionHead, span: KeyspaceSpan)] = []
 }
 
-/// Whether it is worth trying a transaction without waiting in line.
+/// Decides whether a transaction queues for locks from the start. Each group has one, for the
+/// transactions whose primary it is.
+///
+/// An optimistic first attempt is cheaper, but under contention it is wasted. So it is skipped
+/// after `lossLimit` consecutive first attempts have met a lock.
 struct FirstAttempts {
     private static let lossLimit = 8
-    /// One transaction in so many finds out whether things have changed.
+    /// While first attempts are skipped, one transaction in this many still makes one, to detect
+    /// that the contention has ended.
     private static let probePeriod = 16
 
-    /// In a row.
+    /// How many consecutive first attempts have met a lock.
     private var lossCount = 0
     private var skipCount = 0
 
@@ -26,16 +32,23 @@ struct FirstAttempts {
     }
 }
 
+/// What coordinators and cleaners of transactions need of a `Caller`: admission, sending their
+/// commands, and releasing finished decisions in batches.
 extension Caller {
-    /// For commands that nobody waits for.
+    /// The timeout of cleanup commands, which no caller waits for.
     var endTimeout: Nanoseconds { extended(.seconds(2)) }
-    /// Before a command is sent again that a group couldn't take.
+    /// Delays an answer that may cause the command to be sent again.
     private static let retryPause = Duration.milliseconds(10)
+    /// Finished attempts are batched for this long, or until there are `settleLimit` of them.
     private static let settlePause = Duration.milliseconds(20)
     private static let settleLimit = 1_000
-    /// The limit of transactions under way on one loop. Further ones are refused.
+    /// The most transactions in flight on one loop. Further transactions fail with `overloaded`.
     private static let runningLimit = 16_384
 
+    /// Returns why a transaction can't start, or nil if it can.
+    ///
+    /// - Parameter isWide: Whether the transaction spans several keyspaces. Only then may it have
+    ///   qualified keys.
     func objection(to transaction: Transaction, isWide: Bool) -> KraftError? {
         if let obstacle = network.obstacleToCalls { return obstacle }
         if transactions.isDraining { return KraftError(.unavailable, "the node is shutting down") }
@@ -60,7 +73,8 @@ extension Caller {
         return isQualified && !isWide ? KeyBytes.isReserved : nil
     }
 
-    /// Sends a command to a group, and says what became of it, never before this call returns.
+    /// Sends a transaction's command to a group, and passes the result to `then`. `then` is never
+    /// called before this method returns.
     func send(
         _ command: TransactionCommand, in session: GroupCall.Session = .none, to route: Route,
         of span: KeyspaceSpan, timeout: Nanoseconds? = nil, isRepeated: Bool = false,
@@ -71,7 +85,8 @@ extension Caller {
         let call = ClosureCall { [network] outcome in
             let answer = TransactionCoordinator.Answer(outcome, group: route.group)
             if case .reply(let reply) = answer, reply != .full, !isStarting { return then(answer) }
-            // The cause may last for a while, and the answer may lead to the next try.
+            // The answer may trigger a retry while its cause persists. The pause prevents a busy
+            // loop.
             network.after(Caller.retryPause) { then(answer) }
         }
         let lane = span.lane(of: route.group)
@@ -85,7 +100,8 @@ extension Caller {
             isRepeated: isRepeated)
     }
 
-    /// Tells home soon that it may forget an attempt, together with others.
+    /// Queues a message that lets the primary drop the decision of a finished attempt. The messages
+    /// are sent in batches.
     func settle(_ head: TransactionHead, in span: KeyspaceSpan) {
         if transactions.settled.isEmpty {
             network.after(Caller.settlePause) { [self] in sendSettled() }
@@ -107,15 +123,16 @@ extension Caller {
             homes[place].ids.append(head.id)
         }
         transactions.settled = []
-        // If it fails, the group's leader finds out that the attempts are over.
+        // A failure is harmless: the sweeper on the group's leader settles the attempts later.
         for home in homes {
             send(.settle(home.ids, isOver: true), to: home.route, of: home.span) { _ in }
         }
     }
 
-    /// Finishes what an attempt has left behind in a group, and calls `then`.
+    /// Resolves the locks or the decision that an attempt has left in a group, by running a
+    /// `TransactionCleaner`. Calls `then` when the cleaner has finished.
     ///
-    /// - `tables`: the group's keyspace, and the leftover's `otherKeyspaces`.
+    /// - Parameter tables: The group's keyspace, followed by the leftover's `otherKeyspaces`.
     package func clean(
         _ leftover: TransactionLeftover, in tables: [KeyspaceTable], then: @escaping () -> Void
     ) {
@@ -148,6 +165,7 @@ extension TransactionCoordinator.Answer {
 }
 
 extension KeyBytes {
+    /// The error for a user's key that looks like a qualified key: see `KeyspaceSpan`.
     static var isReserved: KraftError {
         KraftError(.badRequest, "a key begins with the 16 bytes that transactions reserve")
     }

@@ -1,13 +1,18 @@
 extension Keyspace {
-    /// Carries out commands on any keys together: in order, at one moment, and all of them or none. Nobody sees some
-    /// of the changes without the others. The keys may be in different groups. For keys in several keyspaces, use a
-    /// `SpanningTransaction`.
+    /// Executes commands atomically and in order: either all take effect, or none does. No reader
+    /// sees only some of the changes. The keys may be in different groups. For keys in several
+    /// keyspaces, use a `SpanningTransaction`.
     ///
-    /// Returns the replies, in order. If the state machine refuses a command (`KeyedStateMachine.isRefusal`), throws
-    /// `conflict`. The message names the command, for example `commands[1]`.
+    /// Cancelling the task doesn't end the call early: it still waits for the outcome.
     ///
-    /// - `timeout`: for all attempts together; nil means the configuration's `requestTimeout`. A cancelled task waits
-    ///   for the outcome as well.
+    /// - Parameter commands: The commands, in the order in which they execute.
+    /// - Parameter timeout: The time for all attempts together. Nil means the configuration's
+    ///   `requestTimeout`.
+    /// - Returns: One reply for each command, in order.
+    /// - Throws: `conflict` if the state machine refuses a command (`KeyedStateMachine.isRefusal`).
+    ///   The message names the command, for example `commands[1]`. `badRequest` for an illegal key,
+    ///   and `tooLarge` for too many commands or bytes. After any error but `outcomeUnknown`,
+    ///   nothing took effect.
     @discardableResult
     public func transaction(
         _ commands: [Schema.Command], timeout: Duration? = nil
@@ -15,8 +20,9 @@ extension Keyspace {
         try await transaction(commands, in: nil, timeout: timeout)
     }
 
-    /// - `session`: if it isn't nil, the transaction takes effect once however often it is made.
-    /// - `isRepeated`: whether it may have been made before.
+    /// - Parameter session: If set, the transaction takes effect at most once for this tag.
+    /// - Parameter isRepeated: Whether the transaction may have been submitted before with this
+    ///   tag.
     func transaction(
         _ commands: [Schema.Command], in session: SessionTag?, isRepeated: Bool = false,
         timeout: Duration?
@@ -29,7 +35,8 @@ extension Keyspace {
     }
 }
 
-/// Commands on keys of several keyspaces that take effect together: in order, at one moment, and all of them or none.
+/// A transaction over several keyspaces. Its commands execute atomically and in order: either all
+/// take effect, or none does.
 ///
 /// <!-- snippet:
 /// func use<Accounts: KeyspaceSchema, Orders: KeyspaceSchema>(
@@ -46,10 +53,12 @@ extension Keyspace {
 /// let balance = try await purchase.commit().reply(to: paid)
 /// ```
 ///
-/// The keyspaces must be from the same node or client. Each node that has groups of one must have opened the others too,
-/// or it can't finish a transaction whose caller has died.
+/// All keyspaces must come from the same node or client. A node that hosts groups of one of these
+/// keyspaces must have opened the other keyspaces too. Otherwise it can't finish a transaction
+/// whose caller has died.
 public struct SpanningTransaction: Sendable {
-    /// Stands for the reply to one command.
+    /// Identifies one command of the transaction. Pass it to `Replies.reply(to:)` to get that
+    /// command's reply.
     public struct Step<Reply: BinaryCodable>: Sendable {
         fileprivate let place: Int
     }
@@ -58,7 +67,11 @@ public struct SpanningTransaction: Sendable {
     public struct Replies: Sendable {
         fileprivate let all: [[UInt8]]
 
-        /// Throws `outcomeUnknown` if the reply can't be read, although the transaction has taken effect.
+        /// Returns the reply to one command.
+        ///
+        /// - Parameter step: What `add` returned for the command.
+        /// - Throws: `outcomeUnknown` if the reply can't be decoded. The transaction has still
+        ///   taken effect.
         public func reply<Reply>(to step: Step<Reply>) throws(KraftError) -> Reply {
             guard all.indices.contains(step.place) else { throw .unreadableReply(nil) }
             return try Reply(reply: all[step.place], of: nil)
@@ -66,20 +79,29 @@ public struct SpanningTransaction: Sendable {
     }
 
     private struct Command {
+        /// An index into `keyspaces`.
         var keyspace: Int
         var key: [UInt8]
         var bytes: [UInt8]
+        /// Renders an encoded reply for the message of a `conflict` error.
         var describe: @Sendable (_ reply: [UInt8]) -> String?
     }
 
     private var keyspaces: [LoopKeyspace] = []
     private var commands: [Command] = []
 
+    /// Creates an empty transaction.
     public init() {}
 
-    /// One that is going to be carried out together with a `Transaction` of this keyspace.
+    /// Creates an empty transaction that `commit(after:in:timeout:)` will combine with a
+    /// `Transaction` on this keyspace.
     public init(beside keyspace: LoopKeyspace) { keyspaces = [keyspace] }
 
+    /// Appends a command. Nothing is sent before `commit`.
+    ///
+    /// - Parameter command: The command. It executes after those that were added earlier.
+    /// - Parameter keyspace: The keyspace that has the command's key.
+    /// - Returns: The handle for the command's reply.
     @discardableResult
     public mutating func add<Schema>(
         _ command: Schema.Command, to keyspace: Keyspace<Schema>
@@ -95,16 +117,27 @@ public struct SpanningTransaction: Sendable {
         return Step(place: commands.count - 1)
     }
 
-    /// Carries the commands out, like `Keyspace.transaction`. Several keyspaces need a cluster in format 4.
+    /// Executes the commands, like `Keyspace.transaction`. A transaction over several keyspaces
+    /// needs a cluster in format 4 or later.
+    ///
+    /// - Parameter timeout: The time for all attempts together. Nil means the configuration's
+    ///   `requestTimeout`.
+    /// - Returns: The replies to all commands.
+    /// - Throws: The errors of `Keyspace.transaction`. Also `badRequest` if the keyspaces come from
+    ///   different nodes or clients, and `unavailable` if the cluster's format is too old.
     @discardableResult
     public func commit(timeout: Duration? = nil) async throws(KraftError) -> Replies {
         try await commit(in: nil, isRepeated: false, timeout: timeout)
     }
 
-    /// Carries out `first`, on the keyspace that `init(beside:)` was given, and then these commands: all or none. The
-    /// outcome counts the steps of `first` first.
+    /// Executes `first` and then this transaction's commands, as one atomic transaction.
     ///
-    /// - `session`: must be open in that keyspace, and `first` must have a key.
+    /// - Parameter first: A transaction on the keyspace that was passed to `init(beside:)`.
+    /// - Parameter session: If set, the session must be open in that keyspace, and `first` must
+    ///   have a key.
+    /// - Parameter timeout: The time for all attempts together.
+    /// - Returns: The outcome. Its replies and step indexes count the steps of `first` before the
+    ///   commands.
     public func commit(
         after first: Transaction, in session: SessionTag?, timeout: Duration
     ) async -> Transaction.Outcome {
@@ -148,7 +181,8 @@ public struct SpanningTransaction: Sendable {
         }
     }
 
-    /// Throws `badRequest` if a command's key is too long, `tooLarge` if there are too many commands.
+    /// Appends the commands to `first`, and qualifies the keys of all keyspaces but the first.
+    /// Throws `badRequest` for an illegal key, and `tooLarge` for too many commands or bytes.
     private func encoded(after first: Transaction) throws(KraftError) -> Transaction {
         var transaction = first
         for (place, command) in commands.enumerated() {
@@ -175,8 +209,12 @@ public struct SpanningTransaction: Sendable {
         return transaction
     }
 
-    /// A node of format 3 would look for the keys of another keyspace in its own, and undo what is committed. Only
-    /// clusters in format 4 have brief sessions, and the format never goes back.
+    /// Checks that the keyspaces share a node or client, and that the cluster is in format 4 or
+    /// later.
+    ///
+    /// A node in format 3 would look for another keyspace's keys in its own keyspace, and roll back
+    /// a committed transaction. The check asks for a brief session's birth time, which nodes give
+    /// out only from format 4 on. The format never goes back, so a success is cached.
     private func checkCluster(deadline: ContinuousClock.Instant) async throws(KraftError) {
         let first = keyspaces[0]
         guard keyspaces.allSatisfy({ $0.table.owner === first.table.owner }) else {

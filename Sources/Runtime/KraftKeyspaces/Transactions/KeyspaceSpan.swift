@@ -1,14 +1,20 @@
-/// The keyspaces that one transaction has keys in. Loop-confined.
+/// Routes the keys of one transaction, which may belong to several keyspaces. Loop-confined.
 ///
-/// Commands, locks and decisions name keys of the group's own keyspace as they are. Keys of other keyspaces are
-/// qualified: `TransactionMark`, the length of the keyspace's name (1 byte), the name, the key. Groups never look at
-/// those. They only keep them for whoever has to finish the transaction.
+/// The coordinator works with one flat set of keys. So a key of another keyspace is *qualified*: it
+/// is encoded as `TransactionMark`, the length of the keyspace's name (1 byte), the name, and the
+/// key.
+///
+/// The coordinator names keys relative to the first keyspace. Before a command goes to a group,
+/// `command(_:for:)` rewrites it, so that the keys of that group's keyspace are plain and all other
+/// keys are qualified. Groups never interpret qualified keys. They only store them in locks and
+/// decisions, for whoever has to finish the transaction.
 struct KeyspaceSpan: KeyOwners {
-    /// The keys that this is asked about are named as in the first one.
+    /// One lane for each keyspace; never empty. Unqualified keys belong to the first lane.
     private let lanes: [Lane]
 
     init(_ lanes: [Lane]) { self.lanes = lanes }
 
+    /// Whether the transaction spans several keyspaces.
     var isWide: Bool { lanes.count > 1 }
 
     func route(_ key: [UInt8]) -> Route {
@@ -22,13 +28,15 @@ struct KeyspaceSpan: KeyOwners {
         return lanes.first { $0.router.epoch(of: group) != nil } ?? lanes[0]
     }
 
-    /// The same command as the groups of one keyspace name its keys.
+    /// Rewrites a command's keys for the groups of `lane`: keys of that keyspace become plain, and
+    /// all other keys become qualified.
     func command(_ command: TransactionCommand, for lane: Lane) -> TransactionCommand {
         guard lane !== lanes[0] else { return command }
         return command.renamingKeys { name in
             let (owner, key) = resolve(name.bytes)
             let renamed = owner === lane ? key : KeyspaceSpan.qualified(key, by: owner.table.name)
-            // Only a client of another make sends keys that are too long for this. They lock nothing here.
+            // Only a third-party client sends keys that are too long to qualify. Such a key locks
+            // nothing in this group.
             return KeyBytes(renamed) ?? name
         }
     }
@@ -47,7 +55,7 @@ struct KeyspaceSpan: KeyOwners {
         return writer.bytes + keyspace.utf8 + key
     }
 
-    /// Nil for a key that isn't qualified.
+    /// Splits a qualified key into its keyspace and plain key. Nil if the key isn't qualified.
     static func parts(of name: [UInt8]) -> (keyspace: String, key: [UInt8])? {
         let start = TransactionMark.byteCount + 1
         guard name.count > start, name.withUnsafeBytes({ TransactionMark.begins($0) }),
@@ -67,7 +75,7 @@ extension TransactionLeftover {
 }
 
 extension TransactionCommand {
-    /// All keys in it. The keyspace is nil for the group's own.
+    /// All keys that the command names. The keyspace is nil for keys of the group's own keyspace.
     package var namedKeys: [(keyspace: String?, key: [UInt8])] {
         var all: [(keyspace: String?, key: [UInt8])] = []
         _ = renamingKeys { name in

@@ -1,13 +1,15 @@
 extension LoopKeyspace {
-    /// Ends all writes to the keyspace, for good. Returns when no transaction that was committed in
-    /// its groups is unfinished in another keyspace. Then the groups can be deleted.
+    /// Seals the keyspace before its deletion: its groups refuse all writes from now on. Returns
+    /// once every transaction that these groups committed has finished in the other keyspaces.
+    /// After that no participant needs their decisions, and the groups can be deleted.
     package func seal(deadline: ContinuousClock.Instant) async throws(KraftError) {
         var isRetry: Bool = false
         try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
             if isRetry { await refresh() }
             isRetry = true
-            // Decisions move with their keys. So all groups must agree in one round, at these epochs.
+            // Decisions move between groups with their keys. So all groups must confirm in the same
+            // round, at the epochs of one routing table.
             let (owners, obstacle) = try table.owners(of: nil)
             let failures = await owners.mapAtOnce { owner in
                 await self.seal(Route(group: owner.group, epoch: owner.epoch), deadline)
@@ -22,6 +24,8 @@ extension LoopKeyspace {
         }
     }
 
+    /// Seals one group. Returns nil if the group has no unfinished decision, and otherwise the
+    /// reason to retry.
     private func seal(_ route: Route, _ deadline: ContinuousClock.Instant) async -> KraftError? {
         let call = AwaitedGroupCall()
         call.attempt.work = .transact

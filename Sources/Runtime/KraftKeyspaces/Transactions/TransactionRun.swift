@@ -1,27 +1,44 @@
-/// One transaction under way: carries out the orders of its `TransactionCoordinator`. Loop-confined, and kept alive by
-/// the calls and pauses that it waits for.
+/// Drives one transaction from its first attempt to its outcome. Loop-confined.
+///
+/// The two-phase commit itself is in `TransactionCoordinator`, a value that returns orders. This
+/// class executes the orders: it sends commands through the `Caller`, feeds the answers back, backs
+/// off between attempts, and draws an id for each attempt. It also chooses each command's session
+/// and timeout.
+///
+/// The primary (`home`) is the group that records the decision to commit or abort. The other groups
+/// are participants.
+///
+/// Nothing stores a run. The callbacks of its pending calls and timers keep it alive.
 final class TransactionRun {
-    /// The least time for a vote or decision, if links and disks are quick. After that the attempt begins anew.
+    /// The timeout of a vote or decision on fast links and disks. Slow links and disks extend it.
+    /// After the timeout, the transaction starts another attempt.
     private static let voteTimeout = Nanoseconds.seconds(1)
 
     private let caller: Caller
     private let span: KeyspaceSpan
     private let session: SessionTag?
+    /// Why the transaction is rejected before its first attempt; nil if it may start.
     private let objection: KraftError?
     private var coordinator: TransactionCoordinator
     private var deadline = Instant.zero
     private var isPatient = false
-    /// Doubles with each attempt that others were in the way of.
+    /// Bounds the random pause between attempts. Doubles with each pause.
     private var backoff: Backoff = Backoff(upTo: .milliseconds(64))
-    /// Most transactions meet no lock, and waiting in line costs two more entries. So the first attempt usually doesn't.
+    /// Whether attempts queue for locks on the leaders (see `LockLine`) instead of failing. Most
+    /// transactions meet no lock, and queueing costs two more log entries. So the first attempt
+    /// usually doesn't queue.
     private var waitsInLine = false
+    /// The primary of the first attempt. It keeps the statistics of lock conflicts.
     private var firstHome: GroupContact?
-    /// Why a group couldn't take a command of this attempt.
+    /// Why a group couldn't accept a command of this attempt. Reported in place of a less specific
+    /// `unavailable`.
     private var obstacle: KraftError?
     private var then: (Transaction.Outcome) -> Void = { _ in }
 
-    /// - `tables`: the transaction names keys as in the first one.
-    /// - `isRepeated`: whether it may have been made before in its session.
+    /// - Parameter tables: The transaction's keyspaces. Keys of all but the first keyspace are
+    ///   qualified: see `KeyspaceSpan`.
+    /// - Parameter isRepeated: Whether the transaction may have been submitted before with this
+    ///   session tag.
     init(
         _ transaction: Transaction, in tables: [KeyspaceTable], session: SessionTag?,
         isRepeated: Bool = false, by caller: Caller
@@ -34,8 +51,11 @@ final class TransactionRun {
         self.objection = isRepeated ? objection?.ofRepetition : objection
     }
 
-    /// - `isPatient`: whether groups that are unavailable or overloaded are asked again until the deadline.
-    /// - `then`: called once; before this call returns if there is nothing to do, or it is refused.
+    /// Starts the first attempt.
+    ///
+    /// - Parameter isPatient: Whether to retry unavailable or overloaded groups until the deadline.
+    /// - Parameter then: Called once. It is called before this method returns if the transaction is
+    ///   empty or rejected.
     func start(
         timeout: Nanoseconds, isPatient: Bool, then: @escaping (Transaction.Outcome) -> Void
     ) {
@@ -54,6 +74,7 @@ final class TransactionRun {
         caller.network.obstacleToCalls == nil && caller.network.now < deadline
     }
 
+    /// The group that owns the primary key now. Nil for an empty transaction.
     private var home: GroupContact? {
         coordinator.home.map { key in
             let group = span.route(key.bytes).group
@@ -61,6 +82,8 @@ final class TransactionRun {
         }
     }
 
+    /// Starts an attempt with a fresh id. The id of an attempt that queues for locks includes its
+    /// start time, which orders the queues.
     private func begin() {
         guard let home else { return }
         let network = caller.network
@@ -98,16 +121,18 @@ final class TransactionRun {
     }
 
     private func pause() {
-        // Random, or two transactions could be in each other's way again and again.
+        // Without jitter, two transactions could conflict again and again.
         let pause = 1 + caller.network.randomNumber() % backoff.next().wholeMilliseconds
         caller.network.after(.milliseconds(pause)) { [self] in
             if hasTime { begin() } else { carryOut(coordinator.giveUp()) }
         }
     }
 
+    /// The session in which a command is sent. The caller's own session tags only the command that
+    /// ends the transaction, so that the primary records the outcome under that tag.
     private func session(of command: TransactionCommand) -> GroupCall.Session {
         if let session { return command.endsTransaction ? .given(session) : .none }
-        // Like any other command to one group, it is repeated until its reply arrives.
+        // A single-group transaction is retried in a pooled session, like any other command.
         if case .atomic = command { return isPatient ? .pooled : .pooledIfForwarded }
         return .none
     }
@@ -121,13 +146,15 @@ final class TransactionRun {
         }
     }
 
-    /// A client doesn't know how slow its links are before its first answer, so its own timeout counts too.
+    /// The timeout of a vote or decision. A client doesn't know its latency before its first
+    /// answer, so it allows at least half of the transaction's remaining time.
     private var voteTimeout: Nanoseconds {
         let least = caller.extended(TransactionRun.voteTimeout)
         guard caller.network.roundTime == nil else { return least }
         return max(least, Nanoseconds(Duration(deadline - caller.network.now) / 2))
     }
 
+    /// Passes a group's answer to the coordinator, and executes the resulting orders.
     private func take(_ answer: TransactionCoordinator.Answer, for number: Int) {
         var answer = answer
         if case .reply(.locked) = answer, !waitsInLine {
@@ -137,7 +164,8 @@ final class TransactionRun {
         if case .failed(let error) = answer, isPatient, hasTime,
             error.code == .unavailable || error.code == .overloaded
         {
-            // It had no effect, so it may be sent again, as after a change of the routing.
+            // The command had no effect, so the coordinator may retry it as it would after a stale
+            // route.
             obstacle = KraftError(
                 .unavailable, error.message, group: error.group, leader: error.leader)
             answer = .stale

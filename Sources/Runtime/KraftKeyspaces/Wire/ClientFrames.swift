@@ -1,4 +1,5 @@
-/// Cuts the bytes that a client and a node send each other into messages. `docs/wire-format.md` describes them.
+/// Cuts the bytes that a client and a node send each other into messages. `docs/wire-format.md`
+/// describes them.
 ///
 /// Takes memory only for bytes that have arrived.
 package struct ClientFrames: Sendable {
@@ -24,8 +25,8 @@ package struct ClientFrames: Sendable {
         bytes.append(contentsOf: new)
     }
 
-    /// The next message; nil if it hasn't arrived completely. Throws if it has an impossible length. Then no later
-    /// bytes can be understood either.
+    /// The next message; nil if it hasn't arrived completely. Throws if it has an impossible
+    /// length. Then no later bytes can be understood either.
     package mutating func next() throws(ByteReader.Malformed) -> (
         number: UInt64, content: [UInt8]
     )? {
@@ -53,13 +54,13 @@ package struct ClientFrames: Sendable {
 }
 
 extension ByteWriter {
-    /// Empties it after its bytes were sent, without keeping the memory of a burst.
+    /// Empties the buffer after its bytes were sent, and releases the extra memory of a burst.
     package mutating func sent() {
         if count <= 1 << 20 { removeAll() } else { self = ByteWriter() }
     }
 }
 
-/// What a client says first.
+/// A client's first message on a connection.
 package struct ClientHello: Codable, BinaryCodable {
     package static let currentVersion: UInt32 = 1
 
@@ -72,7 +73,7 @@ package struct ClientHello: Codable, BinaryCodable {
     }
 }
 
-/// What a node answers to that.
+/// A node's answer to `ClientHello`.
 package struct ClientWelcome: Codable, BinaryCodable {
     /// The most bytes of a request.
     package var requestSizeLimitBytes: UInt64
@@ -82,7 +83,7 @@ package struct ClientWelcome: Codable, BinaryCodable {
     }
 }
 
-/// The answer to a request, and who can answer the next one about the same group sooner.
+/// The answer to a request, with a hint about which node to ask next time for the same group.
 package struct NodeAnswer: BinaryCodable {
     /// The group's leader, if the node knows it. Only a hint.
     package var leader: NodeID?

@@ -1,8 +1,9 @@
-/// The form of commands between nodes of format 4. They are the most frequent requests, and `Codable` costs more than
-/// carrying one out.
+/// The compact encoding of commands between nodes, from format 4 on. Commands are the most frequent
+/// requests, and `Codable` would cost more than executing them.
 ///
-/// Little-endian: 1 for a transaction's command and 0 for another (1 byte), the timeout in milliseconds, the session, the
-/// number in it and the epoch (8 each), the group's name (a blob), and the command.
+/// Little-endian: 1 for a transaction's command and 0 for another (1 byte), the timeout in
+/// milliseconds, the session, the number in it and the epoch (8 each), the group's name (a blob),
+/// and the command.
 extension KeyspaceRequest {
     /// Returns false, and writes nothing, unless it is a command.
     package func writeBrief(to writer: inout ByteWriter) -> Bool {

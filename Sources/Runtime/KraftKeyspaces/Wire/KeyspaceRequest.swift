@@ -1,12 +1,12 @@
-/// What a node is asked about a group, by another one that doesn't have it or by a program outside the cluster.
+/// A request to a node about a group. It comes from another node or from a client.
 package struct KeyspaceRequest: Codable, BinaryCodable {
     package enum Work: Codable, BinaryCodable {
-        /// What all groups of the keyspace that are there say about their keys.
+        /// Asks for the claims (keys and epoch) of the keyspace's groups on that node.
         case claims
-        /// The same, once the named group keeps track of its own.
+        /// Like `claims`, but first makes the named group track its keys.
         case track
-        /// Session 0 asks for the birth of a brief session instead: 8 bytes, or none if there can be no such session.
-        /// Nodes of format 3 refuse that as `badRequest`.
+        /// Session 0 asks for the birth of a brief session instead: 8 bytes, or none if there can
+        /// be no such session. Nodes of format 3 refuse that as `badRequest`.
         case open(session: UInt64)
         /// A `TransactionCommand`. Session 0 is none, here and for `propose`.
         case transact(command: [UInt8], session: UInt64, sequence: UInt64, epoch: UInt64)
@@ -99,7 +99,7 @@ extension ReadConsistency {
 }
 
 extension [Claim] {
-    /// More isn't written. Messages between nodes have at most 8 MiB.
+    /// The most bytes of claims that are encoded. A message between nodes has at most 8 MiB.
     private static var sizeLimitBytes: Int { 2 << 20 }
 
     /// Leaves out what doesn't fit into a message.
@@ -144,7 +144,8 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    /// Reads a value that another node has written with `ByteWriter.bytes(of:)`. Nil if these aren't its bytes.
+    /// Reads a value that another node has written with `ByteWriter.bytes(of:)`. Nil if these
+    /// aren't its bytes.
     package static func value<Value>(
         _: Value.Type, of bytes: [UInt8], as content: ByteReader.Content
     ) -> Value? {
