@@ -232,6 +232,7 @@ public struct Directory: Hashable, Sendable {
     /// The incarnation is greater than the incarnations that nodes count by themselves.
     private static func newID(_ version: Epoch, _ place: Int) -> (id: GroupID, incarnation: UInt64)
     {
+        precondition(place < 1 << 20, "group \(place) of one command has no id of its own")
         let number = version.rawValue << 20 | UInt64(place)
         return (GroupID(StateEncoder.mix(number)), 1 << 32 + version.rawValue)
     }
@@ -299,6 +300,8 @@ public struct Directory: Hashable, Sendable {
                 if keepsPins { _ = try carryOut(.setHome(shape.name, parent.home)) }
                 continue
             }
+            precondition(group.epoch < shape.epoch, "the epoch of \(group.name) must rise")
+            precondition(group.keyspace == name, "\(group.name) isn't in the keyspace \(name)")
             (group.part, group.epoch) = (part, shape.epoch)
             group.isPinned = isHeld || keepsPins && group.isPinned
             table.put(group)
@@ -361,6 +364,9 @@ public struct Directory: Hashable, Sendable {
             table.put(group)
         default: break
         }
+        precondition(
+            planTable[PlanID(table.version.rawValue)] == nil,
+            "a plan has the id \(table.version) already")
         planTable.put(Plan(id: PlanID(table.version.rawValue), goal: goal))
     }
 

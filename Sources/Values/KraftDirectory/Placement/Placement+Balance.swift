@@ -27,6 +27,9 @@ extension Placement {
             while nodes[source].freeMigrations > 0, let move = relief(for: source, lists[source]) {
                 let reason = Action.Reason.heavy(
                     view.nodes[source].id, percent: nodes[source].weight * 100 / meanWeight)
+                precondition(
+                    nodes[source].weight - nodes[move.target].weight > groups[move.group].weight
+                        + tolerance, "a balancing move must lower the sum of the squared weights")
                 shift(move.target, by: groups[move.group].weight)
                 self.move(
                     move.group, from: [source], to: [(move.target, move.kind)], because: reason)
@@ -179,6 +182,9 @@ extension Placement {
 
     mutating func transfer(_ group: Int, to heir: Int, because reason: Action.Reason) {
         let leader = groups[group].leader
+        precondition(
+            heir != leader && nodes[heir].canLead, "the chosen node can't take over as the leader")
+        precondition(nodes[leader].freeTransfers > 0, "the leader's node has no transfers left")
         nodes[leader].freeTransfers -= view.groups[group].load.now == 0 ? 1 : idlePerTransfer
         nodes[leader].burden -= groups[group].burden
         nodes[heir].burden += groups[group].burden

@@ -165,6 +165,7 @@ extension Placement {
                 < (copies[other.datacenter], other.weight, b)
         }
         guard let spare else { return false }
+        precondition(spare != leader, "the leader's replica is never the surplus")
         move(group, from: [spare], to: [], because: .surplus(count: voters.count, wanted: wanted))
         return true
     }

@@ -221,6 +221,7 @@ public struct Placement {
     mutating func order(
         _ order: Action.Order, because reason: Action.Reason, at group: Int, and other: Int = 0
     ) {
+        precondition(!groups[group].isTaken, "\(order.group) can take no further action")
         actions.append(Action(order, because: reason, at: group, and: other))
         groups[group].isTaken = true
     }
@@ -231,6 +232,8 @@ public struct Placement {
         because reason: Action.Reason
     ) {
         let name = view.groups[group].name
+        precondition(
+            new.allSatisfy { !old.contains($0.node) }, "a replica of \(name) moves to its own node")
         let change = MembershipChange(
             add: new.map { .init(view.nodes[$0.node].id, $0.kind) },
             remove: old.map { view.nodes[$0].id })
@@ -280,6 +283,9 @@ public struct Placement {
             let node = targets.free[datacenter].first { !taken.contains($0.node) }?.node
             if let node, best.map({ nodes[node].weight < nodes[$0].weight }) ?? true { best = node }
         }
+        precondition(
+            best.map { nodes[$0].canHold && nodes[$0].freeMigrations > 0 } ?? true,
+            "the chosen node can't take a replica now")
         if let best { shift(best, by: groups[group].weight) }
         return best
     }

@@ -113,6 +113,7 @@ extension Directory {
             (node.mode == .active || node.mode == .maintenance) && !hosts.contains(node.id)
                 && reports.node(node.id)?.serves(name) ?? false
         }.map(\.id).prefix(min(copies - count, count - 1))
+        precondition(absent.count < count, "the available founders must be a majority")
         let founders = new.groups.indices.map { group in
             ((0..<count).map { hosts[(group + $0) % hosts.count] } + absent).sorted()
         }

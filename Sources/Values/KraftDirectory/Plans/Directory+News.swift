@@ -39,6 +39,7 @@ extension Directory {
             for place in set { isDone[place] = true }
             commands.append(publication(of: set.map { changes[$0] }, keepsPins: keepsPins))
             for index in set where index >= reportedCount {
+                precondition(changes[index].new.isEmpty, "only a group without keys may be removed")
                 commands.append(.removeGroup(changes[index].report.name, changes[index].report.id))
             }
         }

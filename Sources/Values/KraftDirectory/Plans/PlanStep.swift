@@ -201,6 +201,7 @@ extension Directory {
     private func bring(
         _ giver: GroupReport, to receiver: GroupReport, _ reports: Reports
     ) -> PlanStep? {
+        precondition(giver.givesTo == nil, "\(giver.name) mustn't move while it hands keys over")
         let hosts = receiver.members.filter { member in
             member.kind == .voter && reports.node(member.node)?.silence == nil
         }

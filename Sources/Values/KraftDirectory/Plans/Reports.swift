@@ -37,6 +37,9 @@ public struct Reports: Sendable {
         guard let group, group.isChanging || group.isJoint else { return }
         for member in group.members where member.isLeaving || member.kind == .learner {
             migrations[member.node, default: 0] += step
+            precondition(
+                migrationCount(at: member.node) >= 0,
+                "node \(member.node) has ended more migrations than it began")
         }
     }
 

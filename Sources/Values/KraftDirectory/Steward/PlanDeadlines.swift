@@ -40,6 +40,7 @@ struct PlanDeadlines {
     mutating func expiry(
         of plan: Plan, _ table: DirectoryTable, _ reports: Reports, at now: Instant
     ) -> Expiry? {
+        precondition(plan.isRunning, "plan \(plan.id) has ended, and can't time out")
         var watch = watches[plan.id] ?? Watch(began: now, since: now, possibleAt: now)
         defer { watches[plan.id] = watch }
         var limit = PlanDeadlines.keysTime

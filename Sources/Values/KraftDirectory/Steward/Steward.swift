@@ -499,6 +499,7 @@ private struct Arrival {
     }
 
     var bytesPerSecond: UInt64? {
+        precondition(count >= first, "the bytes received fell from \(first) to \(count)")
         let milliseconds = (last - began).rawValue / 1_000_000
         return milliseconds > 0 ? (count - first) * 1_000 / milliseconds : nil
     }

@@ -83,18 +83,21 @@ public struct DirectoryTable: Hashable, Sendable {
 
     mutating func put(_ node: NodeRecord) {
         var node = node
+        precondition(version > Epoch(0), "a node stored at version 0 would reach no other node")
         node.version = version
         nodeTable.put(node)
     }
 
     mutating func put(_ keyspace: KeyspaceRecord) {
         var keyspace = keyspace
+        precondition(version > Epoch(0), "a keyspace stored at version 0 would reach no other node")
         keyspace.version = version
         keyspaceTable.put(keyspace)
     }
 
     mutating func put(_ group: GroupRecord) {
         var group = group
+        precondition(version > Epoch(0), "a group stored at version 0 would reach no other node")
         group.version = version
         groupTable.put(group)
     }
@@ -102,11 +105,15 @@ public struct DirectoryTable: Hashable, Sendable {
     /// Removes a keyspace and its groups. Other nodes then fetch the whole table, because they
     /// refuse incremental changes that leave keys without an owner.
     mutating func remove(keyspace name: GroupName) {
+        precondition(keyspaceTable[name] != nil, "the keyspace \(name) isn't listed")
         for group in groupTable where group.keyspace == name { remove(group) }
         keyspaceTable.remove(name)
     }
 
     mutating func remove(_ group: GroupRecord) {
+        precondition(
+            groupTable[group.name]?.id == group.id,
+            "\(group.name) isn't listed with the id \(group.id)")
         groupTable.remove(group.name)
         removedTable.put(RemovedGroup(id: group.id, name: group.name, version: version))
         guard removedTable.count > DirectoryLimits.removedGroups else { return }
@@ -154,6 +161,9 @@ public struct DirectoryTable: Hashable, Sendable {
     }
 
     private mutating func merge(_ changes: DirectoryChanges) {
+        precondition(
+            changes.to > version,
+            "the version must rise from \(version), but is to be \(changes.to)")
         version = changes.to
         if let policy = changes.policy {
             (self.policy, policyVersion) = (policy, changes.policyVersion)

@@ -46,6 +46,7 @@ struct SortedTable<Record: Keyed>: Sendable {
     /// Adds a record, or replaces the one with its key.
     mutating func put(_ record: Record) {
         guard let page = page(for: record.key) else {
+            precondition(count == 0, "a table without pages counts \(count) records")
             pages = [[record]]
             count = 1
             return
@@ -62,6 +63,8 @@ struct SortedTable<Record: Keyed>: Sendable {
             // Start another page instead of splitting, so that ascending inserts leave full pages.
             pages.insert([record], at: page + 1)
         } else {
+            precondition(
+                pages[page].count == SortedTable.pageLimit, "a page has outgrown its limit")
             let upper = Array(pages[page][(SortedTable.pageLimit / 2)...])
             pages[page].removeLast(upper.count)
             pages.insert(upper, at: page + 1)
@@ -78,6 +81,7 @@ struct SortedTable<Record: Keyed>: Sendable {
         pages[page].remove(at: place)
         if pages[page].isEmpty { pages.remove(at: page) }
         count -= 1
+        precondition(pages.isEmpty == (count == 0), "\(pages.count) pages hold \(count) records")
     }
 }
 
