@@ -6,7 +6,7 @@ struct BoxAccess<S: StateMachine & Sendable>: Sendable {
     /// matter to local reads.
     let answer: @Sendable (MachineBox, S.Query, GroupTime, _ isLocal: Bool) -> S.Answer?
 
-    /// Like `answer`, for another thread and the state of now.
+    /// Like `answer`, but captures the current state so that another thread can answer the query.
     let freeze:
         @Sendable (MachineBox, S.Query, GroupTime, _ isLocal: Bool) -> @Sendable () -> S.Answer?
 
@@ -31,7 +31,7 @@ struct BoxAccess<S: StateMachine & Sendable>: Sendable {
             }
             return
         }
-        // A machine with keys is inside another one.
+        // A keyed machine is wrapped in a `TransactionalMachine`.
         guard let keyed = S.self as? any KeyedStateMachine.Type,
             let access = BoxAccess.access(to: box, around: keyed) as? BoxAccess<S>
         else { return nil }

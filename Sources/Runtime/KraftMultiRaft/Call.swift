@@ -6,7 +6,7 @@ class Call: @unchecked Sendable {
     let group: GroupName?
     /// What keeps the group from serving, if the driver knows. Set before an error is reported.
     final var hindrance: String?
-    /// Of a query. The engine watches it only until the query may run.
+    /// A query's deadline. The engine enforces it only until the query may run.
     final var deadline = Instant.never
 
     init(group: GroupName?) { self.group = group }

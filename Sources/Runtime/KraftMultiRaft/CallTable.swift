@@ -1,8 +1,8 @@
 /// Assigns tokens to the calls in flight. Loop-confined. It is a slab, so a token costs no
 /// allocation.
 ///
-/// A token consists of the place in the slab, its generation and the position within the call. The
-/// highest bit is reserved for the loop's own clients.
+/// A token consists of the index in the slab, that entry's generation, and the request's position
+/// within the call. The highest bit is reserved for the loop's own clients.
 struct CallTable {
     /// The limit of commands in one call.
     static let positionLimit = 1 << 20

@@ -1,4 +1,4 @@
-/// An address that a node dials in vain.
+/// An address that this node has failed to connect to.
 public struct DialFailure: Hashable, Sendable, CustomStringConvertible {
     public var address: String
     /// What the network or the other side has said.
@@ -16,7 +16,8 @@ public struct DialFailure: Hashable, Sendable, CustomStringConvertible {
     var isRefusal = false
 }
 
-/// Remembers why dialling has failed, and limits how often that and other trouble with connections is logged.
+/// Remembers why dialling has failed, and rate-limits the log lines about that and other connection
+/// errors.
 struct Dials {
     /// Dialling is repeated within this time, so an older failure is over.
     private static let memory = Nanoseconds.seconds(20)

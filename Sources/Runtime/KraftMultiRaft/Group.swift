@@ -23,11 +23,14 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
     let requestTimeout: Duration
     let access: BoxAccess<S>
 
-    /// Replicates `command` and returns the state machine's reply.
+    /// Replicates a command, and returns when it is committed and applied.
     ///
-    /// - `route`: the epoch in which the caller chose this group. Throws `staleRoute` if the group
-    ///   has another epoch by now.
-    /// - `timeout`: above zero; nil means the configuration's `requestTimeout`.
+    /// - Parameter command: The command for the state machine.
+    /// - Parameter route: The epoch at which the caller chose this group.
+    /// - Parameter timeout: Above zero; nil means the configuration's `requestTimeout`.
+    /// - Returns: The state machine's reply.
+    /// - Throws: `staleRoute` if the group has another epoch than `route`; `outcomeUnknown` if the
+    ///   command may or may not take effect. After any other error, the command had no effect.
     public func propose(
         _ command: S.Command, route: Epoch? = nil, timeout: Duration? = nil
     ) async throws(KraftError) -> S.Reply {
@@ -45,7 +48,7 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
         try await proposeIndexed(encoding: command, route: route, timeout: timeout)
     }
 
-    /// The same for anything that the state machine can decode, and answers with a `Reply`.
+    /// Proposes any value that the state machine can decode and answers with a `Reply`.
     package func proposeIndexed(
         encoding command: some BinaryCodable, route: Epoch?, timeout: Duration?
     ) async throws(KraftError) -> (index: LogIndex, reply: S.Reply) {
@@ -85,7 +88,12 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
 
     /// Answers a query from this node's state machine.
     ///
-    /// - `route`: as for `propose`. It is checked when the query is answered.
+    /// - Parameter query: The query for the state machine.
+    /// - Parameter consistency: How current the state must be. By default, the read sees every
+    ///   write that was acknowledged before the read began.
+    /// - Parameter route: As for `propose`. It is checked when the query is answered.
+    /// - Parameter timeout: Above zero; nil means the configuration's `requestTimeout`.
+    /// - Returns: The state machine's answer.
     public func read(
         _ query: S.Query, _ consistency: ReadConsistency = .linearizable, route: Epoch? = nil,
         timeout: Duration? = nil

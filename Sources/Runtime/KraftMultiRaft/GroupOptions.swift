@@ -1,4 +1,4 @@
-/// Options of one group on this node. All have defaults; more will come.
+/// Options of one group on this node. All have defaults.
 ///
 /// <!-- snippet: let kraft: KraftMultiRaft -->
 /// ```swift

@@ -1,12 +1,15 @@
 import KraftLoop
 
-/// When a node with an unused data folder may create groups, and thereby begin a cluster.
+/// Bootstrap: decides when a node with an unused data folder may create groups, and thereby found a
+/// cluster.
 extension KraftMultiRaft {
-    /// Begins a cluster whose nodes have `KraftConfiguration.awaitsInitialization`: `createGroup` goes
-    /// on here, and on the others as soon as this node has a group. Call it once, on any of the first
-    /// nodes, and not at each start. Returns false if the cluster has begun already.
+    /// Founds a cluster whose nodes have `KraftConfiguration.awaitsInitialization`. A waiting
+    /// `createGroup` then continues on this node, and on the other nodes as soon as this node has a
+    /// group. Call this once, on any of the first nodes, and not at each start.
     ///
-    /// Throws `conflict` if this node is to join a cluster, or others remember it with another folder.
+    /// - Returns: False if the cluster was founded already.
+    /// - Throws: `conflict` if this node is to join a cluster, or other nodes remember it with
+    ///   another data folder.
     @discardableResult
     public func initializeCluster() async throws(KraftError) -> Bool {
         let node = try await started()
@@ -28,8 +31,8 @@ extension KraftMultiRaft {
         }
     }
 
-    /// Waits until groups may be created. A node that begins a cluster by itself listens first, so that
-    /// nodes that remember it can stop it.
+    /// Waits until groups may be created. A node that founds a cluster by itself listens for a
+    /// while first. If it has merely lost its data, the nodes that remember it can then stop it.
     func untilBegun(_ group: GroupName) async throws(KraftError) {
         while true {
             let node = try await started(group)
@@ -50,8 +53,9 @@ extension KraftMultiRaft {
 }
 
 extension KraftConfiguration {
-    /// How long the node listens before it begins a cluster. Nobody remembers a port that the system
-    /// chooses, and a node that joins begins nothing.
+    /// How long the node listens before it founds a cluster. Zero if the system chooses the port,
+    /// because no node can remember that address. Also zero for a node that joins, because it
+    /// founds nothing.
     var listeningTime: Duration {
         let isKnown = NetworkAddress(advertised(bound: nil) ?? listen)?.port != 0
         return isKnown && join.isEmpty ? .nanoseconds(Engine.listeningTime.rawValue) : .zero

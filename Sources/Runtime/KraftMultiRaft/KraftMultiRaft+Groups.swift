@@ -1,13 +1,19 @@
+/// Creates, finds and removes groups on this node, and controls who leads them.
 extension KraftMultiRaft {
     /// Creates a group on this node, or opens the one with this name in the data folder (its
     /// members on disk then take precedence over `voters`). Every voter has to do the same, in any
     /// order. A group that is already open is left as it is.
     ///
-    /// - `voters`: nil means all nodes of the configuration, or of the adapter.
-    /// - `make`: makes an empty state machine, which is filled from the log.
+    /// Waits until the node has started and its cluster has been founded.
     ///
-    /// Waits until the node has started and its cluster has begun. Throws `badRequest`
-    /// for an illegal name or an unknown adapter, `conflict` if the group is open with another type or is on another adapter.
+    /// - Parameter name: The group's name, which must be the same on all nodes.
+    /// - Parameter voters: The first voters; nil means all nodes of the configuration, or of the
+    ///   adapter.
+    /// - Parameter options: The group's options on this node.
+    /// - Parameter make: Makes an empty state machine, which is filled from the log.
+    /// - Returns: A handle for proposals and reads.
+    /// - Throws: `badRequest` for an illegal name or an unknown adapter; `conflict` if the group is
+    ///   open with another type or is on another adapter.
     public func createGroup<S: StateMachine & Sendable>(
         _ name: String, voters: [NodeID]? = nil, options: GroupOptions = .init(),
         _ make: @Sendable () -> S
@@ -47,8 +53,10 @@ extension KraftMultiRaft {
         return try results.map { result throws(KraftError) in try result.get() }
     }
 
-    /// Returns the group with this name that was opened here. Throws `notFound` if there is none or
-    /// the node isn't running, `conflict` if its state machine isn't an `S`.
+    /// Returns the group with this name that was opened on this node.
+    ///
+    /// - Throws: `notFound` if there is no such group or the node isn't running; `conflict` if its
+    ///   state machine isn't an `S`.
     public func group<S: StateMachine & Sendable>(
         _ name: String, of type: S.Type = S.self
     ) throws(KraftError) -> Group<S> {
@@ -93,8 +101,8 @@ extension KraftMultiRaft {
         try await onLoop(name) { driver, call in driver.removeGroup(name, call: call) }
     }
 
-    /// Those of a cluster's first groups that this node may still create. Groups that were removed,
-    /// or recovered under another id, must not begin anew.
+    /// The groups among `names` that this node may still bootstrap. A group that was removed, or
+    /// recovered under another id, must not be bootstrapped again.
     package func creatable(among names: [GroupName]) async -> [GroupName] {
         await onDriver { driver in names.filter { !driver.engine.hasEnded($0) } } ?? []
     }
@@ -117,8 +125,10 @@ extension KraftMultiRaft {
         }
     }
 
-    /// Hands a group's leadership to another voter. Returns when this node sees that one lead.
-    /// Throws `unavailable` if that doesn't happen in time.
+    /// Transfers a group's leadership to another voter. Returns when this node sees that voter
+    /// lead.
+    ///
+    /// - Throws: `unavailable` if that doesn't happen in time.
     public func transferLeadership(
         of name: String, to node: NodeID, timeout: Duration? = nil
     ) async throws(KraftError) {

@@ -1,13 +1,15 @@
+/// Changes the members of a group, and the nodes of the cluster.
 extension KraftMultiRaft {
     /// Begins a change of a group's members, with any number of additions and removals. Any node
     /// that has the group accepts it. New voters are learners until they have caught up; then the
     /// group passes through a joint configuration (dissertation sections 4.2.1 and 4.3). The change
     /// continues by itself, even if the leader changes. `state(of:)` reports its progress.
     ///
-    /// Throws `conflict` while another change is in progress, or if no majority of the resulting
-    /// voters is alive and current. Throws `badRequest` if the change doesn't fit the members or
-    /// names a node outside the cluster, `unavailable` if there is no leader, `outcomeUnknown` if
-    /// the leader was lost meanwhile.
+    /// - Returns: The id with which to follow or cancel the change.
+    /// - Throws: `conflict` while another change is in progress, or if no majority of the resulting
+    ///   voters is alive and current; `badRequest` if the change doesn't fit the members or names a
+    ///   node outside the cluster; `unavailable` if there is no leader; `outcomeUnknown` if the
+    ///   leader was lost meanwhile.
     public func changeMembers(
         of name: String, add: [MembershipChange.Addition] = [], remove: [NodeID] = [],
         timeout: Duration? = nil
@@ -20,11 +22,13 @@ extension KraftMultiRaft {
         }
     }
 
-    /// Gives up a membership change while its new members are catching up. Returns when the members are
-    /// as they were, and the change's state is `abandoned`. Ask the node that leads the group.
+    /// Cancels a membership change while its new members are catching up. Returns when the members
+    /// are as they were, and the change's state is `abandoned`. Call this on the node that leads
+    /// the group.
     ///
-    /// Throws `conflict` if another node leads, or if the change has gone on; `outcomeUnknown` if the
-    /// group has no majority that could give it up, or the leader was lost meanwhile.
+    /// - Throws: `conflict` if another node leads, or if the change is past that step;
+    ///   `outcomeUnknown` if the group has no majority that could commit the cancellation, or the
+    ///   leader was lost meanwhile.
     public func cancel(
         _ change: ChangeID, timeout: Duration? = nil
     ) async throws(KraftError) {
@@ -107,9 +111,10 @@ extension KraftMultiRaft {
         }
     }
 
-    /// Lets a member that has lost its data come back with the data folder that others refuse
-    /// (`PeerStatus.stranger`), on the shared adapter. The groups replace its replicas. Nobody talks to
-    /// the old folder any more, even if it turns up again. Throws `conflict` if the member is connected.
+    /// Readmits a member that has lost its data, on the shared adapter. The member returns with the
+    /// data folder that the other nodes have refused so far (`PeerStatus.stranger`), and the groups
+    /// replace its replicas. The old folder is refused from now on, even if it turns up again.
+    /// Throws `conflict` if the member is connected.
     package func readmit(_ node: NodeID, _ stranger: Stranger) async throws(KraftError) {
         try await runtime(adapter: nil).result(of: DoneCall(group: nil)) { driver, call in
             driver.readmit(node, stranger, call: call)

@@ -1,10 +1,10 @@
 import KraftLoop
 
-/// Carries out the engine's log effects: writes through the kernel if it can, the rest on the loop's thread pool.
-/// Loop-confined.
+/// Executes the engine's log effects. Writes go directly to the kernel where possible; all other
+/// work runs on the loop's thread pool. Loop-confined.
 ///
-/// An operation that finds no file descriptor waits for one, and doesn't fail. To the engine the disk
-/// then hangs, so other nodes lead meanwhile.
+/// An operation that finds no free file descriptor waits for a descriptor instead of failing. The
+/// engine sees a stalled disk, so other nodes lead meanwhile.
 final class LogFiles {
     /// The number of segment files kept open.
     private static let openLimit = 8

@@ -79,7 +79,8 @@ extension NodeDriver: CallHost {
     }
 }
 
-/// Stands for work that another thread has, so that it ends once: with its result, or at its deadline.
+/// Tracks work that runs on another thread, so that the work ends exactly once: with its result, or
+/// at its deadline.
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 private final class OffloadedCall<Value>: Call, @unchecked Sendable {

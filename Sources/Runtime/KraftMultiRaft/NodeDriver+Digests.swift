@@ -4,7 +4,7 @@ import KraftLoop
 struct Digests {
     /// Calculated on the loop while the engine was working.
     var ready: [(group: GroupID, index: LogIndex, digest: UInt64)] = []
-    /// One is being calculated on the pool.
+    /// Whether a digest is being calculated on the pool.
     var isBusy = false
     var next = Instant.zero
 

@@ -1,12 +1,13 @@
 import KraftLoop
 
 extension NodeDriver {
-    /// Takes the engine's effects and carries them out. Events that result immediately go straight
+    /// Takes the engine's effects and executes them. Events that result immediately go straight
     /// back into the engine, and are part of the next round.
     func carryOutEffects() {
         swap(&engine.effects, &effects)
         carryOutConnections()
-        // Beginning a write takes as long as a message does, and the peers have the longer way.
+        // Send to the peers before starting the local write. Both take about as long to start, and
+        // the peers' acknowledgements take longer to arrive.
         if !effects.logWrites.isEmpty, !effects.sends.isEmpty { transport.flush() }
         carryOutLog()
         if !effects.machineJobs.isEmpty { carryOutMachineJobs() }

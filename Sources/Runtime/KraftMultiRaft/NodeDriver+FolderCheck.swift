@@ -1,6 +1,7 @@
 import KraftLoop
 
-/// When the driver looks whether its files are still there. Writes to a deleted file succeed, and are lost.
+/// Schedules the driver's checks that its files still exist. The checks are needed because writes
+/// to a deleted file succeed, and are lost.
 struct FolderCheck {
     fileprivate static let interval = Nanoseconds.seconds(2)
     /// The most groups whose states one check looks for. The next check goes on with the others.
@@ -9,7 +10,8 @@ struct FolderCheck {
     /// `never` while a check is under way.
     fileprivate var next = Instant.zero
     fileprivate var nextSlot = 0
-    /// The files that say whose the parts of the data folder are, once they were seen. A full disk may lack some.
+    /// The marker files that identify the owner of each part of the data folder, once they were
+    /// seen. On a full disk, some may never have been written.
     fileprivate var marks: Set<String> = []
 }
 

@@ -1,3 +1,4 @@
+/// Opens, stops and removes the groups of one adapter.
 extension NodeDriver {
     /// Opens or creates a group. `call` ends when the group can be used. A group that is already
     /// open is left as it is.
@@ -66,8 +67,8 @@ extension NodeDriver {
         }
     }
 
-    /// The replica in this slot was removed. If it was still being opened, the next one of this name must
-    /// not wait for it.
+    /// Called when the replica in this slot was removed. If it was still being opened, the next
+    /// replica with this name must not wait for it.
     func stopOpening(_ name: GroupName, in slot: GroupSlot) {
         guard let opener = opening[name], opener.entry?.slot == slot else { return }
         opening[name] = nil

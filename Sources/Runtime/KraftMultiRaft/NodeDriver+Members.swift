@@ -1,3 +1,5 @@
+/// Passes membership changes to the engine, and opens or forgets the replicas that they add or
+/// remove.
 extension NodeDriver {
     private static let begunLimit = 1_024
 
@@ -136,7 +138,7 @@ extension NodeDriver {
 final class ChangeCall: WaitingCall<Result<ChangeID, KraftError>>, @unchecked Sendable {
     private let name: GroupName
     var whenBegun: (ChangeID) -> Void = { _ in }
-    /// Why the group would stop if it were changed so.
+    /// Returns why the change would leave the group unable to work; nil if it wouldn't.
     var objection: () -> String? = { nil }
 
     init(group: GroupName) {

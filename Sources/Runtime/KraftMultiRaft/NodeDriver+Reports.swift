@@ -1,5 +1,6 @@
 import Logging
 
+/// Turns the engine's notices into log lines, metrics and events.
 extension NodeDriver {
     /// Reports an event to logs, metrics and subscribers.
     func report(_ notice: Notice) {

@@ -1,3 +1,4 @@
+/// Passes proposals and reads to the engine, from other threads or from the loop itself.
 extension NodeDriver {
     /// Marks the tokens of the loop's own clients.
     static let localBit: UInt64 = 1 << 63

@@ -32,10 +32,10 @@ extension NodeDriver {
 
     package func name(of slot: GroupSlot) -> GroupName { engine.name(of: slot) }
 
-    /// What a group's clock shows about now.
+    /// An estimate of the group's clock now.
     package func time(of slot: GroupSlot) -> GroupTime { engine.time(of: slot, now: now) }
 
-    /// About what the clocks of groups show that this node doesn't have.
+    /// An estimate of the clock of a group that has no replica on this node.
     package var clusterTime: GroupTime { engine.clusterTime(now: now) }
 
     /// The group's leader, as far as this node knows; `none` if there is none.

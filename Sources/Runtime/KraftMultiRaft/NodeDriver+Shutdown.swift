@@ -19,7 +19,8 @@ extension NodeDriver {
         }
 
         static let handOverPatience = Nanoseconds.seconds(3)
-        /// Requests wait only for this part of that time, because there may be no quorum.
+        /// Requests get only this much of the handover time, because there may be no quorum to
+        /// complete them.
         static let requestPatience = Nanoseconds.seconds(1)
         static let flushPatience = Nanoseconds.seconds(2)
     }

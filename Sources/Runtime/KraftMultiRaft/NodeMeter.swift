@@ -1,7 +1,7 @@
 import Metrics
 
-/// The node's metrics. There are few, labelled only with the node. If that has dedicated adapters, each has a label
-/// for the adapter too, which is empty for the shared one.
+/// The node's metrics. They are few, and labelled only with the node. On a node with dedicated
+/// adapters, each metric also has a label for the adapter, which is empty for the shared adapter.
 struct NodeMeter {
     /// When to update the metrics next; `.never` if nothing has happened since the last update.
     var due = Instant.never
@@ -27,7 +27,7 @@ struct NodeMeter {
         }
     }
 
-    /// Those of all its metrics.
+    /// The names of all these metrics.
     static let names = Set(
         [
             "kraft_groups", "kraft_groups_led", "kraft_peers_connected", "kraft_log_segments",

@@ -26,7 +26,8 @@ public struct NodeStatus: Sendable {
     public var awaitsInitialization = false
     /// Whether the node is to join a cluster, and none has let it in yet.
     public var isJoining = false
-    /// The addresses of peers, and those in `join`, that it has just dialled in vain.
+    /// The addresses of peers, and those in `join`, that this node has recently failed to connect
+    /// to.
     public var dialFailures: [DialFailure] = []
     /// A node that was founded differently from this one. The two refuse each other.
     public var foundingConflict: FoundingConflict? = nil
@@ -38,7 +39,7 @@ public struct NodeStatus: Sendable {
     public var log = LogStatus()
     /// The worst condition of all logs.
     public var disk = DiskCondition.sound
-    /// That of the disk with the least to spare; nil until it has been measured.
+    /// The space on the disk that has the least to spare; nil until it has been measured.
     package var diskSpace: DiskSpace? = nil
     /// Why the node is fenced.
     package var fenceReason: String? = nil

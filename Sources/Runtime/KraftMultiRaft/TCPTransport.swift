@@ -13,7 +13,7 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
     private var hopeless: Set<UInt64> = []
     /// When the connections were dialled on which nothing has arrived yet.
     private var unanswered: [UInt64: UInt64] = [:]
-    /// Is told why such a connection has ended.
+    /// Called with the reason when an unanswered connection ends.
     var whenUnreached: (ConnectionID, _ reason: String) -> Void = { _, _ in }
     private var unflushed: [TCPConnection] = []
     private let inboundLimit: Int

@@ -66,7 +66,7 @@ final class TrappedGroups {
         count -= 1
     }
 
-    /// The group was started or removed.
+    /// Clears a group's record, because the group was started again or removed.
     func forget(_ group: GroupID) {
         guard find(group) != nil else { return }
         remove(group)

@@ -1,21 +1,23 @@
 import Synchronization
 
-/// Decides on all requests of clients, on every port of a node. What it doesn't allow is refused.
+/// Authenticates and authorizes all requests of clients, on every port of a node. Whatever the gate
+/// doesn't allow is refused.
 ///
-/// `AccessTokens` in the product `KraftTokens` makes one for the cluster's own tokens. Other nodes aren't asked for tokens:
-/// TLS says who is a node.
+/// `AccessTokens` in the product `KraftTokens` makes a gate for the cluster's own tokens. Other
+/// nodes aren't asked for tokens, because TLS identifies them.
 public final class AccessGate: Sendable {
     /// Returns false to refuse something that the role and the prefixes allow. Runs on the node's loop, and must not block.
     public typealias Check = @Sendable (AccessIdentity, AccessRequest) -> Bool
 
-    /// A port waits this long before it refuses a token, and then asks again. That slows guessing down, and lets this node
-    /// learn of a token that another has just made.
+    /// A port waits this long and looks a token up again before refusing it. The pause slows
+    /// guessing down, and lets this node learn of a token that another node has just made.
     public static let pauseMilliseconds: UInt64 = 300
-    /// A connection that has shown no valid token may send so much, and take so long.
+    /// The limits on bytes and time for a connection that hasn't shown a valid token.
     public static let strangerLimitBytes = 32 << 10
     public static let strangerLimitNanoseconds: UInt64 = 10_000_000_000
 
-    /// How long a port waits for news of the cluster's tokens before it gives up on one that it doesn't know.
+    /// How long a port waits for an update of the cluster's tokens before it gives up on an unknown
+    /// token.
     private static let lookUpLimit = Nanoseconds.seconds(3)
 
     /// What a port does with a client that has shown a token.
@@ -23,7 +25,7 @@ public final class AccessGate: Sendable {
         case accepted(AccessIdentity)
         /// Ask again after `pauseMilliseconds`.
         case paused(since: Instant)
-        /// As `unauthenticated`, or as `unavailable` if the token may be valid.
+        /// The error is `unauthenticated`, or `unavailable` if the token may be valid.
         case refused(KraftError)
     }
 
@@ -53,7 +55,8 @@ public final class AccessGate: Sendable {
         self.tokens = tokens
     }
 
-    /// Calls a token wrong only if this node has read the cluster's tokens since the client showed it.
+    /// Authenticates a client. A token counts as wrong only if this node has read the cluster's
+    /// tokens since the client showed it.
     ///
     /// - `pausedSince`: from the last answer; nil at the first try.
     package func signIn(
@@ -86,12 +89,14 @@ public final class AccessGate: Sendable {
         return nil
     }
 
-    /// The first check of each request. Throws `unauthenticated`, `forbidden`, or `unavailable` if this node can't tell
-    /// whether the token was revoked.
+    /// The first check of each request: whether the token is valid, and has this role.
     ///
-    /// - `identity`: nil if the client has shown no token.
+    /// - Parameter identity: Nil if the client has shown no token.
     ///
-    /// Returns whom to `check` for each thing that the request does; nil if no keys can make a difference.
+    /// - Returns: The identity to pass to `check` for each thing that the request does; nil if the
+    ///   request is allowed whatever its keys.
+    /// - Throws: `unauthenticated`, `forbidden`, or `unavailable` if this node can't tell whether
+    ///   the token was revoked.
     public func admit(
         _ identity: AccessIdentity?, as role: AccessRole
     ) throws(KraftError) -> AccessIdentity? {

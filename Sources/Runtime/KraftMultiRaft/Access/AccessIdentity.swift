@@ -1,14 +1,16 @@
 import KraftLoop
 import Synchronization
 
-/// Whom a token stands for. Open connections keep it, so it is checked again for each request.
+/// The user or service that a token stands for. An open connection keeps its identity, so the
+/// identity is checked again for each request.
 public final class AccessIdentity: Sendable {
     /// For audit lines.
     public let name: String
     public let role: AccessRole
     /// Only keys that begin with one of these may be used, in any keyspace. Nil means all keys.
     public let prefixes: [[UInt8]]?
-    /// When it ends, in milliseconds since 1970 on the node's clock; nil if it doesn't.
+    /// When the token expires, in milliseconds since 1970 on the node's clock; nil if it never
+    /// does.
     public let expiresUnixMilliseconds: UInt64?
     /// Nil unless the token can be revoked through another node.
     package let freshness: TokenFreshness?
@@ -31,7 +33,7 @@ public final class AccessIdentity: Sendable {
         (self.expiresUnixMilliseconds, self.freshness) = (expiresUnixMilliseconds, freshness)
     }
 
-    /// Refuses all its further requests on this node, on open connections too.
+    /// Makes this node refuse all further requests of this identity, on open connections too.
     public func revoke() { isRevoked.store(true, ordering: .relaxed) }
 
     /// Whether it is neither revoked nor expired.

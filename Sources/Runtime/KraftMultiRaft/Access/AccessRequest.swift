@@ -19,9 +19,9 @@ public struct AccessRequest: Hashable, Sendable {
         /// No user's data, such as a node's health.
         case none
         case one([UInt8])
-        /// From `start` on, up to but without `end`. Nil is no end.
+        /// From `start` (inclusive) to `end` (exclusive). Nil means no upper bound.
         case range(start: [UInt8], end: [UInt8]?)
-        /// Any. Tokens with prefixes are refused.
+        /// Any key. Tokens that are limited to prefixes are refused.
         case all
 
         public static func one(_ key: String) -> Keys { .one(Array(key.utf8)) }

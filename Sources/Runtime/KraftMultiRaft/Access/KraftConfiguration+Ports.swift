@@ -21,7 +21,8 @@ extension KraftConfiguration {
         return isEncrypted ? nil : "\(open) without TLS: tokens and data travel in the clear"
     }
 
-    /// The same for the ports in this configuration. Another transport may protect its peers itself.
+    /// The warnings for all ports in this configuration. A custom transport may protect its peers
+    /// itself.
     var exposures: [String] {
         let peers = parts.map(\.configuration).filter { $0.makeTransport == nil }
         let ports =
@@ -43,8 +44,9 @@ extension KraftConfiguration {
 extension CertificateTerm {
     private static let warningSeconds = 30 * 86_400
 
-    /// A warning from 30 days before the end on. It is urgent in the last quarter of the term: certificates that are
-    /// renewed automatically may be valid for less than 30 days in all.
+    /// A warning that begins 30 days before the certificate expires. It is urgent only in the last
+    /// quarter of the certificate's lifetime, because certificates that are renewed automatically
+    /// may be valid for less than 30 days in all.
     func warning(atUnixSeconds now: Int) -> (text: String, isUrgent: Bool)? {
         let rest = end - now
         guard rest <= CertificateTerm.warningSeconds else { return nil }

@@ -10,7 +10,7 @@ package final class TokenFreshness: Sendable {
         case stale
     }
 
-    /// No write is admitted with a token later than this after its revocation.
+    /// A revoked token admits writes for at most this long after its revocation.
     package static let limitSeconds: UInt64 = 10
 
     private let startedAt: Atomic<UInt64>

@@ -26,7 +26,7 @@ final class GroupPlaces: Sendable {
         }
     }
 
-    /// The adapters' names, by place; nil is the shared one.
+    /// The adapters' names, by index; nil is the shared adapter.
     private let adapters: [String?]
     private let names = Mutex(Names())
     /// What each adapter has last said about its groups. One that is still starting may have data.
@@ -135,7 +135,8 @@ extension NodeDriver {
         }
     }
 
-    /// A conflict of foundings is decided by the data of the whole node.
+    /// Shares with the other adapters whether this adapter has users' data. A bootstrap conflict is
+    /// decided by the data of the whole node.
     func exchangeHoldings() {
         guard let places else { return }
         let others = places.exchange(engine.holdingOfGroups, at: place)

@@ -11,7 +11,7 @@ final class RunningNode: Sendable {
     let runtimes: [NodeRuntime]
     let fence: Fence
     private let places: GroupPlaces?
-    /// Until then it begins no cluster.
+    /// The node founds no cluster before this time.
     let listensUntil: ContinuousClock.Instant
     private let isBegun = Atomic(false)
 
@@ -30,7 +30,7 @@ final class RunningNode: Sendable {
         return true
     }
 
-    /// Returns false if it had begun.
+    /// Marks the cluster as founded. Returns false if it was founded already.
     @discardableResult
     func begin() -> Bool { !isBegun.exchange(true, ordering: .relaxed) }
 

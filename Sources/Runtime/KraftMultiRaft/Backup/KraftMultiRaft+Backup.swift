@@ -5,8 +5,8 @@ extension KraftMultiRaft {
     /// includes every write acknowledged through any node before this call. Any node that holds the
     /// group's data can take it; on the leader it costs one round less.
     ///
-    /// Throws `notFound`, `conflict` if this node is a witness of the group, `unavailable` if there
-    /// is no leader or time runs out.
+    /// - Throws: `notFound` if the group isn't on this node; `conflict` if this node is a witness
+    ///   of the group; `unavailable` if there is no leader or time runs out.
     public func backup(
         of name: String, timeout: Duration? = nil
     ) async throws(KraftError) -> GroupBackup {
@@ -51,19 +51,20 @@ extension KraftMultiRaft {
     /// group and be its only member. Add others afterwards; they get the state from here. All of
     /// `bytes` is checked, and tried on a separate state machine, before anything changes.
     ///
-    /// After a crash the group is either empty or has the whole state. Its log continues after the
-    /// later end of both logs. Sessions in the backup stay open: a command that was carried out in
-    /// one before the backup has no second effect. The state is taken as it is, so your routing must
-    /// look in this group for all keys that are in it.
+    /// After a crash, the group is either empty or has the whole state. Its log continues after the
+    /// last index of the group or of the backup, whichever is higher. Sessions in the backup stay
+    /// open, so a command that was executed in a session before the backup has no second effect.
+    /// The state is taken as it is, so your routing must send all keys of the backup to this group.
     ///
     /// - `bytes`: what `GroupBackup.read` returned, in pieces of any size.
     /// - `timeout`: for the work that remains after the last bytes.
     ///
-    /// Returns the last index that the state includes, once it can be read. Throws `badRequest` if
-    /// the bytes aren't a sound backup of such a state machine, `conflict` if the group isn't
-    /// empty, has other members, or has a machine that `KraftConfiguration.machines` can't make,
-    /// `unavailable` if this node doesn't lead it. In these cases nothing has changed.
-    /// `outcomeUnknown` means that the state was restored, or will be unless the node crashes now.
+    /// - Returns: The last index that the state includes, once the state can be read.
+    /// - Throws: `badRequest` if the bytes aren't a sound backup of such a state machine;
+    ///   `conflict` if the group isn't empty, has other members, or has a machine that
+    ///   `KraftConfiguration.machines` can't make; `unavailable` if this node doesn't lead the
+    ///   group. In these cases nothing has changed. `outcomeUnknown` means that the state was
+    ///   restored, or will be unless the node crashes now.
     public func restore<Bytes: AsyncSequence & Sendable>(
         _ name: String, from bytes: Bytes, timeout: Duration? = nil
     ) async throws(KraftError) -> (index: LogIndex, byteCount: UInt64)
@@ -153,7 +154,7 @@ extension KraftMultiRaft {
             }
             return hasArrived
         } catch {
-            // Whoever reads all bytes says what is damaged.
+            // The later check of all bytes reports what is damaged.
             return true
         }
     }
@@ -191,7 +192,8 @@ extension NodeRuntime {
         }
     }
 
-    /// Makes the digests of machines off the loop known to it, until they change.
+    /// Has the workers of the selected groups compute their digests. Each digest stays cached until
+    /// its state changes.
     func learnDigests(of isMeant: @escaping @Sendable (GroupName) -> Bool) async {
         let digests = await run { driver in
             driver.groups.compactMap { group -> Later<UInt64>? in

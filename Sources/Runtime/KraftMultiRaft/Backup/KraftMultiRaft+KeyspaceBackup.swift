@@ -27,8 +27,9 @@ extension KraftMultiRaft {
     /// - `folder`: new or empty. It gets a file `<group>.snap` for each group.
     /// - `timeout`: for each step; at most 30 seconds count.
     ///
-    /// Throws `conflict` if the folder isn't empty, the keyspace is being restored, or the cluster
-    /// doesn't use format 4 yet; `unavailable` if a group has no leader; `storage`.
+    /// - Throws: `conflict` if the folder isn't empty, the keyspace is being restored, or the
+    ///   cluster doesn't use format 4 yet; `unavailable` if a group has no leader; `storage` if the
+    ///   files can't be written.
     public func backup<Machine: KeyedStateMachine & Sendable>(
         of keyspace: Keyspace<Machine>, to folder: String, timeout: Duration = .seconds(30)
     ) async throws(KraftError) {
@@ -47,9 +48,9 @@ extension KraftMultiRaft {
     ///   division of the old one.
     /// - `timeout`: for each step; at most 30 seconds count.
     ///
-    /// Throws `storage` if a file is damaged or missing; `tooLarge` if a group would get more than
-    /// 2 GiB that can't be divided; `conflict` if a group has data, or the cluster doesn't use
-    /// format 4 yet; `unavailable` if a group has no leader.
+    /// - Throws: `storage` if a file is damaged or missing; `tooLarge` if a group would get more
+    ///   than 2 GiB that can't be divided; `conflict` if a group has data, or the cluster doesn't
+    ///   use format 4 yet; `unavailable` if a group has no leader.
     @discardableResult
     public func restore<Machine: KeyedStateMachine & Sendable>(
         _ keyspace: Keyspace<Machine>, from folder: String, timeout: Duration = .seconds(30)

@@ -1,7 +1,7 @@
 import KraftLoop
 
 extension BackupService {
-    /// Carries out an encoded `BackupRequest` on this node.
+    /// Executes an encoded `BackupRequest` on this node.
     package func answer(
         _ request: [UInt8], on kraft: KraftMultiRaft, timeout: Duration
     ) async -> KeyspaceAnswer {
@@ -11,7 +11,7 @@ extension BackupService {
     }
 }
 
-/// Carries out the steps of a `BackupService` on all adapters of a node.
+/// Executes the steps of a `BackupService` on all adapters of a node.
 private struct NodeBackupHost: BackupHost {
     let node: RunningNode
     let keyspaces: Keyspaces

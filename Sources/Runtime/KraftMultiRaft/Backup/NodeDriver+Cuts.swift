@@ -1,4 +1,4 @@
-/// The driver's share of `BackupService`.
+/// Executes the steps of a `BackupService` for the groups of one adapter.
 extension NodeDriver {
     /// A group's state machine; nil if it can't be used now.
     func readyBox(of slot: GroupSlot) -> MachineBox? {

@@ -8,8 +8,8 @@ public struct MemoryStatus: Hashable, Sendable {
     /// Whether keys are evicted to make room.
     public package(set) var evicts = false
 
-    /// How much data the node takes. The rest of the limit is for the program, the log, requests in flight, and what
-    /// changes while a snapshot is written.
+    /// How much data the node accepts. The rest of the limit is for the program, the log, requests
+    /// in flight, and data that changes while a snapshot is written.
     public var dataLimitBytes: Int {
         max(limitBytes / 5 * 2, limitBytes / 10 * 7 - (48 << 20))
     }
@@ -39,7 +39,7 @@ extension KraftConfiguration {
     /// With less, the log and the ports would leave no room for data.
     package static let memoryMinimumBytes = 64 << 20
 
-    /// The same, with buffers that fit into the memory limit.
+    /// This configuration, with buffers that fit into the memory limit.
     var fittedToMemory: KraftConfiguration {
         guard let limit = maxMemoryBytes else { return self }
         let share = limit / 16 / (adapters.count + 1) / 4_096 * 4_096

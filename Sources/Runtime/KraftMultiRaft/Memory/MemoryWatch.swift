@@ -1,10 +1,11 @@
 import KraftLoop
 import Synchronization
 
-/// Measures a node's memory, and gives what is free back to the system. All its adapters share one.
+/// Measures a node's memory, and returns free memory to the system. All adapters of a node share
+/// one instance.
 ///
-/// The data is counted, because the process doesn't shrink at once when keys go. The process is measured, because the
-/// count misses much.
+/// Two measures are needed. The size of the data drops at once when keys are deleted, while the
+/// process shrinks later. The size of the process includes much that the size of the data misses.
 final class MemoryWatch: Sendable {
     private struct State {
         var status: MemoryStatus
@@ -28,7 +29,7 @@ final class MemoryWatch: Sendable {
     /// Memory that isn't data has been freed.
     func noteFreed() { state.withLock { $0.releases.followUp() } }
 
-    /// - `dataBytes`: those of the adapter at this place.
+    /// - `dataBytes`: the size of the data on the adapter with the index `place`.
     func measure(dataBytes: Int, at place: Int, now: Instant) -> MemoryStatus {
         let resident = ProcessMemory.residentBytes
         let (status, need) = state.withLock { state in
@@ -54,7 +55,8 @@ final class MemoryWatch: Sendable {
     }
 }
 
-/// When freed memory is given back. That costs time, and so does getting it again.
+/// Decides when to return freed memory to the system. Returning memory costs time, and so does
+/// getting it again.
 struct MemoryReleases {
     /// The least that the process has had beside its data since the last release.
     private var leastOverheadBytes = 0

@@ -1,13 +1,13 @@
 import KraftLoop
 
-/// When one adapter looks at the node's memory.
+/// Schedules one adapter's checks of the node's memory.
 struct MemoryLooks {
     fileprivate var next = Instant.zero
-    /// The next look if nothing else wakes the loop.
+    /// The time of the next check if nothing else wakes the loop.
     fileprivate(set) var wakeUp = Instant.never
     /// The last count of the data, which takes a while with thousands of groups.
     fileprivate var count = (bytes: 0, at: Instant.zero, took: Nanoseconds.zero)
-    /// Since when the log has had so many entries.
+    /// The log's entry count, and since when it has stayed near that count.
     fileprivate var quiet = (entryCount: UInt64(0), since: Instant.zero)
     fileprivate var wasFull = false
 }
@@ -65,7 +65,7 @@ extension NodeDriver {
             ])
     }
 
-    /// How much a port may keep of requests, and again of answers.
+    /// How many bytes a port may buffer for requests. The same limit applies separately to answers.
     package func bufferLimit(upTo byteCount: Int) -> Int {
         min(byteCount, (memory?.status.limitBytes ?? .max) / 8)
     }

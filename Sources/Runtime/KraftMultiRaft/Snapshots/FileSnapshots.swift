@@ -1,6 +1,6 @@
 import KraftLoop
 
-/// Carries out the engine's snapshot effects on the loop's thread pool. Loop-confined.
+/// Executes the engine's snapshot effects on the loop's thread pool. Loop-confined.
 ///
 /// It uses at most three of the pool's threads (four for each loop, unless `UV_THREADPOOL_SIZE`
 /// says otherwise), two of them only while machines are restored. So there is always one for log

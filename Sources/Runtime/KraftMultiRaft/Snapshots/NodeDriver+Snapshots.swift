@@ -1,5 +1,6 @@
 import Logging
 
+/// Executes the engine's snapshot effects: capturing, sending, receiving, restoring and removing.
 extension NodeDriver {
     /// Captures the states that the engine asked for, before anything more is applied to them.
     func takeCaptures() {
@@ -82,8 +83,8 @@ extension NodeDriver {
         _ restore: SnapshotRestore, _ box: MachineBox,
         _ result: Result<[UInt8], FileSnapshots.Failure>, deadline: @autoclosure () -> GroupTime?
     ) {
-        // The replica was removed meanwhile. If another took its place, even in the same group and
-        // from the same snapshot, that one has its own machine.
+        // The replica was removed meanwhile. Any successor has its own machine, even if it belongs
+        // to the same group and starts from the same snapshot.
         guard groups[restore.slot.rawValue]?.box === box else { return }
         switch result {
         case .success(let engineState):

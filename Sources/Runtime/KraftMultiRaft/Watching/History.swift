@@ -54,7 +54,7 @@ package struct ClusterHistory: Sendable {
 
     package init() {}
 
-    /// Those of all nodes, in no order.
+    /// The samples of all nodes, in no particular order.
     package var samples: [History.Sample] { Array(histories.values.joined()) }
 
     /// Takes what nodes have answered, and forgets what is too old for a plot.

@@ -6,7 +6,7 @@ import Metrics
 extension KraftMultiRaft {
     private static let publishingPause = Duration.seconds(10)
 
-    /// All but those of `NodeStatus.series`.
+    /// All metrics except those of `NodeStatus.series`.
     package func series(beside status: NodeStatus) async -> [MetricFamily] {
         let folder = Folder(configuration.dataDirectory)
         let source = configuration.tls?.source

@@ -35,7 +35,7 @@ struct LeaderStory {
         wins = ((wins?.count ?? 0) + 1, wins?.cause ?? cause)
     }
 
-    /// What this node has won, in a sentence. Other nodes tell their own.
+    /// A sentence about the elections that this node has won. Other nodes report their own.
     var summary: String? {
         wins.map {
             $0.count == 1

@@ -9,7 +9,7 @@ package struct MetricFamily: Sendable {
         package var value: Double
     }
 
-    /// A counter's ends in `_total`.
+    /// The metric's name. A counter's name ends in `_total`.
     package var name: String
     package var help: String
     package var samples: [Sample]

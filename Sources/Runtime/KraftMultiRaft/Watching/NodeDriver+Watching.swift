@@ -11,7 +11,7 @@ struct Watching {
     var meters: [RequestMeter] = []
     /// How often this node has become a leader.
     var elections: UInt64 = 0
-    /// Requests that were forwarded by others than the engine.
+    /// Requests that were forwarded outside the engine.
     var forwarded: (count: UInt64, errors: UInt64) = (0, 0)
     /// The groups without a quorum, as last logged; and whether that may have changed.
     var quorum = (lostCount: 0, isStale: false)

@@ -11,7 +11,7 @@ package final class RecentEvents: Sendable {
         package var unixMilliseconds: UInt64
         package var kind: String
         package var text: String
-        /// Whether it reports trouble, and not its end.
+        /// Whether the event reports a problem, as opposed to the end of a problem.
         package var isTrouble: Bool
     }
 

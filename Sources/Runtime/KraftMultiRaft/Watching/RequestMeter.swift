@@ -94,7 +94,7 @@ package struct RequestCounts: Sendable {
 
 /// Counts the requests of one service. Loop-confined.
 package final class RequestMeter {
-    /// Of the server's own routes. These aren't the work of clients.
+    /// The service name of the server's own routes, whose requests don't count as client load.
     package static let ownService = "cluster"
 
     let service: String
