@@ -84,7 +84,7 @@ struct RecordPage: Sendable {
         return records.remove(at: place)
     }
 
-    /// Takes out the records from this place on.
+    /// Takes out the records from this index on.
     mutating func cut(at place: Int) -> RecordPage {
         var upper = RecordPage()
         upper.records = Array(records[place...])

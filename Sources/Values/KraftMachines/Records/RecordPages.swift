@@ -1,9 +1,9 @@
 import KraftRouting
 
-/// Where a record is. Behind the last one comes place 0 of a page that doesn't exist.
+/// The position of a record. The end position is index 0 of the page after the last page.
 typealias RecordSpot = (page: Int, place: Int)
 
-/// Records in the order of their keys, in pages. It keeps their sum up to date.
+/// Records in the order of their keys, stored in pages. `sum` always covers all records.
 ///
 /// Equal records may be divided into pages differently, so no result may depend on that.
 struct RecordPages: Sendable {
@@ -19,7 +19,8 @@ struct RecordPages: Sendable {
 
     // MARK: Searching
 
-    /// The first record whose key isn't before something. `isBefore` must be false from there on.
+    /// The position of the first record for which `isBefore` is false. `isBefore` must be false for
+    /// all later records too.
     func first(notBefore isBefore: ([UInt8]) -> Bool) -> RecordSpot {
         let page = countOfLeading(pages.count) { isBefore(pages[$0].lastKey) }
         guard page < pages.count else { return end }

@@ -2,10 +2,12 @@ extension Records {
     /// A record that was added, removed or replaced.
     public typealias Change = (key: [UInt8], old: Value?, new: Value?)
 
-    /// How these records differ from others, ascending by key. Pages that both have are skipped, so this is quick for a
-    /// recent copy.
+    /// The differences from `earlier`, ascending by key. Pages that both have are skipped, so this
+    /// is fast for a recent copy.
     ///
-    /// - `start`: earlier keys are left out.
+    /// - Parameter earlier: The records to compare with.
+    /// - Parameter start: Keys before this key are left out.
+    /// - Parameter limit: The most changes to return.
     public func changes(since earlier: Records, from start: [UInt8] = [], limit: Int = .max)
         -> [Change]
     {

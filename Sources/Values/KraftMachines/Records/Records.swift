@@ -33,7 +33,8 @@ public struct Records<Value: BinaryCodable>: Sendable {
     /// Set while a command of a transaction is applied.
     var watch: RecordWatch?
 
-    /// For all that may depend on several records.
+    /// The pages, for any operation that may depend on several records. The access is reported to
+    /// `watch`.
     var table: RecordPages {
         _read {
             watch?.see(nil)
@@ -90,12 +91,13 @@ public struct Records<Value: BinaryCodable>: Sendable {
         return self[Index(table.spot(of: prefix))..<Index(end)]
     }
 
-    /// The records from a key on.
+    /// The records whose keys are `start` or later.
     public subscript(from start: some RecordKey) -> Slice<Records> {
         self[Index(table.spot(of: start.keyBytes))..<endIndex]
     }
 
-    /// The records from `start` to before `end`. There are none unless `end` comes later.
+    /// The records from `start` (inclusive) to `end` (exclusive). Empty unless `end` is after
+    /// `start`.
     public subscript(from start: some RecordKey, before end: some RecordKey) -> Slice<Records> {
         let start = Index(table.spot(of: start.keyBytes))
         return self[start..<Swift.max(start, Index(table.spot(of: end.keyBytes)))]
@@ -103,8 +105,8 @@ public struct Records<Value: BinaryCodable>: Sendable {
 
     // MARK: Parts
 
-    /// Takes out the records of a part. A range moves as whole pages. For a part of a hashed
-    /// keyspace, each key is looked at.
+    /// Takes out the records of a part. A range moves as whole pages. A part of a hashed keyspace
+    /// needs a scan of all keys.
     public mutating func split(off part: KeyPart) -> Records {
         var other = Records()
         other.table = table.split(off: part)

@@ -1,11 +1,12 @@
 import KraftRouting
 import RaftCore
 
-/// What a state machine replicates about transactions over several groups: the keys that are locked for them, and
-/// what was decided about those whose home it is. Empty unless some are under way.
+/// A group's replicated state for transactions over several groups: the locks on its keys, and the
+/// decisions of the transactions whose primary key it owns. Empty unless transactions are under
+/// way.
 ///
-/// Everything belongs to a key, and goes with it when the group is split or gives the key away. So such a
-/// change needn't wait for transactions.
+/// Every lock and every decision belongs to a key, and moves with that key when the group is split
+/// or gives the key away. So splits and moves needn't wait for transactions.
 package struct TransactionTable: Sendable {
     /// What happens to a locked key if its transaction is committed.
     package enum Effect: Hashable, Sendable {
@@ -23,7 +24,7 @@ package struct TransactionTable: Sendable {
     package struct Lock: Hashable, Sendable {
         package var key: KeyBytes
         package var head: TransactionHead
-        /// The entry that locked it.
+        /// The index of the entry that took the lock.
         package var index: LogIndex
         package var time: GroupTime
         package var effect: Effect
@@ -31,14 +32,17 @@ package struct TransactionTable: Sendable {
         fileprivate var sizeBytes: Int { key.bytes.count + effect.sizeBytes }
     }
 
-    /// What was decided about an attempt never changes. Only `undecided` becomes something else.
+    /// The primary's record of an attempt. `aborted` and `committed` are final; only `undecided`
+    /// can change to another outcome.
     package struct Decision: Hashable, Sendable {
         package enum Outcome: Hashable, Sendable {
             case aborted
-            /// Home has been told these keys in other groups, for the decision that may follow.
+            /// The primary has been told these keys in other groups, for the decision that may
+            /// follow.
             case undecided(open: [KeyBytes])
             /// - `open`: keys in other groups that may still be locked.
-            /// - `replies`: those to home's steps, for a coordinator that lost them.
+            /// - `replies`: the replies to the steps in the primary's group, for a coordinator that
+            ///   lost them.
             case committed(open: [KeyBytes], replies: [[UInt8]])
         }
 
@@ -46,8 +50,8 @@ package struct TransactionTable: Sendable {
         package var time: GroupTime
         package var outcome: Outcome
 
-        /// Nobody needs it once its deadline has passed: the attempt can't be committed any more, and no
-        /// key is locked for it.
+        /// Whether the decision can be dropped: the deadline has passed, so the attempt can't be
+        /// committed any more, and no lock waits to learn of a commit.
         func isForgotten(at time: GroupTime) -> Bool {
             guard head.deadline < time else { return false }
             if case .committed(let open, _) = outcome { return open.isEmpty }
@@ -70,13 +74,14 @@ package struct TransactionTable: Sendable {
     /// kept. One more transaction may exceed it.
     static let sizeLimitBytes = 32 << 20
 
-    /// Ascending by key.
+    /// Strictly ascending by key: a key has at most one lock.
     package private(set) var locks: [Lock] = []
-    /// Ascending by id.
+    /// Strictly ascending by id: an attempt has at most one decision.
     package private(set) var decisions: [Decision] = []
     /// The total size of the locks, and of the decisions' keys and replies.
     package private(set) var sizeBytes = 0
-    /// The locks of bulk transactions. They have limits of their own, so that they keep no others waiting.
+    /// The share of `locks` and `sizeBytes` that belongs to bulk transactions. They have their own
+    /// limits, so that they don't block other transactions.
     private var bulk = (count: 0, sizeBytes: 0)
     /// No decision can be forgotten before the clock has passed this.
     private var quietUntil = GroupTime.never
@@ -97,7 +102,8 @@ package struct TransactionTable: Sendable {
             || sizeBytes >= Transaction.bulkSizeLimitBytes + TransactionTable.sizeLimitBytes
     }
 
-    /// Refusals release locks in other groups. So they have room when nothing else has.
+    /// Aborts release locks in other groups, so they are accepted even when the table is otherwise
+    /// full.
     var hasRoomForRefusals: Bool { decisions.count < 4 * TransactionTable.countLimit }
 
     // MARK: Locks
@@ -133,7 +139,7 @@ package struct TransactionTable: Sendable {
         bulk = (bulk.count + sign, bulk.sizeBytes + sign * lock.sizeBytes)
     }
 
-    /// Adds locks that are in the order of their keys. Each lock that is here moves once at most.
+    /// Adds locks that are sorted by key. Each existing lock moves at most once.
     mutating func add(ascending new: [Lock]) {
         guard new.count > TransactionTable.fewLocks else {
             for lock in new { add(lock) }
@@ -150,7 +156,7 @@ package struct TransactionTable: Sendable {
         }
     }
 
-    /// So many are faster added or removed one by one.
+    /// Up to this many locks, adding or removing them one by one is faster.
     private static let fewLocks = 16
 
     /// Removes the attempt's locks on these keys, and returns them.
@@ -220,14 +226,15 @@ package struct TransactionTable: Sendable {
         quietUntil = min(quietUntil, decision.head.deadline)
     }
 
-    /// Removes what home was told about an attempt that isn't decided, and returns those keys.
+    /// Removes the record of an undecided attempt, and returns the keys in it.
     mutating func takeUndecided(_ id: TransactionID) -> [KeyBytes]? {
         guard case .undecided(let open)? = decision(on: id)?.outcome else { return nil }
         sizeBytes -= decisions.remove(at: place(of: id)).sizeBytes
         return open
     }
 
-    /// No key is locked for the attempt any more.
+    /// Records that a committed attempt has no locks left. If `isOver`, removes the decision at
+    /// once.
     mutating func settle(_ id: TransactionID, isOver: Bool) {
         let place = place(of: id)
         guard place < decisions.count, decisions[place].head.id == id,
@@ -254,7 +261,8 @@ package struct TransactionTable: Sendable {
             return true
         }
         sizeBytes -= freed
-        // Those with locks elsewhere set it again when they are settled.
+        // Expired decisions that still have locks in other groups are skipped here. `settle` lowers
+        // `quietUntil` for them.
         quietUntil = decisions.reduce(.never) {
             $1.head.deadline < time ? $0 : min($0, $1.head.deadline)
         }
@@ -288,8 +296,9 @@ package struct TransactionTable: Sendable {
         return other
     }
 
-    /// The group's clock jumps ahead. The deadlines of attempts stay, because other groups know them, too: an attempt
-    /// that is late then begins anew.
+    /// Shifts the times in the table, because the group's clock jumps ahead. The deadlines of
+    /// attempts stay, because other groups know them too. An attempt that is late as a result
+    /// starts over.
     ///
     /// - `effect`: postpones what a lock will write.
     package mutating func postpone(by span: Duration, effect: (Effect) -> Effect) {
@@ -302,8 +311,9 @@ package struct TransactionTable: Sendable {
         for place in decisions.indices { decisions[place].time = decisions[place].time + span }
     }
 
-    /// Keeps what is here already. Only a client that breaks the rules can have locked the same key in two groups,
-    /// or have two of them decide about the same attempt. Then all replicas must do the same, and none may trap.
+    /// Adds another table's locks and decisions. On a collision, the existing item wins. Only a
+    /// faulty client can lock one key in two groups, or have two groups decide the same attempt.
+    /// Even then all replicas must do the same, and none may trap.
     package mutating func absorb(_ part: TransactionTable) {
         add(ascending: part.locks.filter { $0.key.bytes.withUnsafeBytes { lock(on: $0) } == nil })
         for new in part.decisions where decision(on: new.head.id) == nil { add(new) }

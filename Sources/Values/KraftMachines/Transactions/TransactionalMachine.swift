@@ -1,21 +1,27 @@
 import KraftRouting
 import RaftCore
 
-/// A state machine with keys, and what transactions over several groups need beside it.
+/// Wraps a keyed state machine, and adds the locks and decisions that transactions need.
 ///
-/// Its commands, replies and snapshots are those of the machine, except what begins with `TransactionMark`. So a
-/// group keeps its log, and can be used as if the machine were alone.
+/// A command on a locked key isn't applied: its reply is `locked`, and the caller retries. A query
+/// on a locked key gets the answer `locked` in the same way. `TransactionalState` has the rules of
+/// the commit protocol.
+///
+/// Commands, replies and snapshots have the wrapped machine's own encoding, unless they begin with
+/// `TransactionMark`. So a group keeps its log when its machine is wrapped, and can be used as if
+/// there were no wrapper.
 package struct TransactionalMachine<Machine: KeyedStateMachine>: Sendable {
     package private(set) var machine: Machine
     package var transactions = TransactionTable()
-    /// Only commands of transactions advance it.
+    /// The highest time that a transaction's command has carried. Other commands don't advance it.
     package var time = GroupTime.zero
-    /// See `TransactionCommand.seal`. Writes are told that their keys are locked.
+    /// Set by `TransactionCommand.seal`, before the keyspace is deleted. All writes then get
+    /// `locked`.
     private var isSealed = false
 
     package init(_ machine: Machine) { self.machine = machine }
 
-    /// The latest lock, taken at `last` or earlier, on the keys that a query is about.
+    /// The index of the latest lock on the query's keys, ignoring locks after `query.lastLock`.
     private func lock(of query: Query) -> LogIndex? {
         guard hasLocks else { return nil }
         guard let key = Machine.key(of: query.own) else {
@@ -44,16 +50,16 @@ extension TransactionalMachine: SplittableStateMachine {
 
     package struct Query: Sendable {
         package var own: Machine.Query
-        /// Newer locks don't matter.
+        /// The query ignores locks that were taken after this index.
         package var lastLock = LogIndex(.max)
 
         package init(_ query: Machine.Query) { own = query }
 
-        /// The query will be asked again, because of this lock.
+        /// Records that the query met this lock, and will be retried.
         ///
-        /// If it is about one key, newer locks don't matter, or it might wait for one after the other forever. If
-        /// it is about all keys, they do: it could see a write that somebody made after such a transaction, and not
-        /// the transaction.
+        /// A query about one key ignores newer locks from now on. Otherwise it could wait for one
+        /// lock after another forever. A query about all keys must not ignore them: it could see a
+        /// write that followed such a transaction, and miss the transaction itself.
         package mutating func waits(for lock: LogIndex) {
             if Machine.key(of: own) != nil { lastLock = lock }
         }
@@ -61,8 +67,8 @@ extension TransactionalMachine: SplittableStateMachine {
 
     package enum Answer: Sendable {
         case own(Machine.Answer)
-        /// Since that entry, a transaction that may already be committed has locked a key that the query is about. Ask
-        /// again soon.
+        /// A transaction locked one of the query's keys at this index, and may already be
+        /// committed. Retry soon.
         case locked(LogIndex)
     }
 
@@ -92,7 +98,8 @@ extension TransactionalMachine: SplittableStateMachine {
     }
 
     package mutating func apply(_ batch: CommittedBatch, replies: inout ReplyBuffer) {
-        // The machine may have a fast way to carry out many commands.
+        // Pass the whole batch on if possible, because the machine may have a fast path for
+        // batches.
         guard
             hasLocks || isSealed
                 || batch.entries.contains(where: { TransactionMark.begins($0.bytes) })
@@ -118,8 +125,11 @@ extension TransactionalMachine: SplittableStateMachine {
         }
     }
 
-    /// Coordinators give their attempts ten seconds. But programs outside the cluster can send commands, too, and those
-    /// of a broken one could fill home's memory for good.
+    /// Applies a transaction's command, unless the seal forbids it. Caps the deadline of a decision
+    /// at 60 seconds from now.
+    ///
+    /// Coordinators give their attempts ten seconds. But programs outside the cluster can send
+    /// commands too, and a faulty program could otherwise fill the primary's memory for good.
     private mutating func take(
         _ command: TransactionCommand, at context: ApplyContext
     ) -> TransactionReply {
@@ -150,7 +160,7 @@ extension TransactionalMachine: SplittableStateMachine {
 
     // MARK: Copies and parts
 
-    /// An object can't be read on another thread while the loop changes it.
+    /// True for a class, because another thread can't read an object while the loop changes it.
     package static var isDigestCheap: Bool {
         Machine.isDigestCheap || Machine.self is AnyObject.Type
     }
@@ -169,7 +179,7 @@ extension TransactionalMachine: SplittableStateMachine {
         return other
     }
 
-    /// The seal moves with the keys, because a group that had none wasn't sealed.
+    /// The seal moves with the keys, because a group without keys wasn't sealed.
     package mutating func absorb(_ part: TransactionalMachine) {
         (time, isSealed) = (max(time, part.time), isSealed || part.isSealed)
         machine.absorb(part.machine)
@@ -182,9 +192,10 @@ extension TransactionalMachine: SplittableStateMachine {
         machine.borders(in: part, every: byteCount)
     }
 
-    // A snapshot begins with the mark, the size of what follows (4 bytes), the time (8 bytes) and the
-    // `TransactionTable`, in pieces of their own; if it is sealed, also the byte 1. Then comes the machine's. Without
-    // transactions there is only that.
+    // A snapshot begins with a header, in pieces of its own: the mark, the size of the rest of the
+    // header (4 bytes), the time (8 bytes), the `TransactionTable`, and the byte 1 if the machine
+    // is sealed. The wrapped machine's snapshot follows. A machine that has never seen a
+    // transaction writes no header.
 
     package struct Snapshot: StateSnapshot {
         private static var pieceSizeBytes: Int { 64 << 10 }
@@ -218,7 +229,8 @@ extension TransactionalMachine: SplittableStateMachine {
     }
 
     package func snapshot() -> Snapshot {
-        // The time goes along, or the attempts that it has ended could be committed after all.
+        // The time must be saved too. Otherwise attempts that have expired could still be
+        // committed.
         guard time > .zero || !transactions.isEmpty || isSealed else {
             return Snapshot(head: [], machine: machine.snapshot())
         }
@@ -232,7 +244,7 @@ extension TransactionalMachine: SplittableStateMachine {
         (transactions, time, isSealed) = (TransactionTable(), .zero, false)
         let piece = try pieces.next()
         guard let first = piece, TransactionMark.begins(first) else {
-            // It is the machine's.
+            // There is no header, so this piece belongs to the wrapped machine.
             var isNext = true
             var rest = pieces
             var all = SnapshotPieces {
@@ -251,7 +263,8 @@ extension TransactionalMachine: SplittableStateMachine {
         try machine.restore(from: &pieces)
         try head[start...].withUnsafeBytes { try restoreOwnState($0) }
         guard hasLocks else { return }
-        // It can read them all, one after the other.
+        // Check now that the records in every lock can be decoded, because a commit traps if they
+        // can't.
         var records = machine.split(off: [])
         for lock in transactions.locks {
             guard case .record(let state, _, _) = lock.effect, records.unpack(state) else {
@@ -282,7 +295,8 @@ extension TransactionalMachine: NumberingStateMachine where Machine: NumberingSt
     }
 }
 
-/// Its own state goes into the machine's checkpoints, in front of the engine's.
+/// The transaction state is stored in the wrapped machine's checkpoints, in front of the engine's
+/// state.
 extension TransactionalMachine: DiskStateMachine where Machine: DiskStateMachine {
     package mutating func open(in folder: String) throws -> DiskCheckpoint? {
         guard let found = try machine.open(in: folder) else { return nil }
@@ -307,10 +321,11 @@ extension TransactionalMachine: DiskStateMachine where Machine: DiskStateMachine
 // MARK: Transactions
 
 extension TransactionalMachine: TransactionalState {
-    // Machines with many keys may need long to find some. So this asks for all keys at once, and makes empty machines
-    // from small ones.
+    // A split of a large machine may be slow. So these methods take all keys out in one split, and
+    // make empty machines by splitting small machines.
 
-    /// Carries the commands out on a copy of their keys' records, because a later one may be refused.
+    /// Executes the commands on a copy of their keys' records, because a later command may be
+    /// refused.
     package mutating func attempt(
         _ transaction: Transaction, at context: ApplyContext
     ) -> Result<TransactionResult, TransactionReply> {
@@ -364,11 +379,11 @@ extension TransactionalMachine: TransactionalState {
         machine.absorb(new)
     }
 
-    /// A machine with the records of these keys, which stay here, too.
+    /// Returns a machine with a copy of the records of these keys.
     private mutating func copy(of keys: [KeyBytes]) -> Machine {
         var records = machine.split(off: keys.map(\.bytes))
         let state = records.packed()
-        // Assigning doesn't copy objects.
+        // Copy through a snapshot, because the machine may be a class.
         var copy = records.split(off: [])
         machine.absorb(records)
         guard copy.unpack(state) else {
@@ -381,21 +396,23 @@ extension TransactionalMachine: TransactionalState {
 // MARK: Bytes
 
 extension TransactionalMachine {
-    /// Nil if these aren't the bytes of a transaction's command that the machine can carry out.
+    /// Decodes a transaction's command. Nil if the bytes are malformed, or the machine can't
+    /// execute the command.
     private static func transaction(_ bytes: UnsafeRawBufferPointer) -> TransactionCommand? {
         var reader = ByteReader(bytes)
         guard reader.skipTransactionMark(), let command = try? TransactionCommand(from: &reader),
             reader.remaining == 0
         else { return nil }
         if let share = command.share {
-            // Its records have no versions.
+            // Conditions need versions, which this machine's records don't have.
             guard share.conditions.isEmpty, share.steps.allSatisfy({ self.command(of: $0) != nil })
             else { return nil }
         }
         return command
     }
 
-    /// Nil if it isn't a command on the step's own key.
+    /// Decodes a step's command. Nil if the command is malformed, or is about a key other than the
+    /// step's.
     private static func command(of step: Transaction.Step) -> Machine.Command? {
         let command = step.command.withUnsafeBytes { own($0) }
         guard let command, Machine.key(of: command) == step.key.bytes else { return nil }

@@ -1,27 +1,42 @@
 import RaftCore
 
-/// A state machine whose commands can be part of transactions. It says what they do to its keys. The rules for
-/// locks and decisions are the same for all: see docs/decisions/0036-transactions.md.
+/// One group's side of the transaction protocol. A conforming machine only says what commands do to
+/// its keys. The rules for locks and decisions are here, and are the same for all machines.
+///
+/// A transaction within one group is a single `atomic` command. A transaction over several groups
+/// is a two-phase commit, and one of its keys is the primary:
+///
+/// 1. `prepare` locks a participant's keys. Each lock stores what the commit will write, so a
+///    prepared participant can no longer refuse.
+/// 2. `decide` or `conclude` records the commit in the primary's group. This is the commit point.
+///    `refuse` records an abort instead. The first decision is final.
+/// 3. `finish` releases a participant's locks, and writes their effects if the attempt was
+///    committed.
+/// 4. `settle` tells the primary's group that no locks remain, so the decision can be forgotten.
+///
+/// Each attempt has a deadline on the clock of the primary's group, after which it can't be
+/// committed. If a coordinator dies, `leftovers` finds its locks and decisions, so that another
+/// node can finish the work. docs/decisions/0036-transactions.md has the design.
 package protocol TransactionalState {
     var transactions: TransactionTable { get set }
     /// The highest time that the machine has seen.
     var time: GroupTime { get set }
 
-    /// Finds out what a transaction changes, without changing it. Fails if a condition doesn't hold, a command is
-    /// refused, or the values are too large.
+    /// Computes a transaction's changes and replies, without changing any key. Fails if a condition
+    /// doesn't hold, a command is refused, or the values are too large.
     mutating func attempt(
         _ transaction: Transaction, at context: ApplyContext
     ) -> Result<TransactionResult, TransactionReply>
 
-    /// Changes keys as `attempt` has found out. Each is there once.
+    /// Writes the changes that `attempt` has computed. Each key occurs once.
     mutating func carryOut(_ changes: [TransactionResult.Change])
 
-    /// Does the same as `attempt` and `carryOut` together, and returns the replies. Nil, with nothing changed, unless
-    /// it is plain beforehand that the transaction succeeds.
+    /// A fast path that does the work of `attempt` and `carryOut` together, and returns the
+    /// replies. Returns nil and changes nothing, unless the transaction is certain to succeed.
     mutating func carryOutIfCertain(_ transaction: Transaction, at context: ApplyContext)
         -> [[UInt8]]?
 
-    /// Takes `TransactionCommand.seal` back, for the state in a backup.
+    /// Undoes `TransactionCommand.seal`, for the state in a backup.
     mutating func unseal()
 }
 
@@ -88,7 +103,7 @@ extension TransactionalState {
                 guard case .committed(let open, _) = decision.outcome else { return false }
                 return open.contains(where: \.isQualified)
             }
-            // The other keyspace remembers its decision until these have been finished.
+            // A primary in another keyspace keeps its decision until these locks are finished.
             let isOwing = transactions.locks.contains(where: \.head.home.isQualified)
             return isNeeded || isOwing ? .locked : .finished
         }
@@ -110,8 +125,9 @@ extension TransactionalState {
     ) -> TransactionReply {
         guard !isLocked(share) else { return .locked }
         guard !transactions.isFull(for: head.id) else { return .full }
-        // Only home's clock counts, and another one may be days ahead. In a session, home votes, too, so a
-        // coordinator that doesn't know the time learns it here.
+        // The deadline is on the primary's clock, and another group's clock may be days ahead. So
+        // only the primary's group checks it. In a session that group prepares too, and a
+        // coordinator that doesn't know the time learns it from this reply.
         guard time <= head.deadline || !share.contains(head.home) else { return .late(time) }
         switch attempt(share, at: context) {
         case .failure(let reply): return reply
@@ -175,7 +191,7 @@ extension TransactionalState {
             transactions.add(.init(head: head, time: time, outcome: .aborted))
         }
         if let decision = transactions.decision(on: head.id) { return decision.reply }
-        // From now on nobody can commit it, so nothing needs to be remembered.
+        // After its deadline nobody can commit the attempt, so the abort needn't be recorded.
         guard time <= head.deadline else { return .late(time) }
         guard transactions.hasRoomForRefusals else { return .full }
         transactions.add(.init(head: head, time: time, outcome: .aborted))
@@ -212,12 +228,13 @@ extension TransactionalState {
         carryOut(changes)
     }
 
-    /// What attempts have left behind, if it is older than this. Bulk transactions have twenty times as long.
+    /// The locks and unsettled decisions that are older than `age`. Bulk transactions get twenty
+    /// times as long.
     ///
     /// - `now`: on the group's clock.
-    /// - `start`: where to begin. Some may stay for hours, because their homes can't answer. If each search
-    ///   begins elsewhere, they don't hide the others.
-    /// - `limit`: how many attempts with locks, and how many decisions, at most.
+    /// - `start`: the index at which the search begins. Some leftovers stay for hours, because
+    ///   their primaries can't answer. Varying `start` keeps them from hiding the others.
+    /// - `limit`: the most attempts with locks to return, and the most decisions.
     package func leftovers(
         at now: GroupTime, olderThan age: Duration, from start: Int = 0, limit: Int
     ) -> [TransactionLeftover] {
@@ -249,7 +266,7 @@ extension TransactionalState {
 }
 
 extension Array {
-    /// All indices, beginning with another one.
+    /// All indices, beginning at `start` and wrapping around.
     fileprivate func indices(from start: Int) -> some Sequence<Int> {
         let first = isEmpty ? 0 : start % count
         return [first..<count, 0..<first].joined()
@@ -259,7 +276,8 @@ extension Array {
 extension TransactionTable.Decision {
     fileprivate var reply: TransactionReply {
         switch outcome {
-        // Only `decide` and `refuse` follow `enlist`, and they take it away first.
+        // `undecided` isn't expected here: only `decide` and `refuse` follow `enlist`, and both
+        // remove that record first.
         case .aborted, .undecided: .aborted
         case .committed(_, let replies): .done(replies)
         }
