@@ -118,6 +118,7 @@ check: setup ## lint and the tests of values, without the long searches: for bet
 	@scripts/setup jq
 	@scripts/setup-lint
 	@scripts/lint --changed
+	@scripts/lint-group-access
 	@scripts/lint-markdown
 	@scripts/mutate --check
 	@scripts/check $(TEST_SECONDS) $(STRICT)
@@ -129,6 +130,7 @@ lint: ## checks format, imports, purity of the values, scripts, links, and that 
 	@scripts/bench-guard --self-test
 	@scripts/lint
 	@scripts/lint-markdown --self-test
+	@scripts/lint-group-access
 	@scripts/lint-markdown
 	@scripts/mutate --check
 	@scripts/check-manifest
