@@ -63,16 +63,16 @@ struct KeyspaceSessionTests {
             try #require(GroupName("sums.1")), try #require(GroupName("sums.2"))
         )
         let (own, foreign) = (try #require(KeyBytes("a")), try #require(KeyBytes("x")))
-        func codes(_ home: KeyBytes, _ locked: KeyBytes) -> [KraftError.Code?] {
+        func codes(_ primary: KeyBytes, _ locked: KeyBytes) -> [KraftError.Code?] {
             let head = TransactionHead(
-                id: TransactionID(process: 1, number: 1), home: home, deadline: .zero)
+                id: TransactionID(process: 1, number: 1), primary: primary, deadline: .zero)
             var share = Transaction()
             share.add([], on: locked)
             let commands: [TransactionCommand] = [
                 .prepare(head, share), .refuse(head), .finish(head.id, isCommitted: true, [locked]),
             ]
             return commands.map {
-                table.objection(to: $0, for: Route(group: first, epoch: .first))?.code
+                table.rejection(to: $0, for: Route(group: first, epoch: .first))?.code
             }
         }
         #expect(codes(own, own) == [nil, nil, nil])
@@ -84,7 +84,7 @@ struct KeyspaceSessionTests {
         try table.learn([later])
         let command = TransactionCommand.settle([], isOver: true)
         func code(_ epoch: UInt64) -> KraftError.Code? {
-            table.objection(to: command, for: Route(group: second, epoch: Epoch(epoch)))?.code
+            table.rejection(to: command, for: Route(group: second, epoch: Epoch(epoch)))?.code
         }
         #expect([1, 2, 3].map(code) == [nil, nil, .notFound])
     }

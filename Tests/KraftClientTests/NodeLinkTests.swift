@@ -9,8 +9,9 @@ import Testing
 @Suite(.timeLimit(.minutes(1))) struct NodeLinkTests {
     @Test func `who accepts connections without being a node can't be reached`() async throws {
         let loop = try ClientLoop.shared.get()
-        let door = ClosedDoor(loop.loop)
-        let link = NodeLink(try await door.open(), clusterID: "kraft", ClientCredentials(), loop)
+        let authorizer = ClosedDoor(loop.loop)
+        let link = NodeLink(
+            try await authorizer.open(), clusterID: "kraft", ClientCredentials(), loop)
         let start = ContinuousClock.now
         for _ in 0..<20 {
             let request = KeyspaceRequest(nil, .nodes, timeout: .seconds(20))
@@ -24,9 +25,9 @@ import Testing
         // The first request connects. Then there is a pause of 500 ms, for which the others don't wait. So there
         // is one attempt, and another one for each pause that has passed on a busy machine.
         let pauses = Int(start.duration(to: .now) / .milliseconds(500))
-        #expect((1...1 + pauses).contains(door.count))
+        #expect((1...1 + pauses).contains(authorizer.count))
         link.end()
-        door.close()
+        authorizer.close()
     }
 }
 

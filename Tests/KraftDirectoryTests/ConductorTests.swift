@@ -21,15 +21,15 @@ extension GroupStatus {
 /// Node 1 leads the directory, and node 2 reports to it.
 private struct Pair {
     var directory = smallDirectory()
-    var (leader, follower) = (Conductor(), Conductor())
+    var (leader, follower) = (NodeAgent(), NodeAgent())
     var now = Instant.zero
-    var seen = Conductor.Observation(
+    var seen = NodeAgent.Observation(
         node: 2, address: "host2:7001", datacenter: "east", format: .newest, hasRoom: true,
         peers: [],
         groups: [])
 
     /// A round of each. Returns the follower's effects.
-    mutating func round() throws -> [Conductor.Effect] {
+    mutating func round() throws -> [NodeAgent.Effect] {
         now = now + .seconds(1)
         var own = seen
         (own.node, own.address, own.groups) = (1, "host1:7001", [GroupStatus(.directory, 9)])
@@ -47,14 +47,14 @@ private struct Pair {
 @Suite struct ConductorTests {
     @Test func `a node gets the table, and deletes only groups that it lists as removed`() throws {
         var pair = Pair()
-        pair.directory.take(.createGroup(GroupShape("old", id: GroupID(7)), copies: 3))
+        pair.directory.take(.createGroup(GroupDescriptor("old", id: GroupID(7)), copies: 3))
         pair.directory.take(.removeGroup("old", GroupID(7)))
         pair.seen.groups = [GroupStatus("old", 7), GroupStatus("unlisted", 8)]
         let effects = try pair.round()
         #expect(pair.follower.table == pair.directory.table)
         #expect(effects.contains(.learn(pair.directory.table)))
         #expect(effects.filter(\.isDeletion) == [.delete("old", GroupID(7), isReplaced: false)])
-        pair.directory.take(.createGroup(GroupShape("old", id: GroupID(10)), copies: 3))
+        pair.directory.take(.createGroup(GroupDescriptor("old", id: GroupID(10)), copies: 3))
         #expect(
             try pair.round().filter(\.isDeletion) == [.delete("old", GroupID(7), isReplaced: true)])
     }
@@ -62,7 +62,7 @@ private struct Pair {
     @Test func `a replica that has missed the end of a merge doesn't keep its node unready`() throws
     {
         var pair = Pair()
-        pair.directory.take(.createGroup(GroupShape("old", id: GroupID(7)), copies: 3))
+        pair.directory.take(.createGroup(GroupDescriptor("old", id: GroupID(7)), copies: 3))
         pair.directory.take(.removeGroup("old", GroupID(7)))
         pair.seen.groups = [GroupStatus("old", 7), GroupStatus("unlisted", 8)]
         for index in pair.seen.groups.indices {
@@ -74,7 +74,7 @@ private struct Pair {
 
     @Test func `a removed group stays while keys are on their way to it, or only in it`() throws {
         var pair = Pair()
-        pair.directory.take(.createGroup(GroupShape("old", id: GroupID(7)), copies: 3))
+        pair.directory.take(.createGroup(GroupDescriptor("old", id: GroupID(7)), copies: 3))
         pair.directory.take(.removeGroup("old", GroupID(7)))
         let keys = part(from: "", to: "c")
         var (old, giver) = (GroupStatus("old", 7), GroupStatus("a", 1))
@@ -95,7 +95,7 @@ private struct Pair {
         var pair = Pair()
         pair.directory.take(.foundKeyspace(books(), founders: []))
         let group = try #require(pair.directory.table.group("books.1"))
-        pair.directory.take(.createGroup(GroupShape("other", id: GroupID(70)), copies: 3))
+        pair.directory.take(.createGroup(GroupDescriptor("other", id: GroupID(70)), copies: 3))
         pair.directory.take(.removeKeyspace("books"))
         pair.seen.groups = [GroupStatus("books.1", group.id.rawValue)]
         #expect(
@@ -146,8 +146,8 @@ private struct Pair {
         var own = pair.seen
         own.node = 1
         own.groups.append(GroupStatus(.directory, 9))
-        let deletion = Conductor.Effect.delete("books.1", GroupID(71), isReplaced: true)
-        let reads: [(Directory?, [Conductor.Effect])] = [(nil, []), (pair.directory, [deletion])]
+        let deletion = NodeAgent.Effect.delete("books.1", GroupID(71), isReplaced: true)
+        let reads: [(Directory?, [NodeAgent.Effect])] = [(nil, []), (pair.directory, [deletion])]
         for (directory, deletions) in reads {
             _ = pair.leader.look(own, at: pair.now)
             let effects = pair.leader.take(directory, at: pair.now)
@@ -169,14 +169,14 @@ private struct Pair {
 
     @Test func `a listed group stays, although its name points to a deleted keyspace`() throws {
         var pair = droppedWhileItBegan()
-        pair.directory.take(.createGroup(GroupShape("books.1", id: GroupID(71)), copies: 3))
+        pair.directory.take(.createGroup(GroupDescriptor("books.1", id: GroupID(71)), copies: 3))
         pair.seen.groups = [GroupStatus("books.1", 71)]
         #expect(try pair.round().filter(\.isDeletion) == [])
     }
 
     @Test func `a single group that is made again stays, although it isn't listed yet`() throws {
         var pair = Pair()
-        pair.directory.take(.createGroup(GroupShape("shop.1", id: GroupID(7)), copies: 3))
+        pair.directory.take(.createGroup(GroupDescriptor("shop.1", id: GroupID(7)), copies: 3))
         pair.directory.take(.removeGroup("shop.1", GroupID(7)))
         (pair.seen.serves, pair.seen.groups) = (["shop.1"], [GroupStatus("shop.1", 8)])
         #expect(try pair.round().filter(\.isDeletion) == [])
@@ -191,7 +191,7 @@ private struct Pair {
         pair.directory.take(.removeKeyspace("books"))
         #expect(try !pair.round().contains(.close(keyspace: "books")))
         #expect(pair.follower.table == before)
-        #expect(pair.follower.isDue(at: pair.now + Conductor.tick, replicaVersion: nil))
+        #expect(pair.follower.isDue(at: pair.now + NodeAgent.tick, replicaVersion: nil))
         #expect(try pair.round().contains(.close(keyspace: "books")))
         #expect(pair.follower.table == pair.directory.table)
     }
@@ -199,7 +199,7 @@ private struct Pair {
     @Test func `a node reports once a second, and sooner if its replica has news`() throws {
         var pair = Pair()
         _ = try pair.round()
-        let (soon, version) = (pair.now + Conductor.tick, pair.follower.table.version)
+        let (soon, version) = (pair.now + NodeAgent.tick, pair.follower.table.version)
         #expect(!pair.follower.isDue(at: soon, replicaVersion: version))
         #expect(pair.follower.isDue(at: soon, replicaVersion: version.next))
         #expect(pair.follower.isDue(at: pair.now + .seconds(1), replicaVersion: nil))
@@ -211,12 +211,12 @@ private struct Pair {
             hasReplica: Bool = true, told: Int? = nil
         ) -> UInt64? {
             var pace = Pace()
-            var first = Pace.Glance(living: [1, 3], missesPeer: isMissing)
+            var first = Pace.NodeSummary(living: [1, 3], missesPeer: isMissing)
             first.add(groups: 11_000, led: 5, entries: 7)
             pace.take(first)
             pace.take(reportOf: 3, groupCount: 40)
             pace.beginRound(groupCount: 11_000, at: .zero)
-            var next = Pace.Glance(living: living, missesPeer: isMissing)
+            var next = Pace.NodeSummary(living: living, missesPeer: isMissing)
             next.add(groups: 11_000, led: led, entries: entries)
             for _ in 0..<2 { pace.take(next) }
             if let told { pace.take(reportOf: 3, groupCount: told) }
@@ -236,11 +236,11 @@ private struct Pair {
         var pair = Pair()
         _ = try pair.round()
         pair.now = pair.now + .seconds(40)
-        pair.leader.take(Pace.Glance(living: [3], missesPeer: true), at: pair.now)
-        var steward = try #require(pair.leader.office?.steward)
-        _ = steward.next(pair.directory, at: pair.now + .seconds(6))
-        #expect(steward.reports.node(3)?.silence == .seconds(6))
-        #expect(steward.reports.node(2)?.silence == .seconds(46))
+        pair.leader.take(Pace.NodeSummary(living: [3], missesPeer: true), at: pair.now)
+        var scheduler = try #require(pair.leader.office?.scheduler)
+        _ = scheduler.next(pair.directory, at: pair.now + .seconds(6))
+        #expect(scheduler.reports.node(3)?.silence == .seconds(6))
+        #expect(scheduler.reports.node(2)?.silence == .seconds(46))
     }
 
     @Test func `in format 3 a report says nothing that a released node would refuse`() throws {
@@ -251,7 +251,7 @@ private struct Pair {
         #expect(pair.report() == [0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 1, 0, 0])
         pair.seen.format = FormatVersion(4)
         _ = try pair.round()
-        let profile = pair.leader.office?.steward.reports.node(2)?.profile
+        let profile = pair.leader.office?.scheduler.reports.node(2)?.profile
         #expect(profile == .init(serves: ["books", "kv"], datacenter: "east"))
     }
 
@@ -338,7 +338,7 @@ private struct Pair {
     }
 }
 
-extension Conductor.Effect {
+extension NodeAgent.Effect {
     fileprivate var isDeletion: Bool { if case .delete = self { true } else { false } }
 }
 

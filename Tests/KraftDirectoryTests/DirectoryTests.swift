@@ -21,8 +21,8 @@ func part(from start: String, to end: String? = nil) -> KeyPart {
 
 func shape(
     _ name: GroupName, _ id: UInt64, from start: String, to end: String? = nil, epoch: UInt64 = 1
-) -> GroupShape {
-    GroupShape(
+) -> GroupDescriptor {
+    GroupDescriptor(
         name, id: GroupID(id), incarnation: 1, epoch: Epoch(epoch), part: part(from: start, to: end)
     )
 }
@@ -100,11 +100,11 @@ extension Directory {
 
     @Test func `two groups of one name can't come into being`() throws {
         var directory = smallDirectory()
-        directory.take(.createGroup(GroupShape("jobs"), copies: 3))
+        directory.take(.createGroup(GroupDescriptor("jobs"), copies: 3))
         let first = try #require(directory.table.group("jobs"))
-        #expect(directory.refusal(.createGroup(GroupShape("jobs"), copies: 3)) == .conflict)
+        #expect(directory.refusal(.createGroup(GroupDescriptor("jobs"), copies: 3)) == .conflict)
         directory.take(.removeGroup("jobs", first.id))
-        directory.take(.createGroup(GroupShape("jobs"), copies: 3))
+        directory.take(.createGroup(GroupDescriptor("jobs"), copies: 3))
         let second = try #require(directory.table.group("jobs"))
         #expect(second.id != first.id && second.incarnation > first.incarnation)
         // An order to remove the first one comes again.
@@ -120,7 +120,7 @@ extension Directory {
             .publish(
                 [
                     shape("a", 1, from: "", epoch: 3),
-                    GroupShape(
+                    GroupDescriptor(
                         "b", id: GroupID(2), epoch: Epoch(3), part: KeyPart(noneOf: .key)),
                 ], isPinned: false))
         directory.take(.removeGroup("b", GroupID(2)))
@@ -154,7 +154,7 @@ extension Directory {
             Goal.merge("b", into: "a"), .migrate("a", from: 1, to: 2), .copies("a", 5),
             .split("b", at: nil, into: "c"),
         ] { #expect(directory.refusal(.begin(goal)) == .conflict) }
-        #expect(directory.refusal(.createGroup(GroupShape("c"), copies: 3)) == .conflict)
+        #expect(directory.refusal(.createGroup(GroupDescriptor("c"), copies: 3)) == .conflict)
         directory.take(.begin(.copies("b", 5)))
         let first = Array(directory.plans)[0]
         directory.take(.end(first.id, .cancelled))
@@ -181,7 +181,7 @@ extension Directory {
 
     @Test func `impossible goals are refused with a reason`() {
         var directory = smallDirectory()
-        directory.take(.createGroup(GroupShape("jobs"), copies: 3))
+        directory.take(.createGroup(GroupDescriptor("jobs"), copies: 3))
         for (goal, code) in [
             (Goal.split("x", at: nil, into: "y"), Refusal.Code.notFound),
             (.split("a", at: Array("z".utf8), into: "y"), .badRequest),

@@ -22,7 +22,7 @@ private struct DividedKeyspace {
     }
 
     private(set) var directory = smallDirectory()
-    private var steward = Steward(now: .zero)
+    private var scheduler = DirectoryScheduler(now: .zero)
     private var now = Instant.zero
     // ordered: not a protocol
     private(set) var groups: [GroupName: Group] = [:]
@@ -76,19 +76,19 @@ private struct DividedKeyspace {
             return report
         }
         for node: NodeID in [1, 2, 3] {
-            steward.take(NodeReport(node, groups: names), node == 1 ? reports : [], at: now)
+            scheduler.take(NodeReport(node, groups: names), node == 1 ? reports : [], at: now)
         }
-        let errands = steward.next(directory, at: now)
+        let decided = scheduler.next(directory, at: now)
         var rest = deadline ?? .max
-        for command in errands.commands where rest > 0 {
+        for command in decided.commands where rest > 0 {
             rest -= 1
             _ = directory.apply(command)
         }
-        for order in errands.orders where rest > 0 && !isRefusing {
+        for order in decided.orders where rest > 0 && !isRefusing {
             rest -= 1
-            carryOut(order)
+            perform(order)
         }
-        if deadline != nil { steward = Steward(now: now) }
+        if deadline != nil { scheduler = DirectoryScheduler(now: now) }
         for (name, group) in groups where directory.table.isRemoved(group.id) { groups[name] = nil }
     }
 
@@ -97,7 +97,7 @@ private struct DividedKeyspace {
 
     mutating func cancel(_ plan: PlanID) { directory.take(.end(plan, .cancelled)) }
 
-    private mutating func carryOut(_ order: Action.Order) {
+    private mutating func perform(_ order: Action.Order) {
         switch order {
         case .split(let name, nil, let new?):
             guard groups[new] == nil, var parent = groups[name], let border = middle(of: parent)
@@ -207,7 +207,8 @@ private struct DividedKeyspace {
         keyspace.sizesBytes = [UInt64](repeating: 64 << 20, count: 256)
         for _ in 0..<20 {
             keyspace.tick()
-            #expect(keyspace.directory.plans.count { $0.isRunning } <= Steward.divisionLimit)
+            #expect(
+                keyspace.directory.plans.count { $0.isRunning } <= DirectoryScheduler.divisionLimit)
         }
         #expect(keyspace.groups.count > 8)
     }

@@ -11,12 +11,12 @@ import Testing
         _ groups: [(name: GroupName, start: String?)], epoch: UInt64, isPinned: Bool,
         keepsPins: Bool = true, _ scene: inout Scene
     ) {
-        var shapes: [GroupShape] = []
+        var shapes: [GroupDescriptor] = []
         for (place, (name, start)) in groups.enumerated() {
             let id = scene.directory.table.group(name)?.id ?? GroupID(epoch * 10 + UInt64(place))
             let end = groups[(place + 1)...].compactMap(\.start).first
             let owned = start.map { part(from: $0, to: end) } ?? KeyPart(noneOf: .key)
-            shapes.append(GroupShape(name, id: id, epoch: Epoch(epoch), part: owned))
+            shapes.append(GroupDescriptor(name, id: id, epoch: Epoch(epoch), part: owned))
             let leader = scene.reports.group(name)?.leader ?? 3
             scene.report(
                 GroupReport(
@@ -74,7 +74,7 @@ import Testing
         case .leaderless:
             var report = scene.reports.group("b")!
             report.leader = .none
-            scene.steward.take(NodeReport(2, groups: []), [report], at: .zero)
+            scene.scheduler.take(NodeReport(2, groups: []), [report], at: .zero)
             scene.reports.forget("b")
         case .giving: scene.change("b") { $0.givesTo = "a.7" }
         case .givingElsewhere: scene.change("b") { $0.givesTo = "b" }

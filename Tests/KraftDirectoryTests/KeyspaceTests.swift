@@ -216,8 +216,8 @@ extension Scene {
             .createKeyspace(
                 KeyspaceRecord("kv", kind: .prefix, placement: .key),
                 [
-                    GroupShape("one", part: one), GroupShape("two", part: two),
-                    GroupShape("z", part: rest),
+                    GroupDescriptor("one", part: one), GroupDescriptor("two", part: two),
+                    GroupDescriptor("z", part: rest),
                 ],
                 copies: 3))
         #expect(try directory.deletion(of: "two", keyCount: 0) == .merge("two", into: "z"))

@@ -96,10 +96,10 @@ import Testing
             }
             let lost = voters.filter { replica in
                 guard let node = view.node(replica.node) else { return true }
-                let patience =
+                let timeLimit =
                     node.mode == .maintenance
                     ? policy.replaceInMaintenanceAfter : policy.replaceAfter
-                return node.mode == .left || node.silence.map { $0 >= patience } ?? false
+                return node.mode == .left || node.silence.map { $0 >= timeLimit } ?? false
             }
             #expect(isFull || voters.count - lost.count >= group.wantedCopies, "\(group). \(hint)")
             let leader = view.node(group.leader)

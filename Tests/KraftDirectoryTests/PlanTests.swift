@@ -46,7 +46,7 @@ import Testing
 
     @Test func `a migration waits for a free place, and begins again if its target gave up`() {
         var scene = Scene()
-        scene.directory.take(.createGroup(GroupShape("c"), copies: 3))
+        scene.directory.take(.createGroup(GroupDescriptor("c"), copies: 3))
         scene.serve(["c", "kv"], on: [5])
         var policy = PlacementPolicy()
         policy.migrationsAtOnce = 1
@@ -82,39 +82,39 @@ import Testing
         var reports: [GroupReport] = []
         for (place, name) in names.enumerated() {
             let id = GroupID(UInt64(10 + place))
-            directory.take(.createGroup(GroupShape(name, id: id), copies: 3))
+            directory.take(.createGroup(GroupDescriptor(name, id: id), copies: 3))
             directory.take(.begin(.migrate(name, from: 1, to: place % 2 == 0 ? 4 : 5)))
             reports.append(
                 GroupReport(name, id: id, leader: 2, members: [.init(1), .init(2), .init(3)]))
         }
-        var steward = Steward(now: .zero)
-        steward.take(NodeReport(2, groups: names), reports, at: .zero)
+        var scheduler = DirectoryScheduler(now: .zero)
+        scheduler.take(NodeReport(2, groups: names), reports, at: .zero)
         // The targets haven't said yet whether their programs can open these groups.
-        #expect(steward.next(directory, at: .zero).orders.isEmpty)
+        #expect(scheduler.next(directory, at: .zero).orders.isEmpty)
         for node: NodeID in [4, 5] {
             var report = NodeReport(node, groups: [])
             report.profile = .init(serves: names)
-            steward.take(report, [], at: .zero)
+            scheduler.take(report, [], at: .zero)
         }
-        #expect(steward.next(directory, at: .zero).orders.count == 2)
-        #expect(steward.next(directory, at: .zero + .seconds(1)).orders.isEmpty)
+        #expect(scheduler.next(directory, at: .zero).orders.count == 2)
+        #expect(scheduler.next(directory, at: .zero + .seconds(1)).orders.isEmpty)
     }
 
     @Test func `lost replicas are replaced although a merge of their groups waits`() {
         var scene = Scene()
         _ = scene.begin(.merge("b", into: "a"))
         let groups = Array(scene.reports.groups)
-        var steward = Steward(now: .zero)
+        var scheduler = DirectoryScheduler(now: .zero)
         var repaired: [GroupName] = []
         // Node 3 is dead, and the groups refuse to be merged.
         for second in 0..<305 {
             let now = Instant.zero + .seconds(UInt64(second))
             for node: NodeID in [1, 2, 4, 5] {
-                steward.take(
+                scheduler.take(
                     NodeReport(node, groups: node.rawValue < 4 ? ["a", "b"] : []),
                     node == 1 ? groups : [], at: now)
             }
-            for order in steward.next(scene.directory, at: now).orders {
+            for order in scheduler.next(scene.directory, at: now).orders {
                 if case .change(let name, let change) = order, change.remove == [3] {
                     repaired.append(name)
                 }
@@ -197,15 +197,15 @@ import Testing
     @Test func `keys may take long to move, but not stand still`() {
         var scene = Scene()
         let plan = scene.begin(.move(KeyPart(allOf: .key), from: "b", to: "a"))
-        var steward = Steward(now: .zero)
+        var scheduler = DirectoryScheduler(now: .zero)
         func outcome(at seconds: UInt64) -> Plan.Outcome? {
             let now = Instant.zero + .seconds(seconds)
             let groups = Array(scene.reports.groups)
             for node: NodeID in [1, 2, 3, 4, 5] {
-                steward.take(
+                scheduler.take(
                     NodeReport(node, groups: []), groups.filter { $0.leader == node }, at: now)
             }
-            for command in steward.next(scene.directory, at: now).commands {
+            for command in scheduler.next(scene.directory, at: now).commands {
                 scene.directory.take(command)
             }
             return scene.directory.plan(plan)?.outcome
@@ -227,15 +227,15 @@ import Testing
         var scene = Scene()
         let all = KeyPart(allOf: .key)
         _ = scene.begin(.move(all, from: "b", to: "a"))
-        var steward = Steward(now: .zero)
+        var scheduler = DirectoryScheduler(now: .zero)
         func orders(at seconds: UInt64) -> [Action.Order] {
             let now = Instant.zero + .seconds(seconds)
             let groups = Array(scene.reports.groups)
             for node: NodeID in [1, 2, 3, 4, 5] {
-                steward.take(
+                scheduler.take(
                     NodeReport(node, groups: []), groups.filter { $0.leader == node }, at: now)
             }
-            return steward.next(scene.directory, at: now).orders
+            return scheduler.next(scene.directory, at: now).orders
         }
         let order = Action.Order.move(all, from: "b", to: "a")
         #expect(orders(at: 0) == [order])
@@ -253,11 +253,11 @@ import Testing
         var scene = Scene()
         scene.change("b") { $0.sizeBytes = 40 << 20 }
         let plan = scene.begin(.move(KeyPart(allOf: .key), from: "b", to: "a"))
-        var steward = Steward(now: .zero)
+        var scheduler = DirectoryScheduler(now: .zero)
         func look() -> PlanStep {
-            steward.take(NodeReport(2, groups: []), Array(scene.reports.groups), at: .zero)
-            _ = steward.next(scene.directory, at: .zero)
-            return steward.step(of: scene.directory.plan(plan)!, in: scene.directory)
+            scheduler.take(NodeReport(2, groups: []), Array(scene.reports.groups), at: .zero)
+            _ = scheduler.next(scene.directory, at: .zero)
+            return scheduler.step(of: scene.directory.plan(plan)!, in: scene.directory)
         }
         #expect(look().moved == MovedBytes(0, of: 40 << 20))
         scene.change("b") {
@@ -371,13 +371,13 @@ import Testing
         var scene = Scene()
         for name: GroupName in ["a", "b"] { scene.change(name) { $0.sizeBytes = 40 << 20 } }
         let plan = scene.begin(.leave(3))
-        var steward = Steward(now: .zero)
+        var scheduler = DirectoryScheduler(now: .zero)
         func look() -> PlanStep {
             for group in scene.reports.groups {
-                steward.take(NodeReport(group.leader, groups: []), [group], at: .zero)
+                scheduler.take(NodeReport(group.leader, groups: []), [group], at: .zero)
             }
-            _ = steward.next(scene.directory, at: .zero)
-            return steward.step(of: scene.directory.plan(plan)!, in: scene.directory)
+            _ = scheduler.next(scene.directory, at: .zero)
+            return scheduler.step(of: scene.directory.plan(plan)!, in: scene.directory)
         }
         #expect(look().moved == MovedBytes(0, of: 80 << 20))
         scene.change("a") {
@@ -447,24 +447,24 @@ import Testing
 
     @Test func `placement leaves a group alone for a while if somebody wants that`() {
         var scene = Scene()
-        var steward = Steward(now: .zero)
+        var scheduler = DirectoryScheduler(now: .zero)
         func ordered(at seconds: UInt64) -> [GroupName] {
             let now = Instant.zero + .seconds(seconds)
             let groups = Array(scene.reports.groups)
             for node: NodeID in [1, 2, 3, 4, 5] {
-                steward.take(
+                scheduler.take(
                     NodeReport(node, groups: node.rawValue < 4 ? ["a", "b"] : []),
                     groups.filter { $0.leader == node }, at: now)
             }
-            return steward.next(scene.directory, at: now).orders.map(\.group).sorted()
+            return scheduler.next(scene.directory, at: now).orders.map(\.group).sorted()
         }
         // Nodes 4 and 5 are empty.
         #expect(ordered(at: 0) == ["a", "b"])
-        steward.spare("a", at: .zero)
+        scheduler.spare("a", at: .zero)
         #expect(ordered(at: 20) == ["b"])
         #expect(ordered(at: 599) == ["b"])
         #expect(ordered(at: 620) == ["a", "b"])
-        steward.spare("a", at: .zero + .seconds(640))
+        scheduler.spare("a", at: .zero + .seconds(640))
         #expect(ordered(at: 640) == ["b"])
         _ = scene.begin(.leave(3))
         #expect(ordered(at: 660) == ["a", "b"])
@@ -488,7 +488,7 @@ import Testing
         var scene = Scene()
         #expect(scene.orders(at: 0) == [])
         let plan = scene.begin(.copies("a", 4))
-        for command in scene.steward.cancellation(of: plan, in: scene.directory) {
+        for command in scene.scheduler.cancellation(of: plan, in: scene.directory) {
             scene.directory.take(command)
         }
         #expect(scene.directory.plan(plan)?.outcome == .cancelled)
@@ -497,7 +497,7 @@ import Testing
         // It has ended, and other plans have no number.
         let split = scene.begin(.split("b", at: nil, into: "c"))
         for id in [plan, split] {
-            let commands = scene.steward.cancellation(of: id, in: scene.directory)
+            let commands = scene.scheduler.cancellation(of: id, in: scene.directory)
             #expect(commands == [.end(id, .cancelled)])
         }
     }
@@ -539,26 +539,26 @@ import Testing
     @Test func `nobody hurries for long for a plan that waits for more nodes`() {
         var scene = Scene()
         for node: NodeID in [4, 5] { scene.directory.take(.setMode(node, .left)) }
-        var steward = Steward(now: .zero)
-        func isInHaste(at seconds: UInt64) -> Bool {
+        var scheduler = DirectoryScheduler(now: .zero)
+        func hasUrgentWork(at seconds: UInt64) -> Bool {
             let now = Instant.zero + .seconds(seconds)
             let groups = Array(scene.reports.groups)
             for node: NodeID in [1, 2, 3] {
-                steward.take(
+                scheduler.take(
                     NodeReport(node, groups: ["a", "b"]), groups.filter { $0.leader == node },
                     at: now)
             }
-            _ = steward.next(scene.directory, at: now)
-            return steward.isInHaste
+            _ = scheduler.next(scene.directory, at: now)
+            return scheduler.hasUrgentWork
         }
-        #expect(!isInHaste(at: 0))
+        #expect(!hasUrgentWork(at: 0))
         _ = scene.begin(.copies("a", 5))
-        #expect(isInHaste(at: 1))
-        #expect(isInHaste(at: 60))
-        #expect(!isInHaste(at: 61))
+        #expect(hasUrgentWork(at: 1))
+        #expect(hasUrgentWork(at: 60))
+        #expect(!hasUrgentWork(at: 61))
         // This one gets on.
         _ = scene.begin(.maintenance(1))
-        #expect(isInHaste(at: 62))
+        #expect(hasUrgentWork(at: 62))
     }
 
     @Test func `only a migration that nobody needs can be cancelled`() {
@@ -582,12 +582,12 @@ import Testing
 
     @Test func `how fast a new replica gets its data is the average since it is on its way`() {
         var scene = Scene()
-        var steward = Steward(now: .zero)
+        var scheduler = DirectoryScheduler(now: .zero)
         func rate(at seconds: UInt64) -> UInt64? {
-            steward.take(
+            scheduler.take(
                 NodeReport(1, groups: []), [scene.reports.group("a")!],
                 at: .zero + .seconds(seconds))
-            return steward.bytesPerSecond(to: "a")
+            return scheduler.bytesPerSecond(to: "a")
         }
         scene.change("a") { $0.sizeBytes = 100 << 20 }
         #expect(rate(at: 1) == nil)

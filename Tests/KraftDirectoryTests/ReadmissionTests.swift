@@ -7,18 +7,18 @@ import Testing
 /// Three nodes and two groups. Node 3 has lost its disk, and comes back with an empty one.
 private struct Loss {
     var directory = smallDirectory()
-    var steward = Steward(now: .zero)
+    var scheduler = DirectoryScheduler(now: .zero)
     var now = Instant.zero
     var leader: NodeID = 1
-    private(set) var readmissions: [NodeReport.Stranger] = []
-    static let stranger = NodeReport.Stranger(3, store: 77, address: "h:3")
+    private(set) var readmissions: [NodeReport.UnknownPeer] = []
+    static let stranger = NodeReport.UnknownPeer(3, store: 77, address: "h:3")
 
     /// So many seconds pass, in which some nodes report.
     ///
     /// - `hearing`: those that still hear the old node 3.
     mutating func pass(
         _ seconds: Int, _ nodes: [NodeID] = [1, 2], hearing: [NodeID] = [],
-        _ strangers: [NodeReport.Stranger] = [Loss.stranger]
+        _ strangers: [NodeReport.UnknownPeer] = [Loss.stranger]
     ) {
         for _ in 0..<seconds {
             now = now + .seconds(1)
@@ -32,9 +32,9 @@ private struct Loss {
                 var report = NodeReport(node, groups: groups.map(\.name))
                 if !nodes.contains(3), !hearing.contains(node) { report.missing = [3] }
                 if node == 1 { report.strangers = strangers }
-                steward.take(report, node == leader ? groups : [], at: now)
+                scheduler.take(report, node == leader ? groups : [], at: now)
             }
-            readmissions += steward.next(directory, at: now).readmissions
+            readmissions += scheduler.next(directory, at: now).readmissions
         }
     }
 }
@@ -48,7 +48,7 @@ private struct Loss {
         loss.pass(1)
         #expect(loss.readmissions == [Loss.stranger])
         // The next leader of the directory knows nothing, so it waits as long.
-        loss.steward = Steward(now: loss.now)
+        loss.scheduler = DirectoryScheduler(now: loss.now)
         loss.pass(299)
         #expect(loss.readmissions.count == 1)
         loss.pass(1)

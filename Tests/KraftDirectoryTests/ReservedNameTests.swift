@@ -59,7 +59,7 @@ struct ReservedNameTests {
 
     @Test func `a group of the store that gets the name of a merged group isn't left over`() {
         var directory = smallDirectory()
-        directory.take(.createGroup(GroupShape("a.2", id: GroupID(7)), copies: 3))
+        directory.take(.createGroup(GroupDescriptor("a.2", id: GroupID(7)), copies: 3))
         directory.take(.removeGroup("a.2", GroupID(7)))
         // Group a was split again, and the directory hasn't heard of that yet.
         for name: GroupName in ["a.2", "a.2.5"] {

@@ -8,7 +8,7 @@ import Testing
 struct Scene {
     var directory = smallDirectory()
     var reports = Reports()
-    var steward = Steward(now: .zero)
+    var scheduler = DirectoryScheduler(now: .zero)
 
     init() {
         for id: NodeID in [4, 5] {
@@ -67,22 +67,24 @@ struct Scene {
         let now = Instant.zero + .seconds(seconds)
         let groups = Array(reports.groups)
         for node: NodeID in [1, 2, 3, 4, 5] {
-            steward.take(NodeReport(node, groups: []), groups.filter { $0.leader == node }, at: now)
+            scheduler.take(
+                NodeReport(node, groups: []), groups.filter { $0.leader == node }, at: now)
         }
-        return steward.next(directory, at: now).orders
+        return scheduler.next(directory, at: now).orders
     }
 
     /// The nodes that aren't dead report, and the directory takes the steward's commands.
     @discardableResult
-    mutating func tick(at seconds: UInt64, dead: [NodeID] = []) -> Steward.Errands {
+    mutating func tick(at seconds: UInt64, dead: [NodeID] = []) -> DirectoryScheduler.Actions {
         let now = Instant.zero + .seconds(seconds)
         let groups = Array(reports.groups)
         for node: NodeID in [1, 2, 3, 4, 5] where !dead.contains(node) {
-            steward.take(NodeReport(node, groups: []), groups.filter { $0.leader == node }, at: now)
+            scheduler.take(
+                NodeReport(node, groups: []), groups.filter { $0.leader == node }, at: now)
         }
-        let errands = steward.next(directory, at: now)
-        for command in errands.commands { directory.take(command) }
-        return errands
+        let decided = scheduler.next(directory, at: now)
+        for command in decided.commands { directory.take(command) }
+        return decided
     }
 
     /// Switches balancing off, and changes the policy further.

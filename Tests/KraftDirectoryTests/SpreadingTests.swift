@@ -28,7 +28,8 @@ private struct Life {
             _ = directory.apply(.setPolicy(policy))
         case 3:
             nextGroup += 1
-            _ = directory.apply(.createGroup(GroupShape(GroupName("own\(nextGroup)")!), copies: 3))
+            _ = directory.apply(
+                .createGroup(GroupDescriptor(GroupName("own\(nextGroup)")!), copies: 3))
         case 4: _ = directory.apply(.removeGroup(group.name, group.id))
         case 5, 6, 7: split(group, &random)
         case 8, 9: merge(group, into: random.pick(groups))
@@ -56,10 +57,10 @@ private struct Life {
         directory.take(
             .publish(
                 [
-                    GroupShape(
+                    GroupDescriptor(
                         group.name, id: group.id, epoch: group.epoch.next,
                         part: owned.subtracting(part)),
-                    GroupShape(
+                    GroupDescriptor(
                         GroupName("g\(nextGroup)")!, id: GroupID(UInt64(100 + nextGroup)),
                         incarnation: 1,
                         epoch: group.epoch.next, part: part),
@@ -72,8 +73,9 @@ private struct Life {
         directory.take(
             .publish(
                 [
-                    GroupShape(giver.name, id: giver.id, epoch: epoch, part: KeyPart(noneOf: .key)),
-                    GroupShape(
+                    GroupDescriptor(
+                        giver.name, id: giver.id, epoch: epoch, part: KeyPart(noneOf: .key)),
+                    GroupDescriptor(
                         receiver.name, id: receiver.id, epoch: epoch, part: owned.union(part)),
                 ], isPinned: false))
     }
@@ -171,20 +173,20 @@ private struct Life {
         group.load = .init(now: 77)
         var node = NodeReport(3, groups: ["b", "a"], hasRoom: false)
         // What earlier versions say.
-        let short = NodeNews(node, [group])
+        let short = NodeUpdate(node, [group])
         #expect(decode(bytes(of: short)) == short)
         node.missing = [4, 5]
         node.strangers = [.init(4, store: 9, address: "h:4")]
-        let news = NodeNews(node, [group])
+        let news = NodeUpdate(node, [group])
         #expect(decode(bytes(of: news)) == news)
         FuzzRounds(2_000).run { mutator in
             var damaged = bytes(of: news)
             mutator.mutate(&damaged)
-            guard let other: NodeNews = decode(damaged) else { return }
+            guard let other: NodeUpdate = decode(damaged) else { return }
             #expect(bytes(of: other) == damaged, FuzzRounds.hint(mutator))
-            var steward = Steward(now: .zero)
-            steward.take(other.node, other.groups, at: .zero)
-            _ = steward.next(smallDirectory(), at: .zero + .seconds(20))
+            var scheduler = DirectoryScheduler(now: .zero)
+            scheduler.take(other.node, other.groups, at: .zero)
+            _ = scheduler.next(smallDirectory(), at: .zero + .seconds(20))
         }
     }
 
@@ -200,8 +202,8 @@ private struct Life {
             .setPolicy(patient), .setPolicy(slow),
             .createKeyspace(
                 KeyspaceRecord("kv", kind: .hash, placement: .slots(16)),
-                [GroupShape("a", part: KeyPart(allOf: .slots(16)))], copies: 3),
-            .createGroup(GroupShape("a", id: GroupID(.max), incarnation: 1 << 40), copies: 1),
+                [GroupDescriptor("a", part: KeyPart(allOf: .slots(16)))], copies: 3),
+            .createGroup(GroupDescriptor("a", id: GroupID(.max), incarnation: 1 << 40), copies: 1),
             .removeGroup("a", GroupID(3)), .renew("a", GroupID(9), incarnation: 2),
             .publish([shape("a", 1, from: "x", to: "y", epoch: 900)], isPinned: true),
             .setHome("a", "south"), .begin(.split("a", at: [1, 2], into: "b")),

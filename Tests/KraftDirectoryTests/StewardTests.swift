@@ -21,7 +21,7 @@ private struct ModelCluster {
     }
 
     var directory = Directory()
-    var steward = Steward(now: .zero)
+    var scheduler = DirectoryScheduler(now: .zero)
     var now = Instant.zero
     // ordered: not a protocol
     var groups: [GroupName: Group] = [:]
@@ -31,12 +31,12 @@ private struct ModelCluster {
     init(_ random: inout SeededRandom) {
         let nodes = (1...random.number(in: 3...7)).map { NodeID(UInt32($0)) }
         for node in nodes { join(node, &random) }
-        var (shapes, start) = ([GroupShape](), [UInt8]())
+        var (shapes, start) = ([GroupDescriptor](), [UInt8]())
         for number in 1...random.number(in: 1...6) {
             let end = [UInt8(number * 20)]
             let part = KeyPart(.key, from: start, to: end)!
             shapes.append(
-                GroupShape(GroupName("g\(number)")!, id: GroupID(UInt64(number)), part: part))
+                GroupDescriptor(GroupName("g\(number)")!, id: GroupID(UInt64(number)), part: part))
             start = end
         }
         shapes[shapes.count - 1].part = KeyPart(.key, from: shapes.last!.part!.borders[0])
@@ -62,11 +62,11 @@ private struct ModelCluster {
         now = now + .seconds(1)
         for name in groups.keys.sorted() { live(name, &random) }
         for node in alive.sorted() where isCalm || !random.chance(200) { report(node) }
-        let errands = steward.next(directory, at: now)
-        for command in errands.commands { _ = directory.apply(command) }
-        for order in errands.orders where isCalm || !random.chance(200) { carryOut(order, &random) }
+        let decided = scheduler.next(directory, at: now)
+        for command in decided.commands { _ = directory.apply(command) }
+        for order in decided.orders where isCalm || !random.chance(200) { perform(order, &random) }
         // The directory has another leader, which knows nothing.
-        if !isCalm, random.chance(50) { steward = Steward(now: now) }
+        if !isCalm, random.chance(50) { scheduler = DirectoryScheduler(now: now) }
     }
 
     private func hasQuorum(_ group: Group) -> Bool {
@@ -116,7 +116,7 @@ private struct ModelCluster {
             }
             all.append(report)
         }
-        steward.take(NodeReport(node, groups: all.map(\.name)), all, at: now)
+        scheduler.take(NodeReport(node, groups: all.map(\.name)), all, at: now)
     }
 
     /// Nil if a part is too small to be divided.
@@ -126,7 +126,7 @@ private struct ModelCluster {
         return part.contains(position: middle) && start.count < 6 ? middle : nil
     }
 
-    private mutating func carryOut(_ order: Action.Order, _ random: inout SeededRandom) {
+    private mutating func perform(_ order: Action.Order, _ random: inout SeededRandom) {
         guard var group = groups[order.group], hasQuorum(group), group.change == nil else { return }
         switch order {
         case .change(_, let change):
@@ -223,7 +223,7 @@ private struct ModelCluster {
     private func check(_ cluster: ModelCluster, _ hint: Comment) {
         let directory = cluster.directory
         for plan in directory.plans where plan.isRunning {
-            let step = directory.nextAction(for: plan, cluster.steward.reports)
+            let step = directory.nextAction(for: plan, cluster.scheduler.reports)
             // There may be too few nodes.
             if case .copies = plan.goal { continue }
             Issue.record("\(plan.goal) still waits for \(step.waitsFor ?? "nothing"). \(hint)")
@@ -241,30 +241,30 @@ private struct ModelCluster {
                 #expect(mode == .active || mode == .maintenance, "\(real) \(member). \(hint)")
             }
         }
-        var steward = cluster.steward
-        #expect(steward.next(directory, at: cluster.now).orders == [], hint)
+        var scheduler = cluster.scheduler
+        #expect(scheduler.next(directory, at: cluster.now).orders == [], hint)
     }
 
     @Test func `everybody learns who leads which group, and soon when that changes`() {
         let names = (0..<3_000).map { GroupName("g\($0)")! }
-        var steward = Steward(now: .zero)
+        var scheduler = DirectoryScheduler(now: .zero)
         func report(_ leader: NodeID, _ names: some Sequence<GroupName>, _ term: UInt64) {
             let groups = names.map {
                 GroupReport($0, id: GroupID(1), term: Term(term), leader: leader, members: [])
             }
-            steward.take(NodeReport(leader, groups: []), groups, at: .zero)
+            scheduler.take(NodeReport(leader, groups: []), groups, at: .zero)
         }
         report(1, names, 1)
         var known: [GroupName: NodeID] = [:]
         for second in 0..<3 {
-            _ = steward.next(Directory(), at: .zero + .seconds(UInt64(second)))
-            #expect(steward.leaders.hints.count == 1_000)
-            for hint in steward.leaders.hints { known[hint.group] = hint.leader }
+            _ = scheduler.next(Directory(), at: .zero + .seconds(UInt64(second)))
+            #expect(scheduler.leaders.hints.count == 1_000)
+            for hint in scheduler.leaders.hints { known[hint.group] = hint.leader }
         }
         #expect(known.count == names.count && known.values.allSatisfy { $0 == 1 })
         report(2, names[..<7], 2)
-        _ = steward.next(Directory(), at: .zero + .seconds(3))
-        #expect(steward.leaders.hints.count { $0.leader == 2 } == 7)
+        _ = scheduler.next(Directory(), at: .zero + .seconds(3))
+        #expect(scheduler.leaders.hints.count { $0.leader == 2 } == 7)
     }
 
     @Test func `loads count only when they last`() {

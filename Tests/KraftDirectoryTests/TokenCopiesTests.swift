@@ -47,9 +47,9 @@ import Testing
             for node: NodeID in [1, 2, 3, 4, 5] {
                 var report = NodeReport(node, groups: [])
                 report.profile = .init(serves: node == 5 ? ["kv"] : ["kraft", "kv"])
-                scene.steward.take(report, [], at: now)
+                scene.scheduler.take(report, [], at: now)
             }
-            for command in scene.steward.next(scene.directory, at: now).commands {
+            for command in scene.scheduler.next(scene.directory, at: now).commands {
                 scene.directory.take(command)
             }
             return scene.directory.table.group("kraft.1")?.founders

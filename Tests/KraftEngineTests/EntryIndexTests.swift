@@ -33,12 +33,12 @@ struct EntryIndexTests {
 
         func check() {
             for entry in naive.indices {
-                let place = index.place(of: LogIndex(UInt64(entry + 1)))
+                let place = index.position(of: LogIndex(UInt64(entry + 1)))
                 let position = place.map { index.run(at: $0).position }
                 #expect(position == (entry < dropped ? nil : naive[entry]))
             }
-            #expect(index.place(of: .zero) == nil)
-            #expect(index.place(of: LogIndex(UInt64(naive.count + 1))) == nil)
+            #expect(index.position(of: .zero) == nil)
+            #expect(index.position(of: LogIndex(UInt64(naive.count + 1))) == nil)
             let runs = index.runs
             #expect(index.runCount == runs.count && index.isEmpty == runs.isEmpty)
             #expect(index.runCount == Set(naive[dropped...]).count)

@@ -264,11 +264,12 @@ struct FoundingTests {
     func sameHoldings() {
         let all = FoundingTests.three.members
         func isOutvoted(_ side: [NodeID], _ own: Holding?, by other: Holding?) -> Bool {
-            var dissent = Dissent()
+            var bootstrapMismatch = BootstrapMismatch()
             for node in all where !side.contains(node) {
-                _ = dissent.note(node, FoundingTests.three, other)
+                _ = bootstrapMismatch.note(node, FoundingTests.three, other)
             }
-            return dissent.isOutvoted(members: all, agreeing: side, former: [], holding: own)
+            return bootstrapMismatch.isOutvoted(
+                members: all, agreeing: side, former: [], holding: own)
         }
         let holdings: [(Holding?, Holding?)] = [
             (.nothing, .nothing), (.data, .data), (.data, nil), (nil, .data), (.nothing, nil),

@@ -229,7 +229,8 @@ private struct ColdField {
                 "halt", Halt(cause: .undecodable, index: LogIndex(5), command: "c"), default: nil,
                 { $0.halt }, { $0.halt = $1 }),
             .init(
-                "shape", Shape(descriptor: Descriptor(owned: KeyPart(allOf: .key), epoch: .first)),
+                "shape",
+                KeyRangeState(descriptor: Descriptor(owned: KeyPart(allOf: .key), epoch: .first)),
                 default: nil, { $0.shape }, { $0.shape = $1 }),
             ColdField(
                 "rules", KeyPart(allOf: .key), default: nil, { $0.rules.confinement },

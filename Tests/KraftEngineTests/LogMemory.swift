@@ -40,7 +40,7 @@ struct LogMemory: LogDirectory {
 
     mutating func sync() throws(KraftError) { syncs += 1 }
 
-    mutating func carryOut(_ write: LogWrite) {
+    mutating func perform(_ write: LogWrite) {
         var offset = write.offset
         for piece in write.pieces {
             let bytes = piece.block.bytes(piece.range)
@@ -157,7 +157,7 @@ struct LogUnderTest {
             }
             guard let write = log.takeWrite() else { return }
             writes.append((write.segment, write.offset, write.byteCount))
-            memory.carryOut(write)
+            memory.perform(write)
             _ = log.written(write.id)
         }
     }

@@ -224,10 +224,10 @@ struct MembershipTests {
         let voters = NewVoters([(1, .current), (2, .behind), (3, .unreachable)])
         #expect(!voters.haveMajority)
         #expect(
-            voters.objection == "the 3 voters after the change would have no majority: "
+            voters.rejection == "the 3 voters after the change would have no majority: "
                 + "node 3 can't be reached, node 2 is far behind")
         let unsure = NewVoters([(1, .current), (2, .unknown)])
-        #expect(!unsure.haveMajority && unsure.objection == nil)
+        #expect(!unsure.haveMajority && unsure.rejection == nil)
     }
 
     @Test("A new voter that is dead is given up after the catch-up time")

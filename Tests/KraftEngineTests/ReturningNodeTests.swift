@@ -56,7 +56,7 @@ struct ReturningNodeTests {
         return answer
     }
 
-    private func stranger(_ net: TestNet, _ node: NodeID, on other: NodeID) -> Stranger? {
+    private func stranger(_ net: TestNet, _ node: NodeID, on other: NodeID) -> UnknownPeer? {
         net.peers(of: other).first { $0.node == node }?.stranger
     }
 

@@ -65,7 +65,7 @@ private struct NaiveSessions {
         return tag.sequence <= highestForgotten ? .forgotten : .new
     }
 
-    mutating func carryOut(_ tag: SessionTag, at index: LogIndex, reply: [UInt8]?) {
+    mutating func perform(_ tag: SessionTag, at index: LogIndex, reply: [UInt8]?) {
         let start = sessions[tag.session]?.replyBytes ?? 0
         let before = sessions[tag.session]?.history.lastIndex { $0.sequence < tag.sequence } ?? -1
         sessions[tag.session]?.history.insert(
@@ -190,7 +190,7 @@ struct SessionTableTests {
                 }
                 switch expected {
                 case .new:
-                    naive.carryOut(tag, at: index, reply: reply)
+                    naive.perform(tag, at: index, reply: reply)
                     single.finish(single.record(tag, at: index), bytes: reply)
                     unfinished.append((runs.record(tag, at: index), reply))
                 case .repeated(_, .dropped): seen.dropped += 1

@@ -268,19 +268,19 @@ struct WireTests {
         let hello = Hello(clusterID: "c", node: 1, expected: 2, boot: 3)
         let decoded = try #require(hello.encoded().withUnsafeBytes { Hello.decode($0) })
         #expect(decoded == hello)
-        func objection(_ change: (inout Hello) -> Void) -> String? {
+        func rejection(_ change: (inout Hello) -> Void) -> String? {
             var changed = hello
             change(&changed)
-            return changed.objection(
+            return changed.rejection(
                 node: 2, clusterID: "c", accepted: hello.formats, isPeer: { $0 == 1 || $0 == 3 })
         }
-        #expect(objection { _ in } == nil)
+        #expect(rejection { _ in } == nil)
         let next = FormatVersion(FormatVersion.newest.rawValue + 1)
-        #expect(objection { $0.formats = next...next }?.contains("node 2 reads only") == true)
-        #expect(objection { $0.formats = .early ... .early }?.contains("node 1 reads only") == true)
-        #expect(objection { $0.clusterID = "other" } != nil)
-        #expect(objection { $0.node = 2 } != nil)
-        #expect(objection { $0.node = 9 } != nil)
-        #expect(objection { $0.expected = 3 } != nil)
+        #expect(rejection { $0.formats = next...next }?.contains("node 2 reads only") == true)
+        #expect(rejection { $0.formats = .early ... .early }?.contains("node 1 reads only") == true)
+        #expect(rejection { $0.clusterID = "other" } != nil)
+        #expect(rejection { $0.node = 2 } != nil)
+        #expect(rejection { $0.node = 9 } != nil)
+        #expect(rejection { $0.expected = 3 } != nil)
     }
 }

@@ -31,7 +31,7 @@ private struct World: KeyOwners {
     }
 
     /// One attempt. The coordinator dies after `limit` commands.
-    mutating func carryOut(
+    mutating func perform(
         _ transaction: Transaction, seed: UInt64 = 1, limit: Int = .max,
         before: (inout World, Int) -> Void = { _, _ in }
     ) -> (outcome: Transaction.Outcome?, commandCount: Int) {
@@ -49,7 +49,7 @@ private struct World: KeyOwners {
                 orders += coordinator.take(.reply(reply), for: number, self, hasTime: true)
             case .answer(let answer): outcome = answer
             case .settle(let head):
-                _ = apply(.settle([head.id], isOver: true), route(head.home.bytes))
+                _ = apply(.settle([head.id], isOver: true), route(head.primary.bytes))
             case .pause, .withdraw: break
             }
         }
@@ -99,12 +99,12 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
 
     @Test func `65,536 keys go in small pieces, a few at a time, and one more is refused`() {
         var world = World()
-        guard case .failed(let error)? = world.carryOut(bulk(65_537)).outcome else {
+        guard case .failed(let error)? = world.perform(bulk(65_537)).outcome else {
             Issue.record("not refused")
             return
         }
         #expect(error.code == .tooLarge && world.keyCount == 0)
-        let outcome = world.carryOut(bulk(65_536)).outcome
+        let outcome = world.perform(bulk(65_536)).outcome
         #expect(outcome == .committed(replies: Array(repeating: [1], count: 65_536)))
         #expect(world.keyCount == 65_536 && world.stores.allSatisfy(\.transactions.isEmpty))
         #expect(world.longestCommandBytes < 300_000 && world.mostUnderWay <= 5)
@@ -113,9 +113,9 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
     @Test func `whenever the coordinator dies, all keys are written or none`() throws {
         var whole = World()
         var counts: Set<Int> = []
-        for limit in 0...whole.carryOut(sample).commandCount {
+        for limit in 0...whole.perform(sample).commandCount {
             var world = World()
-            let outcome = world.carryOut(sample, seed: UInt64(limit), limit: limit).outcome
+            let outcome = world.perform(sample, seed: UInt64(limit), limit: limit).outcome
             try world.restart()
             // Home cleans up and may forget, long before the others ask.
             for _ in 0..<2 {
@@ -132,9 +132,9 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
 
     @Test func `a cleaner may step in before any command`() {
         var whole = World()
-        for moment in 0..<whole.carryOut(sample).commandCount {
+        for moment in 0..<whole.perform(sample).commandCount {
             var world = World()
-            let outcome = world.carryOut(sample, seed: UInt64(moment)) { world, count in
+            let outcome = world.perform(sample, seed: UInt64(moment)) { world, count in
                 if count == moment { world.clean(moment % 3) }
             }.outcome
             #expect(world.keyCount == (outcome == nil ? 0 : 300), "\(moment)")
@@ -144,14 +144,14 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
 
     @Test func `its locks get more time than others, and don't use up their room`() {
         var world = World()
-        _ = world.carryOut(bulk(60_000), limit: 29)
+        _ = world.perform(bulk(60_000), limit: 29)
         let fullest = (0..<3).max {
             world.stores[$0].transactions.locks.count < world.stores[$1].transactions.locks.count
         }!
         #expect(world.stores[fullest].transactions.locks.count > TransactionTable.countLimit)
         var small = Transaction()
         for key: Store.Key in ["x0", "x1", "x2"] { small.add(.increment(key)) }
-        guard case .committed? = world.carryOut(small, seed: 2).outcome else {
+        guard case .committed? = world.perform(small, seed: 2).outcome else {
             Issue.record("the small one had to wait")
             return
         }
@@ -165,9 +165,9 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
 
     @Test func `values that are only deleted may be of any size together`() {
         var world = World()
-        _ = world.carryOut(bulk(60, valueBytes: 1 << 20))
+        _ = world.perform(bulk(60, valueBytes: 1 << 20))
         #expect(world.keyCount == 60)
-        _ = world.carryOut(bulk(60, .delete), seed: 2)
+        _ = world.perform(bulk(60, .delete), seed: 2)
         #expect(world.keyCount == 0)
     }
 
@@ -179,7 +179,7 @@ private func bulk(_ count: Int, _ operation: EditOperation = .set, valueBytes: I
         for (number, id) in ids.enumerated() {
             var share = Transaction()
             for key in keys[(number * 100)...].prefix(100) { share.add(.increment(key)) }
-            let head = TransactionHead(id: id, home: "home", deadline: .never)
+            let head = TransactionHead(id: id, primary: "home", deadline: .never)
             _ = store.apply(.prepare(head, share), at: ApplyContext(index: LogIndex(1)))
         }
         #expect(store.transactions.locks.map(\.key) == Transaction.distinct(keys))

@@ -57,7 +57,7 @@ import Testing
         store.apply(.put(key(1), value: [3]), 1_500)
         var share = Transaction()
         share.require(key(2), version: LogIndex(3))
-        let head = TransactionHead(id: .init(process: 1, number: 1), home: "h", deadline: .never)
+        let head = TransactionHead(id: .init(process: 1, number: 1), primary: "h", deadline: .never)
         _ = store.apply(.prepare(head, share), at: ApplyContext(index: LogIndex(1_501)))
         _ = store.encodedReplies(to: [command], from: 2_000)
         #expect(store.keyCount == 2 && store.value(of: key(1)) != nil)
@@ -87,7 +87,7 @@ import Testing
             ], from: 2_000)
         var share = Transaction()
         share.add(set("scripted", lock), on: "scripted")
-        let head = TransactionHead(id: .init(process: 1, number: 1), home: "h", deadline: .never)
+        let head = TransactionHead(id: .init(process: 1, number: 1), primary: "h", deadline: .never)
         _ = store.apply(.prepare(head, share), at: ApplyContext(index: LogIndex(2_100)))
         store.postpone(by: .seconds(1))
 

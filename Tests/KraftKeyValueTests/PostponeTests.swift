@@ -50,7 +50,7 @@ private struct Leases: KeyedStateMachine, PostponableStateMachine, BinaryCodable
 @Suite("A state is postponed when its clock jumps ahead")
 struct PostponeTests {
     private let head = TransactionHead(
-        id: TransactionID(process: 1, number: 1), home: KeyBytes("home"), deadline: .zero)
+        id: TransactionID(process: 1, number: 1), primary: KeyBytes("home"), deadline: .zero)
 
     private func at(_ time: UInt64) -> ApplyContext {
         ApplyContext(index: LogIndex(9), time: GroupTime(milliseconds: time))

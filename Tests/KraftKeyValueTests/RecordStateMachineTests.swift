@@ -70,7 +70,7 @@ private struct Meddler: RecordStateMachine {
 struct RecordStateMachineTests {
     private let context = ApplyContext(index: LogIndex(1))
     private let head = TransactionHead(
-        id: TransactionID(process: 7, number: 1), home: KeyBytes("home".utf8)!,
+        id: TransactionID(process: 7, number: 1), primary: KeyBytes("home".utf8)!,
         deadline: GroupTime(milliseconds: 10_000))
 
     private func transaction<Machine: KeyedStateMachine>(
@@ -150,7 +150,7 @@ struct RecordStateMachineTests {
         #expect(reply(.seal, &first) == .finished)
 
         var second = TransactionalMachine(Accounts())
-        let elsewhere = TransactionHead(id: head.id, home: foreign, deadline: head.deadline)
+        let elsewhere = TransactionHead(id: head.id, primary: foreign, deadline: head.deadline)
         _ = reply(.prepare(elsewhere, share), &second)
         #expect(reply(.seal, &second) == .locked)
 

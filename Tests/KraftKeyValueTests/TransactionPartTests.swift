@@ -87,7 +87,7 @@ struct TransactionPartTests {
         var own = coordinator(of: ["a", "b"])
         _ = own.take(.reply(.done([[1]])), for: 1, router, hasTime: true)
         let end = own.take(.reply(.done([[2]])), for: 2, router, hasTime: true)
-        guard case .send(_, let home, .conclude(let head, _, .done(var replies)))? = end.first
+        guard case .send(_, let primary, .conclude(let head, _, .done(var replies)))? = end.first
         else {
             Issue.record("no conclusion: \(end)")
             return
@@ -97,12 +97,12 @@ struct TransactionPartTests {
         let unlocks = own.take(.reply(.done(replies)), for: 0, router, hasTime: true)
         #expect(
             unlocks == [
-                answer, .send(1, to: home, .finish(head.id, isCommitted: true, ["a"])),
+                answer, .send(1, to: primary, .finish(head.id, isCommitted: true, ["a"])),
                 .send(2, to: other, .finish(head.id, isCommitted: true, ["b"])),
             ])
         replies[2][31] ^= 1
         let asks = second.take(.reply(.done(replies)), for: 0, router, hasTime: true)
-        #expect(asks == [answer, .send(0, to: home, .refuse(head))])
+        #expect(asks == [answer, .send(0, to: primary, .refuse(head))])
     }
 
     @Test("that a repeated transaction fails doesn't say what became of it before")
@@ -138,10 +138,10 @@ struct TransactionPartTests {
         _ = coordinator.take(.reply(.done([[]])), for: 1, router, hasTime: true)
         let question = coordinator.take(.reply(.tooLarge), for: 2, router, hasTime: true)
         let head = TransactionHead(
-            id: TransactionID(process: 1, number: 1), home: "a",
+            id: TransactionID(process: 1, number: 1), primary: "a",
             deadline: GroupTime(milliseconds: 10_000))
-        let home = router.route(Array("a".utf8))
-        #expect(question == [.send(0, to: home, .conclude(head, locked: [], .tooLarge))])
+        let primary = router.route(Array("a".utf8))
+        #expect(question == [.send(0, to: primary, .conclude(head, locked: [], .tooLarge))])
         let end = coordinator.take(.reply(.done([[1], [2]])), for: 0, router, hasTime: true)
         #expect(end.first == .answer(.committed(replies: [[1], [2]])))
     }
@@ -173,7 +173,7 @@ struct TransactionPartTests {
             return try #require(Store.Key(start + rest))
         }
         let head = TransactionHead(
-            id: TransactionID(process: 1, number: 1), home: "a", deadline: .zero)
+            id: TransactionID(process: 1, number: 1), primary: "a", deadline: .zero)
         var cleaner = TransactionCleaner(.locks(head, keys))
         #expect(cleaner.begin(router).count == 1)
         let orders = cleaner.take(.reply(.aborted), router)

@@ -181,9 +181,9 @@ struct TransactionSearch<Machine: CountingMachine> {
         (attemptLimit, lossLimit, self.canMove) = (attempts, losses, canMove)
         (callerCount, self.waitsInLine) = (callers, waitsInLine)
         let names = ["home", "second", "third", "new"].map { GroupName($0)! }
-        routers = [names[0], names[3]].map { home in
+        routers = [names[0], names[3]].map { primary in
             try! Router.range([
-                KeyRange("", to: "b", group: home), KeyRange("b", to: "c", group: names[1]),
+                KeyRange("", to: "b", group: primary), KeyRange("b", to: "c", group: names[1]),
                 KeyRange("c", to: nil, group: names[2]),
             ])
         }
@@ -218,17 +218,17 @@ struct TransactionSearch<Machine: CountingMachine> {
 
     // MARK: Promises
 
-    private func place(of key: KeyBytes, in state: State) -> Int {
+    private func position(of key: KeyBytes, in state: State) -> Int {
         let number = keys.firstIndex(of: key)!
         return number == 0 && state.hasMoved ? 3 : number
     }
 
     private func value(of key: KeyBytes, in state: State) -> Int {
-        state.groups[place(of: key, in: state)].machine.count(of: key)
+        state.groups[position(of: key, in: state)].machine.count(of: key)
     }
 
     private func isLocked(_ key: KeyBytes, in state: State) -> Bool {
-        state.groups[place(of: key, in: state)].machine.isLocked(key.bytes)
+        state.groups[position(of: key, in: state)].machine.isLocked(key.bytes)
     }
 
     private func problem(in state: State) -> String? {
@@ -437,7 +437,8 @@ struct TransactionSearch<Machine: CountingMachine> {
             case .settle(let head):
                 state.calls.insert(
                     Call(
-                        sender: .none, number: 0, route: router(in: state).route(head.home.bytes),
+                        sender: .none, number: 0,
+                        route: router(in: state).route(head.primary.bytes),
                         command: .settle([head.id], isOver: true)))
             }
         }

@@ -44,9 +44,9 @@ private func replies(_ reply: TransactionReply) -> [Store.Reply] {
     }
 }
 
-private func head(_ number: UInt64 = 1, home: Store.Key = "home") -> TransactionHead {
+private func head(_ number: UInt64 = 1, primary: Store.Key = "home") -> TransactionHead {
     TransactionHead(
-        id: TransactionID(process: 7, number: number), home: home,
+        id: TransactionID(process: 7, number: number), primary: primary,
         deadline: GroupTime(milliseconds: 10_000))
 }
 
@@ -73,12 +73,12 @@ struct TransactionTests {
             let context = ApplyContext(index: LogIndex(index), time: GroupTime(milliseconds: index))
             copying.time = context.time
             var trial = copying
-            if trial.carryOutIfCertain(one, at: context) != nil { certainCount += 1 }
+            if trial.performIfCertain(one, at: context) != nil { certainCount += 1 }
             let expected: TransactionReply
             switch copying.attempt(one, at: context) {
             case .failure(let refusal): expected = refusal
             case .success(let result):
-                copying.carryOut(result.changes)
+                copying.perform(result.changes)
                 expected = .done(result.replies)
             }
             let reply = direct.apply(.atomic(one), at: context)
@@ -412,7 +412,7 @@ struct TransactionTests {
         let long = [UInt8](repeating: 9, count: 200_000)
         store.apply(
             .prepare(
-                head(1, home: "x"),
+                head(1, primary: "x"),
                 transaction(
                     [
                         .delete("a"), .put("m", value: long, expiry: .after(milliseconds: 70)),
@@ -420,7 +420,7 @@ struct TransactionTests {
         store.apply(
             .decide(head(2), others: ["x", "y"], transaction([.put("home", value: [1])])), 3,
             time: 60)
-        store.apply(.refuse(head(3, home: "n")), 4, time: 60)
+        store.apply(.refuse(head(3, primary: "n")), 4, time: 60)
         return store
     }
 
@@ -463,7 +463,8 @@ struct TransactionTests {
         let before = store.digest()
         var other = store.split(off: try #require(KeyPart(.key, from: .init(text: "m"))))
         // n is the home of an attempt that was refused.
-        #expect(other.apply(.decide(head(3, home: "n"), others: [], Transaction()), 9) == .aborted)
+        #expect(
+            other.apply(.decide(head(3, primary: "n"), others: [], Transaction()), 9) == .aborted)
         #expect(other.apply(.put("m", value: []), 9) == .locked)
         #expect(other.apply(.put("q", value: []), 9) == .locked)
         #expect(store.apply(.put("a", value: []), 9) == .locked)

@@ -20,7 +20,7 @@ struct TransactionalMachineTests {
 
     private func head(_ number: UInt64 = 1) -> TransactionHead {
         TransactionHead(
-            id: TransactionID(process: 7, number: number), home: KeyBytes("home"),
+            id: TransactionID(process: 7, number: number), primary: KeyBytes("home"),
             deadline: GroupTime(milliseconds: 10_000))
     }
 

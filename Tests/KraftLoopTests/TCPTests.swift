@@ -126,7 +126,7 @@ struct TCPTests {
             }
             await gone.value
             let waited = EventLoop.clock - start
-            #expect(waited >= (TCPConnection.closePatienceMilliseconds - 100) * 1_000_000)
+            #expect(waited >= (TCPConnection.closeTimeoutMilliseconds - 100) * 1_000_000)
         }
     }
 

@@ -245,7 +245,7 @@ struct BackupTests {
         recoversChildren: Bool
     ) async throws {
         try await TestCluster.with(nodes: 3) { cluster in
-            let patience = Duration.seconds(60)
+            let timeLimit = Duration.seconds(60)
             func open(_ kraft: KraftMultiRaft) async throws -> Keyspace<Accounts> {
                 try await kraft.keyspace("cash", .range(borders: [])) { Accounts() }
             }
@@ -254,13 +254,13 @@ struct BackupTests {
             for node in nodes { keyspaces.append(try await open(node)) }
             for border in ["m", "f"] {
                 for name in ["a", "g", "z"] {
-                    _ = try await keyspaces[2].propose(.init(account: name), timeout: patience)
+                    _ = try await keyspaces[2].propose(.init(account: name), timeout: timeLimit)
                 }
-                try await nodes[2].split("cash.1", at: border, timeout: patience).finished()
+                try await nodes[2].split("cash.1", at: border, timeout: timeLimit).finished()
             }
-            _ = try await keyspaces[2].propose(.init(account: "a"), timeout: patience)
+            _ = try await keyspaces[2].propose(.init(account: "a"), timeout: timeLimit)
             // Reads make certain that this node has all entries.
-            _ = try await keyspaces[2].readAll(.total, timeout: patience)
+            _ = try await keyspaces[2].readAll(.total, timeout: timeLimit)
             for child in ["cash.1.2", "cash.1.3"] { _ = try await nodes[2].snapshot(of: child) }
             await cluster.stopAll()
             do {
@@ -273,11 +273,11 @@ struct BackupTests {
 
             let survivor = try await cluster.start(3)
             let cash = try await open(survivor)
-            #expect(try await cash.read(.balance("a"), timeout: patience) == 3)
-            try await survivor.split("cash.1", at: "c", timeout: patience).finished()
+            #expect(try await cash.read(.balance("a"), timeout: timeLimit) == 3)
+            try await survivor.split("cash.1", at: "c", timeout: timeLimit).finished()
             #expect(await survivor.status().groups.count == 4)
             guard recoversChildren else { return }
-            #expect(try await cash.readAll(.total, timeout: patience).reduce(0, +) == 7)
+            #expect(try await cash.readAll(.total, timeout: timeLimit).reduce(0, +) == 7)
         }
     }
 }

@@ -26,7 +26,7 @@ private enum OldRequests: KeyspaceSchema {
 
 @Suite(.timeLimit(.minutes(3))) struct ClientTests {
     /// Until all is well again, on a slow machine, too.
-    private static let patience = Duration.seconds(60)
+    private static let timeLimit = Duration.seconds(60)
 
     /// Starts a node that clients can reach, with the keyspace `accounts`.
     private func start(
@@ -52,7 +52,7 @@ private enum OldRequests: KeyspaceSchema {
             // It finds the other nodes by itself.
             let client = try KraftClient(
                 seeds: [try #require(nodes[0].clientAddress)],
-                requestTimeout: ClientTests.patience)
+                requestTimeout: ClientTests.timeLimit)
             let accounts = try await client.keyspace("accounts", of: AccountRequests.self)
             let end = Flag()
             let total = try await withThrowingTaskGroup(of: Int.self) { tasks in
@@ -114,7 +114,7 @@ private enum OldRequests: KeyspaceSchema {
     @Test func `a refused command doesn't disturb the others of its client`() async throws {
         try await TestCluster.with(nodes: 1) { cluster in
             let address = try #require(try await start(1, of: cluster).clientAddress)
-            let client = try KraftClient(seeds: [address], requestTimeout: ClientTests.patience)
+            let client = try KraftClient(seeds: [address], requestTimeout: ClientTests.timeLimit)
             let accounts = try await client.keyspace("accounts", of: AccountRequests.self)
             let end = Flag()
             async let count = deposit(to: "a", in: accounts, until: end)

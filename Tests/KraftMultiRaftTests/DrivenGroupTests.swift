@@ -33,7 +33,7 @@ struct DrivenGroupTests {
                     DrivenGroupTests.open(gone, driver, OpeningCall(group: gone))
                     DrivenGroupTests.remove(again, driver)
                     DrivenGroupTests.remove(gone, driver)
-                    driver.carryOutEffects()
+                    driver.performEffects()
                     isWaiting.withLock { $0 = driver.opening[gone] != nil }
                     DrivenGroupTests.open(again, driver, OpeningCall(group: again))
                 }

@@ -6,7 +6,7 @@ import Testing
 @Suite("Backups of a keyspace")
 struct KeyspaceBackupTests {
     /// Until all is well again, on a slow machine, too.
-    private static let patience = Duration.seconds(60)
+    private static let timeLimit = Duration.seconds(60)
     private static let names = ["a", "d", "k", "m", "q", "x"]
 
     private func open(
@@ -22,12 +22,12 @@ struct KeyspaceBackupTests {
     private func fill(_ accounts: Keyspace<Accounts>) async throws {
         for name in KeyspaceBackupTests.names {
             _ = try await accounts.propose(
-                .init(account: name, amount: 1_000_000), timeout: KeyspaceBackupTests.patience)
+                .init(account: name, amount: 1_000_000), timeout: KeyspaceBackupTests.timeLimit)
         }
     }
 
     private func total(_ accounts: Keyspace<Accounts>) async throws -> Int {
-        try await accounts.readAll(.total, timeout: KeyspaceBackupTests.patience).reduce(0, +)
+        try await accounts.readAll(.total, timeout: KeyspaceBackupTests.timeLimit).reduce(0, +)
     }
 
     @Test func `backups that are taken while money and keys move have the bank's total`()
@@ -48,7 +48,7 @@ struct KeyspaceBackupTests {
                                 [
                                     .init(account: some[0], amount: -amount),
                                     .init(account: some[1], amount: amount),
-                                ], timeout: KeyspaceBackupTests.patience)
+                                ], timeout: KeyspaceBackupTests.timeLimit)
                         }
                     }
                 }

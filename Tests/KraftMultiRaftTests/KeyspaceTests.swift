@@ -4,7 +4,7 @@ import Testing
 @Suite struct KeyspaceTests {
     private static let division = KeyDivision.range(borders: ["h", "p"])
     /// Until all is well again, on a slow machine, too.
-    private static let patience = Duration.seconds(60)
+    private static let timeLimit = Duration.seconds(60)
 
     private func open(_ kraft: KraftMultiRaft) async throws -> Keyspace<Accounts> {
         try await kraft.keyspace("accounts", KeyspaceTests.division) { Accounts() }
@@ -62,14 +62,14 @@ import Testing
                 try await nodes[1].forceElection("accounts.3")
                 for place in 0..<3 {
                     _ = try await accounts[place].read(
-                        .balance("a-1"), timeout: KeyspaceTests.patience)
+                        .balance("a-1"), timeout: KeyspaceTests.timeLimit)
                 }
                 end.set()
                 return try await tasks.reduce(0, +)
             }
             for place in 0..<3 {
                 let totals = try await accounts[place].readAll(
-                    .total, timeout: KeyspaceTests.patience)
+                    .total, timeout: KeyspaceTests.timeLimit)
                 #expect(totals.reduce(0, +) == total)
                 #expect(try await accounts[place].readAll(.count).reduce(0, +) == 18)
                 #expect(accounts[place].owner(of: "a-1").string == "accounts.3")
@@ -82,7 +82,7 @@ import Testing
             for node in try await cluster.startAll() { accounts.append(try await open(node)) }
             for accounts in accounts {
                 let totals = try await accounts.readAll(
-                    .total, timeout: KeyspaceTests.patience)
+                    .total, timeout: KeyspaceTests.timeLimit)
                 #expect(totals.count == 5 && totals.reduce(0, +) == total)
             }
         }
@@ -117,7 +117,7 @@ import Testing
                 return try await tasks.reduce(into: []) { $0.append($1) }
             }
             let totals = try await accounts.readAll(
-                .total, timeout: KeyspaceTests.patience)
+                .total, timeout: KeyspaceTests.timeLimit)
             #expect(totals.count == 2 && totals.reduce(0, +) == counts.reduce(0, +))
             #expect(try await accounts.read(.balance("account 16")) == 0)
         }

@@ -29,7 +29,7 @@ private struct Hoard: RecordStateMachine {
         async throws
     {
         try await TestCluster.with(nodes: 3) { cluster in
-            let patience = Duration.seconds(60)
+            let timeLimit = Duration.seconds(60)
             var nodes = [try await cluster.start(1), try await cluster.start(2)]
             nodes.append(try await cluster.start(3) { $0.maxMemoryBytes = 300 << 30 })
             var keyspaces: [Keyspace<Hoard>] = []
@@ -46,14 +46,14 @@ private struct Hoard: RecordStateMachine {
                 } catch { return error.code }
             }
             for key in ["a", "z"] {
-                _ = try await hoard.propose(.init(key: key, value: 1), timeout: patience)
+                _ = try await hoard.propose(.init(key: key, value: 1), timeout: timeLimit)
             }
             try await eventually("a refusal") { await code() == .full }
             #expect(await nodes[2].status().memory?.isFull == true)
             #expect(await nodes[0].status().memory == nil)
-            #expect(try await hoard.read("z", timeout: patience) == 1)
+            #expect(try await hoard.read("z", timeout: timeLimit) == 1)
 
-            #expect(try await hoard.propose(.init(key: "z", value: nil), timeout: patience) == 0)
+            #expect(try await hoard.propose(.init(key: "z", value: nil), timeout: timeLimit) == 0)
             try await eventually("room") { await code() == nil }
             try await eventually("room in both groups") {
                 (try? await hoard.propose(.init(key: "z", value: 1))) != nil

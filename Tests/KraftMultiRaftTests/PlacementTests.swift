@@ -67,18 +67,18 @@ struct PlacementTests {
             func open(_ kraft: KraftMultiRaft) async throws -> Keyspace<Balances> {
                 try await kraft.keyspace("drafts", .range(borders: []), copies: 1) { Balances() }
             }
-            let patience = Duration.seconds(60)
+            let timeLimit = Duration.seconds(60)
             let (one, two, _) = (try await start(1), try await start(2), try await start(3))
-            _ = try await open(one).propose(.init(account: "ada", amount: 5), timeout: patience)
+            _ = try await open(one).propose(.init(account: "ada", amount: 5), timeout: timeLimit)
             await cluster.stop(1)
-            await #expect { try await two.deleteKeyspace("drafts", timeout: patience) } throws: {
+            await #expect { try await two.deleteKeyspace("drafts", timeout: timeLimit) } throws: {
                 ($0 as? KraftError)?.message.contains("isn't open on this node") == true
             }
-            try await two.deleteKeyspace("drafts", force: true, timeout: patience)
-                .wait(timeout: patience)
+            try await two.deleteKeyspace("drafts", force: true, timeout: timeLimit)
+                .wait(timeout: timeLimit)
 
             let again = try await cluster.start(1) {
-                ($0.placement, $0.requestTimeout) = (.automatic, patience)
+                ($0.placement, $0.requestTimeout) = (.automatic, timeLimit)
             }
             let drafts = try await open(again)
             #expect(try await drafts.propose(.init(account: "ada", amount: 1)) == 1)

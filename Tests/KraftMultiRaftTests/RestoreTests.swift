@@ -128,7 +128,7 @@ struct RestoreTests {
             await node.running?.shared.run { driver in
                 driver.engine.effects.snapshotWrites.append(write)
                 driver.engine.effects.snapshotRemovals.append(name)
-                driver.carryOutEffects()
+                driver.performEffects()
             }
             try await eventually("both are done") {
                 await node.running?.shared.run { $0.snapshots.pendingCount } == 0

@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Transactions over several keyspaces")
 struct SpanningTransactionTests {
-    private static let patience = Duration.seconds(60)
+    private static let timeLimit = Duration.seconds(60)
 
     private func open(
         _ kraft: KraftMultiRaft
@@ -17,7 +17,7 @@ struct SpanningTransactionTests {
     }
 
     private func balance(_ name: String, _ keyspace: Keyspace<Accounts>) async throws -> Int {
-        try await keyspace.read(.balance(name), timeout: Self.patience)
+        try await keyspace.read(.balance(name), timeout: Self.timeLimit)
     }
 
     @Test func `a transaction that is repeated while its node shuts down ends`() async throws {
@@ -51,7 +51,7 @@ struct SpanningTransactionTests {
         let own = try #require(KeyBytes("x"))
         let other = try #require(KeyBytes(KeyspaceSpan.qualified(own.bytes, by: "debts")))
         let head = TransactionHead(
-            id: TransactionID(process: 1, number: 1), home: own, deadline: .never)
+            id: TransactionID(process: 1, number: 1), primary: own, deadline: .never)
         func share(_ key: KeyBytes) -> Transaction {
             var share = Transaction()
             share.add(ByteWriter.bytes(of: Accounts.Deposit(account: "x")) ?? [], on: key)
@@ -73,7 +73,7 @@ struct SpanningTransactionTests {
     @Test func `deleting the home keyspace loses no change to the other`() async throws {
         try await TestCluster.with(nodes: 1) { cluster in
             let kraft = try await cluster.start(1) {
-                ($0.placement, $0.requestTimeout) = (.automatic, Self.patience)
+                ($0.placement, $0.requestTimeout) = (.automatic, Self.timeLimit)
             }
             let (cash, debts) = try await open(kraft)
             _ = try await debts.readAll(.total)
@@ -81,7 +81,7 @@ struct SpanningTransactionTests {
             let plan = try await kraft.deleteKeyspace("cash")
             // The lock is gone before the plan begins. A local read wouldn't wait for it.
             #expect(try await debts.read(.balance("x"), .local) == 1)
-            try await plan.wait(timeout: Self.patience)
+            try await plan.wait(timeout: Self.timeLimit)
         }
     }
 
@@ -89,8 +89,8 @@ struct SpanningTransactionTests {
         try await TestCluster.with(nodes: 1) { cluster in
             let kraft = try await cluster.start(1)
             let (cash, debts) = try await open(kraft)
-            _ = try await cash.propose(.init(account: "x"), timeout: Self.patience)
-            try await cash.onLoop.seal(deadline: .now + Self.patience)
+            _ = try await cash.propose(.init(account: "x"), timeout: Self.timeLimit)
+            try await cash.onLoop.seal(deadline: .now + Self.timeLimit)
             var loan = SpanningTransaction()
             for keyspace in [cash, debts] { loan.add(.init(account: "x"), to: keyspace) }
             await #expect(throws: KraftError.self) { try await loan.commit(timeout: .seconds(1)) }
@@ -101,7 +101,7 @@ struct SpanningTransactionTests {
             try await kraft.backup(of: cash, to: "\(cluster.folder)/backup")
             let copy = try await kraft.keyspace("copy", .hash(groups: 1)) { Accounts() }
             try await kraft.restore(copy, from: "\(cluster.folder)/backup")
-            #expect(try await copy.propose(.init(account: "x"), timeout: Self.patience) == 2)
+            #expect(try await copy.propose(.init(account: "x"), timeout: Self.timeLimit) == 2)
         }
     }
 
@@ -109,7 +109,7 @@ struct SpanningTransactionTests {
         try await TestCluster.with(nodes: 1) { cluster in
             let kraft = try await cluster.start(1)
             let (cash, debts) = try await open(kraft)
-            _ = try await debts.readAll(.total, timeout: Self.patience)
+            _ = try await debts.readAll(.total, timeout: Self.timeLimit)
             try await abandon(cash, debts)
             try await kraft.backup(of: debts, to: "\(cluster.folder)/backup")
             let copy = try await kraft.keyspace("copy", .hash(groups: 1)) { Accounts() }

@@ -17,7 +17,7 @@ struct TransactionTests {
             let group = try kraft.group("g", of: TransactionalMachine<Accounts>.self)
             let key = try #require(KeyBytes("a"))
             let head = TransactionHead(
-                id: TransactionID(process: 1, number: 1), home: try #require(KeyBytes("home")),
+                id: TransactionID(process: 1, number: 1), primary: try #require(KeyBytes("home")),
                 deadline: .never)
             var share = Transaction()
             var writer = ByteWriter()
@@ -61,7 +61,7 @@ struct TransactionTests {
             share.add(writer.bytes, on: try #require(KeyBytes("z")))
             let time = try #require(await nodes[0].onDriver { $0.clusterTime })
             let head = TransactionHead(
-                id: TransactionID(process: 1, number: 1), home: try #require(KeyBytes("a")),
+                id: TransactionID(process: 1, number: 1), primary: try #require(KeyBytes("a")),
                 deadline: time + .seconds(10))
             let group = try nodes[0].group(
                 "accounts.3", of: TransactionalMachine<Accounts>.self)

@@ -62,9 +62,9 @@ struct LocalRedis: ~Copyable {
             }
             guard let kind = stream.kind else { continue }
             if let transaction = stream.calls.first?.transaction {
-                carryOut(transaction)
+                perform(transaction)
             } else {
-                for call in stream.calls.indices { carryOut(call, kind) }
+                for call in stream.calls.indices { perform(call, kind) }
             }
         }
         defer { stream.output = [] }
@@ -80,7 +80,7 @@ struct LocalRedis: ~Copyable {
     }
 
     /// At once, because there are no other clients.
-    private mutating func carryOut(_ transaction: Transaction) {
+    private mutating func perform(_ transaction: Transaction) {
         transactionCount += 1
         beforeCommit.take()?(&stores)
         if let failure {
@@ -116,7 +116,7 @@ struct LocalRedis: ~Copyable {
         }
     }
 
-    private mutating func carryOut(_ call: Int, _ kind: RedisRun.Kind) {
+    private mutating func perform(_ call: Int, _ kind: RedisRun.Kind) {
         let group = stream.calls[call].group
         var hasMore = true
         while hasMore {

@@ -10,7 +10,7 @@ final class ListInterpreter: RedisInterpreter {
     func keep(_ source: [UInt8]) -> String { "" }
     func source(named name: String) -> [UInt8]? { nil }
     func forgetAll() {}
-    func objection(to source: [UInt8]) -> [UInt8]? { nil }
+    func rejection(to source: [UInt8]) -> [UInt8]? { nil }
 
     func run(_ source: [UInt8], input: [UInt8], call: ([UInt8]) -> [UInt8]?) -> [UInt8]? {
         var answer: [UInt8]?

@@ -128,7 +128,7 @@ struct RedisTransactionTests {
             var change = Transaction()
             change.add(.delete(KeyValueStore.Key(key)!))
             let head = TransactionHead(
-                id: TransactionID(process: 1, number: 1), home: KeyValueStore.Key("home")!,
+                id: TransactionID(process: 1, number: 1), primary: KeyValueStore.Key("home")!,
                 deadline: GroupTime(milliseconds: 1 << 40))
             let command = TransactionCommand.prepare(head, change)
             _ = stores[group].apply(command, at: ApplyContext(index: LogIndex(1), time: .zero))

@@ -31,7 +31,7 @@ struct SQLiteMachineTests {
         arguments: UInt64(1)...6)
     func agreesWithModel(seed: UInt64) throws {
         var dice = Dice(source: SeededRandom(seed: seed))
-        var (machine, home) = (try scratch.open(Shelves(), "0"), "0")
+        var (machine, primary) = (try scratch.open(Shelves(), "0"), "0")
         var (model, durable) = ([String: Shelves.Shelf](), [String: Shelves.Shelf]())
         var last: DiskCheckpoint?
         for step in 1...250 {
@@ -42,14 +42,14 @@ struct SQLiteMachineTests {
             case 1:
                 machine.close()
                 machine = SQLiteMachine(Shelves(), cacheSizeBytes: 0)
-                #expect(try machine.open(in: scratch.folder(home)) == last)
+                #expect(try machine.open(in: scratch.folder(primary)) == last)
                 model = durable
             case 2:
                 let copy = try scratch.open(Shelves(), "\(step)")
                 try fill(copy, 0..<3)
                 try copy.restore(machine.snapshot().pieces())
                 #expect(copy.digest() == machine.digest())
-                (machine, home, durable, last) = (copy, "\(step)", [:], nil)
+                (machine, primary, durable, last) = (copy, "\(step)", [:], nil)
             case 3, 4:
                 let part = try #require(
                     [
@@ -70,7 +70,7 @@ struct SQLiteMachineTests {
                 } else {
                     #expect(try taken.open(in: scratch.folder("\(step)")) == nil)
                     taken.absorb(machine)
-                    (machine, home, durable, last) = (taken, "\(step)", [:], nil)
+                    (machine, primary, durable, last) = (taken, "\(step)", [:], nil)
                 }
                 #expect(machine.digest() == digest)
             default:

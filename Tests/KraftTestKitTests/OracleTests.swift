@@ -12,8 +12,8 @@ struct OracleTests {
     private func look(
         _ role: GroupStatus.Role = .follower, term: UInt64 = 1, commit: UInt64 = 0,
         applied: UInt64 = 0, last: UInt64 = 0, lastTerm: UInt64? = nil
-    ) -> GroupLook {
-        GroupLook(
+    ) -> GroupSample {
+        GroupSample(
             id: GroupID(1), role: role, term: Term(term), leader: .none,
             commit: LogIndex(commit), applied: LogIndex(applied), last: LogIndex(last),
             lastTerm: lastTerm.map { Term($0) })

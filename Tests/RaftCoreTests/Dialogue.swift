@@ -42,7 +42,7 @@ struct Dialogue {
         guard var cluster else { throw Failure("no cluster of these nodes") }
         // Moved out and back, so that it isn't copied.
         self.cluster = nil
-        try Dialogue.carryOut(command, &words, &cluster)
+        try Dialogue.perform(command, &words, &cluster)
         if let word = words.next() { throw Failure("what is '\(word)'?") }
         defer { self.cluster = cluster }
         return cluster.takeTrace()
@@ -50,7 +50,7 @@ struct Dialogue {
 
     // MARK: Commands
 
-    private static func carryOut(
+    private static func perform(
         _ command: String, _ words: inout Words, _ cluster: inout DialogueCluster
     ) throws(Failure) {
         switch command {
@@ -268,7 +268,7 @@ struct Dialogue {
             return cluster.cut(others.map { (node, $0) } + others.map { ($0, node) })
         }
         let (a, b) = try Words.link(word)
-        guard let first = cluster.place(of: a), let second = cluster.place(of: b) else {
+        guard let first = cluster.position(of: a), let second = cluster.position(of: b) else {
             throw Failure("which link?")
         }
         switch command {
@@ -350,7 +350,7 @@ private struct Words {
     }
 
     mutating func place(_ cluster: DialogueCluster) throws(Dialogue.Failure) -> Int {
-        guard let place = cluster.place(of: try node()) else {
+        guard let place = cluster.position(of: try node()) else {
             throw Dialogue.Failure("which node?")
         }
         return place

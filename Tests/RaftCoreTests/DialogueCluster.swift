@@ -79,7 +79,7 @@ struct DialogueCluster {
 
     var ids: [NodeID] { nodes.map(\.raft.node) }
 
-    func place(of node: NodeID) -> Int? { nodes.firstIndex { $0.raft.node == node } }
+    func position(of node: NodeID) -> Int? { nodes.firstIndex { $0.raft.node == node } }
 
     mutating func takeTrace() -> [String] {
         defer { trace = [] }
@@ -244,7 +244,7 @@ struct DialogueCluster {
         }
         inFlight = rest
         for sent in chosen {
-            guard let place = place(of: sent.to.node), nodes[place].isRunning else { continue }
+            guard let place = position(of: sent.to.node), nodes[place].isRunning else { continue }
             hand(sent, to: place)
         }
     }

@@ -6,7 +6,7 @@ import KraftHarness
 struct LoopbackProbe {
     private static let size = 64
     /// The timeout of each read and write.
-    private static let patienceSeconds = 5
+    private static let timeoutSeconds = 5
 
     private(set) var latencies = Latencies()
 
@@ -55,12 +55,12 @@ struct LoopbackProbe {
         }
         defer { close(listener) }
         let port = Loopback.port(of: listener)
-        guard let client = Loopback.connect(to: port, patienceSeconds: patienceSeconds) else {
+        guard let client = Loopback.connect(to: port, timeoutSeconds: timeoutSeconds) else {
             throw BenchFailure("could not connect a probe")
         }
         var waiting = pollfd(fd: listener, events: Int16(POLLIN), revents: 0)
-        _ = poll(&waiting, 1, Int32(patienceSeconds) * 1_000)
-        guard let server = Loopback.accept(listener, patienceSeconds: patienceSeconds) else {
+        _ = poll(&waiting, 1, Int32(timeoutSeconds) * 1_000)
+        guard let server = Loopback.accept(listener, timeoutSeconds: timeoutSeconds) else {
             close(client)
             throw BenchFailure("could not accept a probe")
         }

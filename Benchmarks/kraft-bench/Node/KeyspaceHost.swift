@@ -4,7 +4,7 @@ import Synchronization
 
 /// Carries out the orders about a keyspace on one node.
 final class KeyspaceHost: Sendable {
-    private static let patience: Duration = .seconds(280)
+    private static let timeLimit: Duration = .seconds(280)
     /// How many values are written with one call, and how many calls at once.
     private static let (fillBatch, fillCalls) = (64, 8)
 
@@ -25,7 +25,7 @@ final class KeyspaceHost: Sendable {
         return name
     }
 
-    func carryOut(_ order: KeyspaceOrder) async throws -> Answer {
+    func perform(_ order: KeyspaceOrder) async throws -> Answer {
         switch order {
         case .open:
             for name in [BenchKeyspace.large, BenchKeyspace.other] {
@@ -40,7 +40,7 @@ final class KeyspaceHost: Sendable {
         case .fill(let numbers, let size): try await fill(numbers, valueSizeBytes: size)
         case .snapshot:
             _ = try await kraft.snapshot(
-                of: BenchKeyspace.large, timeout: KeyspaceHost.patience)
+                of: BenchKeyspace.large, timeout: KeyspaceHost.timeLimit)
         case .write(let settings):
             let made = KeyWriters(kraft, try KeyspaceHost.router(), settings)
             writers.withLock { $0 = made }

@@ -25,7 +25,7 @@ struct LoopLanes {
         var draw: WeightedDraw
     }
 
-    static let patience = Nanoseconds.seconds(30)
+    static let timeLimit = Nanoseconds.seconds(30)
     /// The clock is read in each turn, and again after this many completions in a turn.
     private static let clockInterval = 8
     /// The limit of proposals in flight in an open loop. Those due beyond it count as refused.
@@ -133,7 +133,7 @@ struct LoopLanes {
         requests[place].issuedAt = time
         BenchCommand.number(command, sequence)
         let (slot, bytes) = (lanes[lane].slot, UnsafeRawBufferPointer(command))
-        let (token, deadline) = (UInt64(place) + 1, turn + LoopLanes.patience)
+        let (token, deadline) = (UInt64(place) + 1, turn + LoopLanes.timeLimit)
         if let route = lanes[lane].route {
             driver.propose(
                 slot, bytes, session: nil, route: route, token: token, deadline: deadline)

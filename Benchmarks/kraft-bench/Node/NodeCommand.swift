@@ -22,7 +22,7 @@ struct NodeCommand: AsyncParsableCommand {
             // Exit at once: an orderly exit would destroy libuv's thread pool while the loop uses
             // it.
             if case .quit = order { _exit(0) }
-            await NodeCommand.answer { try await host.carryOut(order) }
+            await NodeCommand.answer { try await host.perform(order) }
         }
     }
 

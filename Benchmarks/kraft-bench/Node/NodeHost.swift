@@ -22,7 +22,7 @@ final class NodeHost: Sendable {
         var adapters: [String: String] = [:]
     }
 
-    private static let patience: Duration = .seconds(150)
+    private static let timeLimit: Duration = .seconds(150)
     /// The limit of groups checked in one turn of the loop.
     private static let lookLimit = 1_000
 
@@ -64,7 +64,7 @@ final class NodeHost: Sendable {
 
     func start() async throws { try await kraft.start() }
 
-    func carryOut(_ order: Order) async throws -> Answer {
+    func perform(_ order: Order) async throws -> Answer {
         switch order {
         case .create(let names, let machine, let adapter):
             return try await create(names, machine, adapter)
@@ -72,7 +72,7 @@ final class NodeHost: Sendable {
         case .own(let names):
             for name in names { try await kraft.own(KeyPart(allOf: .key), by: name) }
             return .done
-        case .keyspace(let order): return try await keyspace.carryOut(order)
+        case .keyspace(let order): return try await keyspace.perform(order)
         case .openLedgers:
             try await ledgers.open()
             return .done
@@ -146,7 +146,7 @@ final class NodeHost: Sendable {
 
     /// Returns how many of the groups this node leads.
     private func awaitLeaders(_ names: [String], _ adapter: String?) async throws -> Int {
-        let deadline = ContinuousClock.now + NodeHost.patience
+        let deadline = ContinuousClock.now + NodeHost.timeLimit
         var place = 0
         while place < names.count {
             let part = names[place..<min(names.count, place + NodeHost.lookLimit)]
@@ -192,7 +192,7 @@ final class NodeHost: Sendable {
     }
 
     private func lead(_ name: String) async throws {
-        let deadline = ContinuousClock.now + NodeHost.patience
+        let deadline = ContinuousClock.now + NodeHost.timeLimit
         while try await kraft.status(of: name).role != .leader {
             do throws(KraftError) {
                 try await kraft.transferLeadership(of: name, to: node, timeout: .seconds(2))

@@ -98,7 +98,7 @@ struct ReadLanes {
         requests[place].issuedAt = clock
         driver.read(
             lanes[requests[place].lane].slot, freshness, token: UInt64(place) + 1,
-            deadline: turn + LoopLanes.patience)
+            deadline: turn + LoopLanes.timeLimit)
     }
 
     @inline(__always)

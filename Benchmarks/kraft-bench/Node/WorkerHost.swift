@@ -6,7 +6,7 @@ struct WorkerHost: Sendable {
     /// The groups of a `WaitingMachine` and of `BenchRows`.
     static let (slow, rows) = ("bench-slow", "bench-rows")
 
-    private static let patience: Duration = .seconds(280)
+    private static let timeLimit: Duration = .seconds(280)
     /// How many rows are written with one command, and how many commands at once.
     private static let (fillBatch, fillCalls) = (64, 16)
 
@@ -73,7 +73,7 @@ struct WorkerHost: Sendable {
         let applied = try await repeating {
             name == WorkerHost.slow
                 ? try await slowGroup.read((), .local)
-                : try await rowsGroup.read(.max, .local, timeout: WorkerHost.patience).get()
+                : try await rowsGroup.read(.max, .local, timeout: WorkerHost.timeLimit).get()
         }
         let (digest, index) = try await kraft.digest(of: name)
         return ReplicaTally(
@@ -83,7 +83,7 @@ struct WorkerHost: Sendable {
 
     /// For calls that may take effect twice. They fail while a replica opens, or a leader changes.
     private func repeating<Value>(_ call: () async throws -> Value) async throws -> Value {
-        let deadline = ContinuousClock.now + WorkerHost.patience
+        let deadline = ContinuousClock.now + WorkerHost.timeLimit
         while true {
             do { return try await call() } catch let error as KraftError {
                 guard error.code != .badRequest, ContinuousClock.now < deadline else { throw error }

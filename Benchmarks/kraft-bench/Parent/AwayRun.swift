@@ -6,7 +6,7 @@ struct AwayRun {
     private static let absent = 2
     /// The number of proposals in flight in each group while the missed entries are written.
     private static let inFlightMeanwhile = 256
-    private static let patience: Duration = .seconds(300)
+    private static let timeLimit: Duration = .seconds(300)
 
     private let settings: AwaySettings
     private let folder: String
@@ -120,7 +120,7 @@ struct AwayRun {
     /// Waits until as many entries have been written as node 3 should miss.
     private func writeMissed(_ cluster: BenchCluster) async throws {
         let clock = ContinuousClock()
-        let deadline = clock.now + AwayRun.patience
+        let deadline = clock.now + AwayRun.timeLimit
         let start = try await entriesAppended(cluster)
         // Each of the remaining nodes appends all of them.
         while try await entriesAppended(cluster) < start + UInt64(AwayRun.absent * settings.entries)
@@ -140,7 +140,7 @@ struct AwayRun {
     /// Waits until node 3 has applied everything that node 1 had applied at the start of the call.
     private func catchUp(_ cluster: BenchCluster) async throws {
         let clock = ContinuousClock()
-        let deadline = clock.now + AwayRun.patience
+        let deadline = clock.now + AwayRun.timeLimit
         let goals = try await replicas(cluster.nodes[0])
         if let obstacle = goals.lazy.compactMap(\.obstacle).first {
             throw BenchFailure("node 1: \(obstacle)")

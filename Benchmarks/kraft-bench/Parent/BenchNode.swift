@@ -4,7 +4,7 @@ import Synchronization
 
 /// The parent's handle to one node's process.
 final class BenchNode: Sendable {
-    private static let patience: Duration = .seconds(300)
+    private static let timeLimit: Duration = .seconds(300)
 
     let id: UInt32
     private let process: NodeProcess
@@ -47,11 +47,11 @@ final class BenchNode: Sendable {
     }
 
     func nextAnswer() async throws -> Answer {
-        let patience = Task { [mailbox, id] in
-            try await Task.sleep(for: BenchNode.patience)
+        let timeLimit = Task { [mailbox, id] in
+            try await Task.sleep(for: BenchNode.timeLimit)
             mailbox.finish(throwing: BenchFailure("node \(id) did not answer in time"))
         }
-        defer { patience.cancel() }
+        defer { timeLimit.cancel() }
         guard let answer = try await answers.first(where: { _ in true }) else {
             throw BenchFailure("the process of node \(id) ended")
         }

@@ -4,7 +4,7 @@ import KraftHarness
 /// Kills a node that leads a third of the groups, and measures how long they have no leader.
 struct FailOverRun {
     private static let victim = 2
-    private static let patience: Duration = .seconds(60)
+    private static let timeLimit: Duration = .seconds(60)
     private static let writeSeconds = 0.3
 
     private let groups: Int
@@ -69,7 +69,7 @@ struct FailOverRun {
 
     /// Waits until the given nodes lead all of the groups.
     private func awaitLed(_ count: Int, _ nodes: [BenchNode]) async throws {
-        let deadline = ContinuousClock.now + FailOverRun.patience
+        let deadline = ContinuousClock.now + FailOverRun.timeLimit
         while true {
             var led = 0
             for node in nodes {

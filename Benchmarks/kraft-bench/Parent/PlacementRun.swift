@@ -105,7 +105,7 @@ struct PlacementRun {
         let shapes = (0..<groups).map { number in
             let start = KeyPart.position(of: UInt64(number) * step)
             let end = number + 1 < groups ? KeyPart.position(of: UInt64(number + 1) * step) : nil
-            return GroupShape(name(number), part: KeyPart(.hash, from: start, to: end))
+            return GroupDescriptor(name(number), part: KeyPart(.hash, from: start, to: end))
         }
         let keyspace = DirectoryEntries.keyspace
         try take(
@@ -123,9 +123,9 @@ struct PlacementRun {
         try take(
             .publish(
                 [
-                    GroupShape(
+                    GroupDescriptor(
                         parent.name, id: parent.id, epoch: Epoch(2), part: part.subtracting(upper)),
-                    GroupShape(
+                    GroupDescriptor(
                         child, id: GroupID(1), epoch: Epoch(2), part: part.intersection(upper)),
                 ], isPinned: false), &directory)
         let applied = monotonicClock()
@@ -141,10 +141,10 @@ struct PlacementRun {
     }
 
     /// What a node with a mean share of the groups tells the directory's leader.
-    private func report(on table: DirectoryTable) -> NodeNews {
+    private func report(on table: DirectoryTable) -> NodeUpdate {
         let (node, led) = (NodeID(1), max(1, groups / nodes))
         let held = Array(table.groups.prefix(3 * led))
-        return NodeNews(
+        return NodeUpdate(
             NodeReport(node, groups: held.map(\.name)),
             held.prefix(led).map { report(on: $0, ledBy: node) })
     }
@@ -162,13 +162,13 @@ struct PlacementRun {
 
     /// What each answer says about the groups' leaders.
     private func leaders(in directory: Directory) -> LeaderHints {
-        var steward = Steward(now: .zero)
+        var scheduler = DirectoryScheduler(now: .zero)
         let node = NodeID(1)
-        steward.take(
+        scheduler.take(
             NodeReport(node, groups: []),
             directory.table.groups.map { report(on: $0, ledBy: node) }, at: .zero)
-        _ = steward.next(directory, at: .zero)
-        return steward.leaders
+        _ = scheduler.next(directory, at: .zero)
+        return scheduler.leaders
     }
 
     private func take(_ command: DirectoryCommand, _ directory: inout Directory) throws {

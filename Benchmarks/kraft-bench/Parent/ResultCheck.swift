@@ -9,7 +9,7 @@ struct ResultCheck: Codable, Sendable {
     /// equal.
     var problems: [String] = []
 
-    private static let patience: Duration = .seconds(20)
+    private static let timeLimit: Duration = .seconds(20)
 
     init() {}
 
@@ -42,7 +42,7 @@ struct ResultCheck: Codable, Sendable {
     ) async throws -> ResultCheck {
         var clients: [String: ClientTally] = [:]
         for tally in tallies { clients[tally.group, default: .init(group: tally.group)].add(tally) }
-        let deadline = ContinuousClock.now + patience
+        let deadline = ContinuousClock.now + timeLimit
         while true {
             let replicas = try await cluster.ask(.look(groups: names)).map { answer in
                 guard case .replicas(let replicas) = answer else {

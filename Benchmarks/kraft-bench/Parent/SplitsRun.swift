@@ -4,7 +4,7 @@ import KraftHarness
 /// Fills a large group, then splits it and moves a part of its keys, while clients write.
 struct SplitsRun {
     private static let fillStep = 1 << 14
-    private static let patience: Duration = .seconds(60)
+    private static let timeLimit: Duration = .seconds(60)
 
     private let settings: SplitsSettings
     private let folder: String
@@ -63,7 +63,7 @@ struct SplitsRun {
     /// Waits a limited time for all replicas to be equal.
     private func compare(_ cluster: BenchCluster, _ check: inout ResultCheck) async throws {
         check.replicas = cluster.nodes.count
-        let deadline = ContinuousClock.now + SplitsRun.patience
+        let deadline = ContinuousClock.now + SplitsRun.timeLimit
         while true {
             let digests = try await cluster.ask(.keyspace(.look)).map { answer in
                 guard case .replicas(let replicas) = answer else {

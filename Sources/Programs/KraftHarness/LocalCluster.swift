@@ -181,9 +181,9 @@ package final class LocalCluster: Sendable {
     }
 
     /// The Redis port of one of these nodes by its place, or of the next one that is alive.
-    package func redisPort(from place: Int, among ids: [Int]) -> UInt16? {
+    package func redisPort(from index: Int, among ids: [Int]) -> UInt16? {
         // Not lazy: that would ask twice, and a node may die in between.
-        ids.indices.map { ids[(place + $0) % ids.count] }
+        ids.indices.map { ids[(index + $0) % ids.count] }
             .compactMap { self.isAlive($0) ? try? self.port("redis", of: $0) : nil }.first
     }
 

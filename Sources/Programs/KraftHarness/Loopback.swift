@@ -16,21 +16,21 @@ package enum Loopback {
 
     /// Opens a connection.
     ///
-    /// - `patienceSeconds`: how long each call on it may block. Nil: none blocks, nor does this one.
-    package static func connect(to port: UInt16, patienceSeconds: Int? = nil) -> Int32? {
-        open(port, isBlocking: patienceSeconds != nil) { descriptor, address, size in
-            prepare(descriptor, patienceSeconds: patienceSeconds)
+    /// - `timeoutSeconds`: how long each call on it may block. Nil: none blocks, nor does this one.
+    package static func connect(to port: UInt16, timeoutSeconds: Int? = nil) -> Int32? {
+        open(port, isBlocking: timeoutSeconds != nil) { descriptor, address, size in
+            prepare(descriptor, timeoutSeconds: timeoutSeconds)
             return Foundation.connect(descriptor, address, size) == 0
-                || patienceSeconds == nil && errno == EINPROGRESS
+                || timeoutSeconds == nil && errno == EINPROGRESS
         }
     }
 
     /// The next connection of a listener; nil if none is waiting. See `connect`.
-    package static func accept(_ listener: Int32, patienceSeconds: Int? = nil) -> Int32? {
+    package static func accept(_ listener: Int32, timeoutSeconds: Int? = nil) -> Int32? {
         let descriptor = Foundation.accept(listener, nil, nil)
         guard descriptor >= 0 else { return nil }
-        _ = fcntl(descriptor, F_SETFL, patienceSeconds == nil ? O_NONBLOCK : 0)
-        prepare(descriptor, patienceSeconds: patienceSeconds)
+        _ = fcntl(descriptor, F_SETFL, timeoutSeconds == nil ? O_NONBLOCK : 0)
+        prepare(descriptor, timeoutSeconds: timeoutSeconds)
         return descriptor
     }
 
@@ -45,14 +45,14 @@ package enum Loopback {
         return UInt16(bigEndian: address.sin_port)
     }
 
-    private static func prepare(_ descriptor: Int32, patienceSeconds: Int?) {
+    private static func prepare(_ descriptor: Int32, timeoutSeconds: Int?) {
         var one: Int32 = 1
         setsockopt(
             descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, &one, socklen_t(MemoryLayout<Int32>.size))
-        var patience = timeval(tv_sec: patienceSeconds ?? 0, tv_usec: 0)
+        var timeLimit = timeval(tv_sec: timeoutSeconds ?? 0, tv_usec: 0)
         for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
             setsockopt(
-                descriptor, SOL_SOCKET, option, &patience, socklen_t(MemoryLayout<timeval>.size))
+                descriptor, SOL_SOCKET, option, &timeLimit, socklen_t(MemoryLayout<timeval>.size))
         }
     }
 

@@ -4,9 +4,9 @@ import Foundation
 package final class RawSocket: Sendable {
     private let descriptor: Int32
 
-    /// - `patienceSeconds`: how long a call may block.
-    package init(port: UInt16, patienceSeconds: Int = 5) throws {
-        guard let descriptor = Loopback.connect(to: port, patienceSeconds: patienceSeconds) else {
+    /// - `timeoutSeconds`: how long a call may block.
+    package init(port: UInt16, timeoutSeconds: Int = 5) throws {
+        guard let descriptor = Loopback.connect(to: port, timeoutSeconds: timeoutSeconds) else {
             throw HarnessError(description: "port \(port) can't be reached: \(errno)")
         }
         self.descriptor = descriptor

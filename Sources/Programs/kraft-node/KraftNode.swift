@@ -107,12 +107,12 @@ struct KraftNode: AsyncParsableCommand {
             return SettingsText.milliseconds(String(value)).map { "\($0)" }
         }
         var words = arguments
-        for place in arguments.prefix(while: { $0 != "--" }).indices.dropFirst() {
-            let parts = arguments[place].split(separator: "=", maxSplits: 1)
-            if let number = converted(arguments[place], of: arguments[place - 1]) {
-                words[place] = number
+        for index in arguments.prefix(while: { $0 != "--" }).indices.dropFirst() {
+            let parts = arguments[index].split(separator: "=", maxSplits: 1)
+            if let number = converted(arguments[index], of: arguments[index - 1]) {
+                words[index] = number
             } else if parts.count == 2, let number = converted(parts[1], of: parts[0]) {
-                words[place] = "\(parts[0])=\(number)"
+                words[index] = "\(parts[0])=\(number)"
             }
         }
         return words

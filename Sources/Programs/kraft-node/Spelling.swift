@@ -23,8 +23,8 @@ extension String {
     /// Levenshtein's distance.
     private static func distance(_ a: [Character], _ b: [Character]) -> Int {
         var row = Array(0...b.count)
-        for (place, letter) in a.enumerated() {
-            var next = [place + 1]
+        for (index, letter) in a.enumerated() {
+            var next = [index + 1]
             for column in b.indices {
                 let changed = row[column] + (letter == b[column] ? 0 : 1)
                 next.append(Swift.min(changed, row[column + 1] + 1, next[column] + 1))

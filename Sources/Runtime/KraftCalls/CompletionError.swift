@@ -5,9 +5,9 @@ extension KraftError {
     ///
     /// - Parameter hindrance: The reason why the group can't serve, if known.
     package init?(
-        _ outcome: Completion.Outcome, group: GroupName?, hindrance: String? = nil
+        _ outcome: Completion.Outcome, group: GroupName?, blockingReason: String? = nil
     ) {
-        let reason = hindrance.map { ": \($0)" } ?? ""
+        let reason = blockingReason.map { ": \($0)" } ?? ""
         switch outcome {
         case .done: return nil
         case .refused(.diskFull, let node) where !node.isNone:
@@ -15,14 +15,14 @@ extension KraftError {
                 .full, "the memory of node \(node) is full: delete data, or raise its limit",
                 group: group)
         case .refused(.unavailable, let leader)
-        where hindrance.map(Engine.namesVoters) ?? leader.isNone:
+        where blockingReason.map(Engine.namesVoters) ?? leader.isNone:
             // Without a majority there is no leader, whichever one this node has followed last.
             self.init(
                 .unavailable, Completion.Refusal.unavailable.message + reason, group: group,
                 leader: leader.isNone ? nil : leader)
         case .refused(.unavailable, let leader):
             let message =
-                hindrance == nil
+                blockingReason == nil
                 ? "node \(leader) leads the group, but has not served this in time"
                 : "the group can't serve this"
             self.init(

@@ -99,11 +99,11 @@ extension GroupService {
             let command = ByteReader.value(
                 TransactionCommand.self, of: attempt.payload, as: .command)
             guard let command else { throw undecodable }
-            guard table.objection(to: command, for: route) != nil else { return }
+            guard table.rejection(to: command, for: route) != nil else { return }
             // The table may be old, or know of only one of the two groups between which keys have
             // moved.
             _ = try? table.learn(claims(in: keyspace))
-            if let objection = table.objection(to: command, for: route) { throw objection }
+            if let rejection = table.rejection(to: command, for: route) { throw rejection }
             return
         }
         guard let key = keyspace.key(ofCommand: attempt.payload) else { throw undecodable }

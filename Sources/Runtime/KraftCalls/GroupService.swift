@@ -227,7 +227,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
         guard let group = call.attempt.contact, let keyspace = keyspace(of: group),
             let box = host.openReplica(at: slot)?.box, keyspace.holds(box)
         else { return fail(call, .refused(.groupNotFound, leader: .none)) }
-        if let obstacle = box.obstacle(group: group.name) { return call.refused(obstacle) }
+        if let blockingError = box.blockingError(group: group.name) {
+            return call.refused(blockingError)
+        }
         let answer = keyspace.answer(call, from: box, at: host.time(of: slot))
         let index = host.inspect { $0.queriedIndex(of: slot) }
         give(answer, of: box, to: call, group, at: index, waitingUntil: end)
@@ -345,7 +347,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
         }
         let reason =
             outcome.mayBeHindered ? call.group.flatMap { host.cause(of: outcome, in: $0) } : nil
-        guard let error = KraftError(outcome, group: call.group, hindrance: reason) else {
+        guard let error = KraftError(outcome, group: call.group, blockingReason: reason) else {
             preconditionFailure("the attempt has failed")
         }
         call.refused(error)

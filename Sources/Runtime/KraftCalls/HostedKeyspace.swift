@@ -119,13 +119,15 @@ package final class KeyedKeyspace<Machine: KeyedStateMachine & Sendable>: Hosted
         query.lastLock = call.attempt.lastLock
         guard box.anyWorker == nil else {
             return .slow { [query, mayWait = call.attempt.mayWait] in
-                if mayWait, let span = box.withMachine({ $0.machine.patience(for: own) }) {
+                if mayWait, let span = box.withMachine({ $0.machine.longPollTimeout(for: own) }) {
                     return { .waiting(span) }
                 }
                 return Self.finishLater(box.withMachine { $0.answer(query, at: now) }, query, typed)
             }
         }
-        if call.attempt.mayWait, let span = box.withMachine({ $0.machine.patience(for: own) }) {
+        if call.attempt.mayWait,
+            let span = box.withMachine({ $0.machine.longPollTimeout(for: own) })
+        {
             return .waiting(span)
         }
         guard Machine.needsWorker(own) else {

@@ -93,22 +93,22 @@ final class LockGate {
             id.map { line.lock(keys, for: $0, number, at: now, until: end) }
             ?? line.pass(keys, number, at: now, until: end)
         lines[group] = line
-        carryOut(turns, group)
+        perform(turns, group)
     }
 
     private func leave(_ id: TransactionID, _ group: GroupName) {
-        carryOut(lines[group]?.leave(id, at: now) ?? [], group)
+        perform(lines[group]?.leave(id, at: now) ?? [], group)
     }
 
     private func tick() {
         for group in lines.keys.sorted() {
-            carryOut(lines[group]?.tick(at: now) ?? [], group)
+            perform(lines[group]?.tick(at: now) ?? [], group)
             if lines[group]?.isEmpty == true { lines[group] = nil }
         }
         if lines.isEmpty { timer.take()?.stop() }
     }
 
-    private func carryOut(_ turns: [LockLine.Turn], _ group: GroupName) {
+    private func perform(_ turns: [LockLine.Turn], _ group: GroupName) {
         for turn in turns {
             switch turn {
             case .propose(let number):

@@ -77,7 +77,7 @@ package class MachineBox: @unchecked Sendable {
     }
 
     /// Why the machine can't be used now; nil if it can.
-    package final func obstacle(group: GroupName?) -> KraftError? {
+    package final func blockingError(group: GroupName?) -> KraftError? {
         switch readiness {
         case .ready: nil
         case .restoring:

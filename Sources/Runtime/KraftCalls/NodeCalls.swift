@@ -32,7 +32,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
 
     func randomNumber() -> UInt64 { host.randomNumber() }
 
-    var obstacleToCalls: KraftError? {
+    var errorBlockingCalls: KraftError? {
         guard !host.acceptsRequests else { return nil }
         return KraftError(
             .unavailable,

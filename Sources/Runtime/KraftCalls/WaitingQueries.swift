@@ -1,5 +1,5 @@
 /// The long polls of one adapter: queries that wait for their group's state to change. See
-/// `KeyedStateMachine.patience(for:)`.
+/// `KeyedStateMachine.longPollTimeout(for:)`.
 struct WaitingQueries {
     struct Waiter {
         var call: GroupCall

@@ -18,8 +18,8 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
     /// By address.
     private var links: [String: NodeLink] = [:]
     /// The earliest time of the next discovery round.
-    private var nextLook = Instant.zero
-    private(set) var obstacleToCalls: KraftError?
+    private var nextCheck = Instant.zero
+    private(set) var errorBlockingCalls: KraftError?
     /// The latest failure of a discovery request.
     private(set) var lastFailure = KraftError(.unavailable, "no node can be reached")
 
@@ -34,7 +34,7 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
     deinit { for link in links.values { link.end() } }
 
     func close() {
-        obstacleToCalls = KraftError(.unavailable, "the client is closed")
+        errorBlockingCalls = KraftError(.unavailable, "the client is closed")
         for link in links.values { link.end() }
         links = [:]
     }
@@ -58,8 +58,8 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
     /// Asks the seeds and all known nodes for the cluster's addresses, at most once per
     /// `lookInterval`.
     private func look() {
-        guard obstacleToCalls == nil, nextLook <= now else { return }
-        nextLook = now + ClientNodes.lookInterval
+        guard errorBlockingCalls == nil, nextCheck <= now else { return }
+        nextCheck = now + ClientNodes.lookInterval
         let request = KeyspaceRequest(nil, .nodes, timeout: max(.seconds(1), requestTimeout / 2))
         for address in Set(seeds).union(addresses.values).sorted() {
             link(to: address).ask(request) { [weak self] in self?.learn($0.content) }
@@ -82,7 +82,7 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
     // MARK: Asking
 
     func ask(_ node: NodeID, _ request: KeyspaceRequest, then: @escaping (NodeAnswer) -> Void) {
-        guard obstacleToCalls == nil, let address = addresses[node] else {
+        guard errorBlockingCalls == nil, let address = addresses[node] else {
             return then(NodeAnswer(KraftError(.notFound, "node \(node) can't be reached")))
         }
         link(to: address).ask(request, then: then)

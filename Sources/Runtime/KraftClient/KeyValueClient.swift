@@ -242,7 +242,7 @@ public final class KeyValueClient: Sendable {
                 case .increment(let key, let number): .init(increment: key, by: Int64(number))
                 }
             })
-        _ = try await self.writes.carryOut(
+        _ = try await self.writes.perform(
             NodeRequest(method: .post, path: "/v1/txn", body: body.bytes, isWrite: true),
             as: TransactionInfo.self, deadline: deadline(timeout))
     }
@@ -254,7 +254,7 @@ public final class KeyValueClient: Sendable {
         _ method: HTTPMethod, _ path: String, _ query: String, _ body: [UInt8]?,
         _ field: (WriteInfo) -> Field?, _ timeout: Duration?
     ) async throws(KraftError) -> Field {
-        let answer = try await writes.carryOut(
+        let answer = try await writes.perform(
             NodeRequest(method: method, path: path, query: query, body: body, isWrite: true),
             as: WriteInfo.self, deadline: deadline(timeout))
         guard let field = field(answer) else {

@@ -96,11 +96,11 @@ public final class KraftClient: Sendable {
         return try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Keyspace<Schema>> in
             let ended = KraftError(.unavailable, "the client is closed")
-            let (known, obstacle) = await caller.onLoop(or: ([NodeID](), ended)) { [nodes] in
-                $0((nodes.nodes, nodes.obstacleToCalls ?? nodes.lastFailure))
+            let (known, blockingError) = await caller.onLoop(or: ([NodeID](), ended)) { [nodes] in
+                $0((nodes.nodes, nodes.errorBlockingCalls ?? nodes.lastFailure))
             }
-            guard obstacle != ended else { throw ended }
-            var failure = obstacle
+            guard blockingError != ended else { throw ended }
+            var failure = blockingError
             for node in known {
                 do throws(KraftError) {
                     let request = KeyspaceRequest(

@@ -29,7 +29,7 @@ final class SessionWrites: Sendable {
 
     /// Executes a write. `HTTPNodes` resends it with the same ticket while its outcome is unknown.
     /// This method retries with a fresh ticket after a refusal that had no effect.
-    func carryOut<Answer: JSONBody>(
+    func perform<Answer: JSONBody>(
         _ request: NodeRequest, as type: Answer.Type, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Answer {
         try await Backoff().retry(until: deadline) {

@@ -25,9 +25,9 @@ public enum KeyDivision: Hashable, Codable, BinaryCodable {
                 return try .hash(groups: groups, hashing: .tags)
             }
             var ranges: [KeyRange] = []
-            for (place, group) in groups.enumerated() {
-                let start = place == 0 ? "" : borders[place - 1]
-                let end = place < borders.count ? borders[place] : nil
+            for (index, group) in groups.enumerated() {
+                let start = index == 0 ? "" : borders[index - 1]
+                let end = index < borders.count ? borders[index] : nil
                 ranges.append(KeyRange(start, to: end, group: group))
             }
             return try .range(ranges)

@@ -55,7 +55,7 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         command.encode(into: &writer)
         let (bytes, key, timeout) = (writer.bytes, Schema.key(of: command), span(timeout))
         let call = AwaitedGroupCall()
-        call.isPatient = true
+        call.keepsRetrying = true
         let reply = try await call.run(by: onLoop.caller) { [onLoop] in
             if call.isAwaited { onLoop.propose(bytes, on: key, timeout: timeout, call) }
         }
@@ -126,8 +126,8 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         return try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<[Schema.Answer]> in
             let version = table.version
-            let (owners, obstacle) = try table.owners(of: part)
-            var failure = obstacle
+            let (owners, blockingError) = try table.owners(of: part)
+            var failure = blockingError
             let missing = owners.filter { answers[$0] == nil }
             let results = await missing.mapAtOnce { owner in
                 await self.answer(of: owner, query, consistency, deadline)
@@ -217,10 +217,10 @@ public final class Keyspace<Schema: KeyspaceSchema>: Sendable {
         from error: KraftError, _ version: Epoch, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> Backoff.Outcome<Value> {
         guard [.unavailable, .overloaded, .staleRoute].contains(error.code) else { throw error }
-        let obstacle: KraftError? = await onLoop.caller.onLoop(or: .loopHasEnded) { [onLoop] in
-            $0(onLoop.caller.network.obstacleToCalls)
+        let blockingError: KraftError? = await onLoop.caller.onLoop(or: .loopHasEnded) { [onLoop] in
+            $0(onLoop.caller.network.errorBlockingCalls)
         }
-        if let obstacle { throw obstacle }
+        if let blockingError { throw blockingError }
         if table.version == version, error.code == .staleRoute { await onLoop.refresh() }
         if table.version > version, deadline.timeLeft > .zero { return .proceed }
         let code = error.code == .staleRoute ? .unavailable : error.code

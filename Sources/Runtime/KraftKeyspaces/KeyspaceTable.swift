@@ -107,11 +107,11 @@ package final class KeyspaceTable: Sendable {
         }.sorted { $0.part.borders[0].lexicographicallyPrecedes($1.part.borders[0]) }
     }
 
-    /// The groups that own some of these keys; nil means all keys. `obstacle` is set if some of the
+    /// The groups that own some of these keys; nil means all keys. `blockingError` is set if some of the
     /// keys have no known owner now.
     func owners(
         of part: KeyPart?
-    ) throws(KraftError) -> (owners: [Router.Owner], obstacle: KraftError?) {
+    ) throws(KraftError) -> (owners: [Router.Owner], blockingError: KraftError?) {
         guard let placement = first.placement else {
             preconditionFailure("the groups of a division own intervals")
         }
@@ -140,7 +140,7 @@ package final class KeyspaceTable: Sendable {
     ///
     /// The error is never `staleRoute`. That code promises that no attempt has taken effect, which
     /// only the group's log can tell.
-    package func objection(to command: TransactionCommand, for route: Route) -> KraftError? {
+    package func rejection(to command: TransactionCommand, for route: Route) -> KraftError? {
         let router = self.router
         let known = router.epoch(of: route.group) ?? Epoch(0)
         guard known >= route.epoch else {

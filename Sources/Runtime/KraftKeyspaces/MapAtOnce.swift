@@ -7,9 +7,9 @@ extension Array where Element: Sendable {
         await withTaskGroup(of: (place: Int, value: Value).self) { tasks in
             var results: [(place: Int, value: Value)] = []
             results.reserveCapacity(count)
-            for (place, element) in enumerated() {
-                if place >= limit, let result = await tasks.next() { results.append(result) }
-                tasks.addTask { (place, await body(element)) }
+            for (index, element) in enumerated() {
+                if index >= limit, let result = await tasks.next() { results.append(result) }
+                tasks.addTask { (index, await body(element)) }
             }
             for await result in tasks { results.append(result) }
             return results.sorted { $0.place < $1.place }.map(\.value)

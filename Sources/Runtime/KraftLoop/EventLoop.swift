@@ -165,7 +165,7 @@ package final class EventLoop: @unchecked Sendable {
         precondition(status == 0, "an event loop was left with an open handle")
         // Jobs that arrived between the last turn and the closing of the inbox.
         runJobs()
-        for task in tasks { task.runElsewhere() }
+        for task in tasks { task.runOnGlobalExecutor() }
         tasks = []
         for job in atExit { job() }
         atExit = []

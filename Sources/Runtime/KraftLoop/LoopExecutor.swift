@@ -8,7 +8,7 @@ package final class LoopExecutor: TaskExecutor {
 
     package func enqueue(_ job: consuming ExecutorJob) {
         let task = LoopTask(job: UnownedJob(job), executor: asUnownedTaskExecutor())
-        if !loop.enqueue(task) { task.runElsewhere() }
+        if !loop.enqueue(task) { task.runOnGlobalExecutor() }
     }
 }
 
@@ -18,5 +18,5 @@ struct LoopTask {
     var executor: UnownedTaskExecutor
 
     func run() { job.runSynchronously(on: executor) }
-    func runElsewhere() { globalConcurrentExecutor.enqueue(ExecutorJob(job)) }
+    func runOnGlobalExecutor() { globalConcurrentExecutor.enqueue(ExecutorJob(job)) }
 }

@@ -84,13 +84,13 @@ package final class PartQueue: @unchecked Sendable, AsyncSequence {
 
     private func wait() async {
         await withCheckedContinuation { continuation in
-            let hasNews = state.withLock { state in
+            let hasUpdate = state.withLock { state in
                 guard state.parts.isEmpty, state.end == nil else { return true }
                 precondition(state.waiter == nil, "a stream is read by one task")
                 state.waiter = continuation
                 return false
             }
-            if hasNews { continuation.resume() }
+            if hasUpdate { continuation.resume() }
         }
     }
 }

@@ -21,7 +21,7 @@ extension TCPConnectionDelegate {
 /// A TCP stream, perhaps with TLS. Loop-confined; kept alive by the loop until its handle is closed.
 package final class TCPConnection: LoopResource {
     /// How long `close` waits for queued writes to be sent and for the peer to close as well.
-    package static let closePatienceMilliseconds: UInt64 = 2_000
+    package static let closeTimeoutMilliseconds: UInt64 = 2_000
 
     /// After this time without an answer of the name server, its last one is used.
     private static let nameWaitMilliseconds: UInt64 = 250
@@ -44,7 +44,7 @@ package final class TCPConnection: LoopResource {
     let loop: EventLoop
     /// Unchecked: it changes only while dialling, and each read and write uses it.
     @exclusivity(unchecked) private var tcp: UnsafeMutablePointer<uv_tcp_t>
-    private var patience: UnsafeMutablePointer<uv_timer_t>?
+    private var timeLimit: UnsafeMutablePointer<uv_timer_t>?
     private var delegate: (any TCPConnectionDelegate)?
     private var state = State.new
     var error = LoopError(LoopError.endOfStream, "connection")
@@ -344,8 +344,8 @@ package final class TCPConnection: LoopResource {
     private func writeNow(_ pieces: [Piece]) -> Int {
         let count = min(pieces.count, TCPConnection.gatherLimit)
         let status = withUnsafeTemporaryAllocation(of: uv_buf_t.self, capacity: count) { buffers in
-            for place in 0..<count {
-                buffers.initializeElement(at: place, to: buffer(pieces[place].bytes))
+            for index in 0..<count {
+                buffers.initializeElement(at: index, to: buffer(pieces[index].bytes))
             }
             return uv_try_write(kraft_uv_stream(tcp), buffers.baseAddress, UInt32(count))
         }
@@ -404,7 +404,7 @@ package final class TCPConnection: LoopResource {
         // Otherwise the end of the peer's stream would go unnoticed.
         setReading(true)
         state = .draining
-        limitTime(milliseconds: TCPConnection.closePatienceMilliseconds)
+        limitTime(milliseconds: TCPConnection.closeTimeoutMilliseconds)
         guard let request = kraft_uv_shutdown_new(Unmanaged.passUnretained(self).toOpaque())
         else { preconditionFailure("out of memory") }
         guard uv_shutdown(request, kraft_uv_stream(tcp), connectionShutDown) != 0 else { return }
@@ -414,12 +414,12 @@ package final class TCPConnection: LoopResource {
 
     /// Ends the connection after this time. Nil takes that back.
     func limitTime(milliseconds: UInt64?) {
-        if let patience = patience.take() { uv_close(kraft_uv_handle(patience), freeHandle) }
+        if let timeLimit = timeLimit.take() { uv_close(kraft_uv_handle(timeLimit), freeHandle) }
         guard let milliseconds, state != .closed else { return }
         var status: Int32 = 0
-        patience = kraft_uv_timer_new(loop.uv, Unmanaged.passUnretained(self).toOpaque(), &status)
-        guard let patience else { preconditionFailure("out of memory") }
-        uv_timer_start(patience, connectionLostPatience, milliseconds, 0)
+        timeLimit = kraft_uv_timer_new(loop.uv, Unmanaged.passUnretained(self).toOpaque(), &status)
+        guard let timeLimit else { preconditionFailure("out of memory") }
+        uv_timer_start(timeLimit, connectionLostTimeout, milliseconds, 0)
     }
 
     func timeIsUp() {

@@ -63,7 +63,7 @@ package final class TrapNote: @unchecked Sendable {
     }
 
     /// The address of a number. Valid as long as the note exists.
-    package func pointer(to place: Int) -> UnsafeMutablePointer<UInt64> { words + 1 + place }
+    package func pointer(to index: Int) -> UnsafeMutablePointer<UInt64> { words + 1 + index }
 
     /// Writes the numbers to the file, so that they also survive an ordinary end of the process. A
     /// power cut may lose them.

@@ -115,7 +115,7 @@ extension KraftMultiRaft {
     /// data folder that the other nodes have refused so far (`PeerStatus.stranger`), and the groups
     /// replace its replicas. The old folder is refused from now on, even if it turns up again.
     /// Throws `conflict` if the member is connected.
-    package func readmit(_ node: NodeID, _ stranger: Stranger) async throws(KraftError) {
+    package func readmit(_ node: NodeID, _ stranger: UnknownPeer) async throws(KraftError) {
         try await runtime(adapter: nil).result(of: DoneCall(group: nil)) { driver, call in
             driver.readmit(node, stranger, call: call)
         }

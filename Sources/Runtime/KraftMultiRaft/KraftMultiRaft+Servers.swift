@@ -53,9 +53,9 @@ extension KraftMultiRaft {
         try await runtime(adapter: nil).result(of: DoneCall(group: nil)) { driver, call in
             var all = driver.engine.info.split(separator: ";").map(String.init)
             for (name, value) in parts {
-                let place = all.firstIndex { $0.hasPrefix("\(name)=") }
+                let index = all.firstIndex { $0.hasPrefix("\(name)=") }
                 let new = value.map { ["\(name)=\($0)"] } ?? []
-                all.replaceSubrange(place.map { $0..<$0 + 1 } ?? all.count..<all.count, with: new)
+                all.replaceSubrange(index.map { $0..<$0 + 1 } ?? all.count..<all.count, with: new)
             }
             call.end { () throws(KraftError) in try driver.setInfo(all.joined(separator: ";")) }
         }

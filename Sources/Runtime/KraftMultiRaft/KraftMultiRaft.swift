@@ -190,7 +190,7 @@ public final class KraftMultiRaft: Service, Sendable {
         case .stopping, .stopped: throw .notRunning(group)
         case .idle, .starting: break
         }
-        let patience = Task {
+        let timeLimit = Task {
             try await Task.sleep(for: configuration.requestTimeout)
             guard case .idle = lifecycle.withLock({ $0 }) else { return }
             startWaiters.end(
@@ -198,7 +198,7 @@ public final class KraftMultiRaft: Service, Sendable {
                 KraftError(
                     .unavailable, "the node isn't started: call run or start", group: group))
         }
-        defer { patience.cancel() }
+        defer { timeLimit.cancel() }
         for await result in waiter.results { return try result.get() }
         throw .cancelled(group)
     }

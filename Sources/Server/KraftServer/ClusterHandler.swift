@@ -119,7 +119,7 @@ final class ClusterHandler: Sendable {
             if let name, mainTable != nil {
                 fault = .notFound("keyspace: there is no '\(name.prefix(128))'")
             }
-            fault.elsewhere = .anyHolder
+            fault.forwardTarget = .anyHolder
             throw fault
         }
         let groups = await manager.status().groups
@@ -245,7 +245,7 @@ final class ClusterHandler: Sendable {
 
     private func elsewhere(_ node: NodeID, _ name: GroupName) -> HTTPFault {
         var fault = HTTPFault.inGroup(name, .unavailable, "only node \(node) can do this")
-        fault.elsewhere = .node(node)
+        fault.forwardTarget = .node(node)
         return fault
     }
 
@@ -296,7 +296,7 @@ final class ClusterHandler: Sendable {
         await manager.learnClaims()
         var node = Readiness.Observation(status)
         (node.keyOwners, node.canForward) = (
-            manager.keyHolders, PassingOn.canPass(to: status.peers)
+            manager.keyHolders, ForwardingPolicy.canPass(to: status.peers)
         )
         if let reason = readinessState.withLock({ $0.reason(node, at: .loopClock) }) {
             guard node.fault != nil else { throw HTTPFault(.unavailable, reason) }
@@ -308,7 +308,9 @@ final class ClusterHandler: Sendable {
         }
         guard !dispatcher.table.isIncomplete else { throw RouteTable.starting }
         for service in services {
-            if let obstacle = await service.obstacle() { throw HTTPFault(.unavailable, obstacle) }
+            if let obstacle = await service.reasonNotReady() {
+                throw HTTPFault(.unavailable, obstacle)
+            }
         }
         return .json(["status": "ready"])
     }

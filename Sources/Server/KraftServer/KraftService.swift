@@ -26,6 +26,9 @@ public protocol KraftService: Sendable {
     func run() async throws
 
     /// Why the service can't serve requests yet; nil if it can. `/readyz` reports it.
+    func reasonNotReady() async -> String?
+
+    @available(*, deprecated, renamed: "reasonNotReady()")
     func obstacle() async -> String?
 
     /// What `/metrics` shows of the service. Must not take long.
@@ -58,7 +61,7 @@ public struct ServiceMetric: Sendable {
 }
 
 /// A service whose writes can be part of another one's transactions, as jobs are of `POST /v1/txn`.
-public protocol TransactionGuest: Sendable {
+public protocol TransactionParticipant: Sendable {
     /// The one field that such a write has.
     var writeName: String { get }
     /// Fields within it whose JSON is passed on as `JSON.raw`.
@@ -80,7 +83,6 @@ extension KraftService {
     public var keyspaces: [String] { [] }
     public var metricLabel: String { "\(Self.self)".lowercased().replacing("service", with: "") }
     public func run() async throws {}
-    public func obstacle() async -> String? { nil }
     public func metrics() async -> [ServiceMetric] { [] }
     public func drain() async {}
     public func discard(_ group: GroupName, deadline: ContinuousClock.Instant) async throws -> Bool

@@ -26,7 +26,7 @@ extension HTTPFault {
         guard error.code == .notFound else { return await book.fault(error) }
         var fault = HTTPFault.inGroup(name, .notFound, error.message)
         if isRouted { fault = .inGroup(name, .unavailable, error.message) }
-        fault.elsewhere = .anyHolder
+        fault.forwardTarget = .anyHolder
         return fault
     }
 }

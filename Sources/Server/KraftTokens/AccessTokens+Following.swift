@@ -5,7 +5,7 @@ import Synchronization
 /// When a node has last looked for tokens without a signing key.
 private struct SigningKeyCompletion {
     var digest: UInt64?
-    var nextLook: ContinuousClock.Instant = .now
+    var nextCheck: ContinuousClock.Instant = .now
 }
 
 /// Each node polls the tokens' group, and knows how long ago that last succeeded.
@@ -73,7 +73,7 @@ extension AccessTokens {
     var storesSigningKeys: Bool {
         get async {
             let isAllowed = await kraft?.onDriver { driver in
-                driver.objection(to: "signing keys", of: .withSigningKeys) == nil
+                driver.rejection(to: "signing keys", of: .withSigningKeys) == nil
             }
             return isAllowed ?? false
         }
@@ -81,10 +81,10 @@ extension AccessTokens {
 
     /// Stores the signing keys of earlier tokens while their admin token is still in the file.
     private func addSigningKeys(_ completion: inout SigningKeyCompletion, timeout: Duration) async {
-        guard completion.digest != known.digest || completion.nextLook <= .now,
+        guard completion.digest != known.digest || completion.nextCheck <= .now,
             let keyspace = state.withLock({ $0.keyspace }), await storesSigningKeys
         else { return }
-        (completion.digest, completion.nextLook) = (known.digest, .now + .seconds(10))
+        (completion.digest, completion.nextCheck) = (known.digest, .now + .seconds(10))
         let keys = known.idsWithoutSigningKey.lazy.compactMap { id in
             self.signingKey(of: id).map { TokenList.SigningKey(id: id, key: $0) }
         }

@@ -29,7 +29,7 @@ extension AccessTokens: KraftService {
 
     /// A node that has never seen any tokens doesn't wait long for them: their group may begin only when further nodes have been
     /// restarted with an admin token.
-    public func obstacle() async -> String? {
+    public func reasonNotReady() async -> String? {
         let hasSeenTokens = known.digest != nil
         switch freshness.state(at: .loopClock) {
         case .current: return nil

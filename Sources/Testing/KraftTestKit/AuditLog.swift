@@ -100,8 +100,8 @@ public struct AuditLog: StateMachine, BinaryCodable {
         hash.mix(context.index.rawValue)
         if let lifetime = command.lifetimeMilliseconds {
             let time = context.time + .milliseconds(Int64(clamping: lifetime))
-            let place = expiring.firstIndex { $0.time > time } ?? expiring.count
-            expiring.insert(Expiring(time: time, id: command.id), at: place)
+            let index = expiring.firstIndex { $0.time > time } ?? expiring.count
+            expiring.insert(Expiring(time: time, id: command.id), at: index)
             hash.mix(time.milliseconds)
         }
         return UInt64(ids.count)
@@ -152,10 +152,10 @@ public struct AuditLog: StateMachine, BinaryCodable {
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         hash = TraceHash(value: try reader.read())
-        for place in 0..<Int(try reader.read(UInt32.self)) {
+        for index in 0..<Int(try reader.read(UInt32.self)) {
             let id = try reader.read(UInt64.self)
             ids.append(id)
-            positions[id] = place
+            positions[id] = index
         }
         for _ in 0..<(try reader.read(UInt32.self)) {
             expiring.append(
@@ -190,8 +190,8 @@ extension AuditLog: SplittableStateMachine {
         hash.mix(part.hash.value)
         for id in part.ids { keep(id) }
         for one in part.expiring {
-            let place = expiring.firstIndex { $0.time > one.time } ?? expiring.count
-            expiring.insert(one, at: place)
+            let index = expiring.firstIndex { $0.time > one.time } ?? expiring.count
+            expiring.insert(one, at: index)
         }
         expired.formUnion(part.expired)
         newest = max(newest, part.newest)
@@ -207,9 +207,9 @@ extension AuditLog: SplittableStateMachine {
 
 extension AuditLog: PostponableStateMachine {
     public mutating func postpone(by span: Duration) {
-        for place in expiring.indices {
-            expiring[place].time = expiring[place].time + span
-            hash.mix(expiring[place].time.milliseconds)
+        for index in expiring.indices {
+            expiring[index].time = expiring[index].time + span
+            hash.mix(expiring[index].time.milliseconds)
         }
     }
 }

@@ -13,3 +13,6 @@ extension StateMachine {
     /// Whether commands that the machine can't decode are refused after they are committed.
     static var refusesWhenApplying: Bool { ApplyArgument.self == LogIndex.self }
 }
+
+@available(*, deprecated, renamed: "UnknownPeerConduct")
+public typealias StrangerConduct = UnknownPeerConduct

@@ -73,7 +73,7 @@ public final class Simulation<Machine: StateMachine> {
     /// Old bytes that answer the next dial from one node (by position) to another.
     var oldAnswers: [(from: Int, to: Int, bytes: [UInt8])] = []
     /// A hello as an engine would send it, by cluster. Made when it is first needed.
-    var strangerHellos: [String: [UInt8]] = [:]
+    var unknownPeerHellos: [String: [UInt8]] = [:]
     @exclusivity(unchecked) var networkRandom: SeededRandom
     @exclusivity(unchecked) var diskRandom: SeededRandom
     @exclusivity(unchecked) var turnRandom: SeededRandom

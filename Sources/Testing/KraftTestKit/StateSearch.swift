@@ -31,12 +31,12 @@ public struct StateSearch<State: Hashable> {
 
     /// Adds a state, unless it is known.
     ///
-    /// - `place`: of the state before; nil for the first one.
+    /// - `index`: of the state before; nil for the first one.
     @inlinable public mutating func add(
-        _ state: State, after place: Int?, _ event: @autoclosure () -> String
+        _ state: State, after index: Int?, _ event: @autoclosure () -> String
     ) {
         guard seen.insert(state).inserted else { return }
-        steps.append(Step(state, place, event()))
+        steps.append(Step(state, index, event()))
     }
 
     /// The next state to be looked at, the nearest ones first. Nil if there are no more.
@@ -47,9 +47,9 @@ public struct StateSearch<State: Hashable> {
     }
 
     /// The events that lead to a state, a line each.
-    public func path(to place: Int) -> String {
+    public func path(to index: Int) -> String {
         var path = ""
-        var step = steps[place]
+        var step = steps[index]
         while let cause = step.cause {
             path = "\n\(step.event)" + path
             step = steps[cause]

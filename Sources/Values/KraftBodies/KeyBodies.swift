@@ -88,14 +88,14 @@ extension TransactionRequest {
     package init(reading json: JSON) throws(KraftError) {
         let body = try JSONFields(json, known: ["conditions", "writes"])
         var (conditions, writes): ([Condition], [Write]) = ([], [])
-        for (place, item) in (try body.list("conditions") ?? []).enumerated() {
-            let one = try JSONFields(item, known: ["key", "version"], at: "conditions[\(place)].")
+        for (index, item) in (try body.list("conditions") ?? []).enumerated() {
+            let one = try JSONFields(item, known: ["key", "version"], at: "conditions[\(index)].")
             conditions.append(
                 Condition(key: try one.required("key"), version: try one.exactly("version")))
         }
-        for (place, item) in (try body.list("writes") ?? []).enumerated() {
+        for (index, item) in (try body.list("writes") ?? []).enumerated() {
             let known = ["put", "delete", "increment"]
-            writes.append(try Write(JSONFields(item, known: known, at: "writes[\(place)].")))
+            writes.append(try Write(JSONFields(item, known: known, at: "writes[\(index)].")))
         }
         self.init(conditions: conditions, writes: writes)
     }

@@ -9,3 +9,26 @@ import KraftMachines
 @available(*, deprecated, message: "import Kraft instead, and let apply take an ApplyContext")
 @_documentation(visibility: internal)
 public typealias CommittedBatch = IndexedBatch
+
+@available(*, deprecated, renamed: "DirectoryScheduler")
+public typealias Steward = DirectoryScheduler
+
+@available(*, deprecated, renamed: "NodeUpdate")
+public typealias NodeNews = NodeUpdate
+
+@available(*, deprecated, renamed: "GroupDescriptor")
+public typealias GroupShape = GroupDescriptor
+
+extension NodeReport {
+    @available(*, deprecated, renamed: "UnknownPeer")
+    public typealias Stranger = UnknownPeer
+
+}
+
+extension DirectoryScheduler {
+    @available(*, deprecated, renamed: "Actions")
+    public typealias Errands = Actions
+
+    @available(*, deprecated, renamed: "hasUrgentWork")
+    public var isInHaste: Bool { hasUrgentWork }
+}

@@ -214,10 +214,10 @@ extension DirectoryCommand: BinaryCodable {
     }
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        func groups(_ reader: inout ByteReader) throws(ByteReader.Malformed) -> [GroupShape] {
+        func groups(_ reader: inout ByteReader) throws(ByteReader.Malformed) -> [GroupDescriptor] {
             try reader.readList(upTo: DirectoryLimits.groups) {
                 reader throws(ByteReader.Malformed) in
-                try GroupShape(from: &reader)
+                try GroupDescriptor(from: &reader)
             }
         }
         guard let kind = Kind(rawValue: try reader.read()) else { throw ByteReader.Malformed() }
@@ -230,7 +230,7 @@ extension DirectoryCommand: BinaryCodable {
             self = .createKeyspace(
                 keyspace, try groups(&reader), copies: try reader.readCompact(upTo: 255))
         case .createGroup:
-            let group = try GroupShape(from: &reader)
+            let group = try GroupDescriptor(from: &reader)
             self = .createGroup(group, copies: try reader.readCompact(upTo: 255))
         case .removeGroup: self = .removeGroup(try reader.readName(), try reader.readGroupID())
         case .publish:

@@ -53,7 +53,7 @@ public struct Directory: Hashable, Sendable {
         let before = self
         table.advance()
         do throws(Refusal) {
-            guard try carryOut(command) else {
+            guard try perform(command) else {
                 self = before
                 return .done(at: table.version)
             }
@@ -66,7 +66,7 @@ public struct Directory: Hashable, Sendable {
 
     /// Executes a command, and returns whether anything has changed. The caller rolls back on an
     /// error.
-    private mutating func carryOut(_ command: DirectoryCommand) throws(Refusal) -> Bool {
+    private mutating func perform(_ command: DirectoryCommand) throws(Refusal) -> Bool {
         switch command {
         case .join(let node): return try join(node)
         case .setMode(let node, let mode): return try set(mode, of: node)
@@ -166,7 +166,7 @@ public struct Directory: Hashable, Sendable {
     // MARK: Groups
 
     mutating func create(
-        _ keyspace: KeyspaceRecord, _ groups: [GroupShape], copies: Int
+        _ keyspace: KeyspaceRecord, _ groups: [GroupDescriptor], copies: Int
     ) throws(Refusal) {
         guard table.keyspace(keyspace.name) == nil else {
             throw Refusal(.conflict, "there is a keyspace \(keyspace.name) already")
@@ -183,12 +183,12 @@ public struct Directory: Hashable, Sendable {
             throw Refusal(.conflict, "over \(DirectoryLimits.keyspaces) keyspaces")
         }
         table.put(keyspace)
-        for (place, shape) in groups.enumerated() {
-            try add(shape, to: keyspace.name, copies: copies, place, isPinned: true)
+        for (index, shape) in groups.enumerated() {
+            try add(shape, to: keyspace.name, copies: copies, index, isPinned: true)
         }
     }
 
-    private mutating func create(_ shape: GroupShape, copies: Int) throws(Refusal) {
+    private mutating func create(_ shape: GroupDescriptor, copies: Int) throws(Refusal) {
         guard shape.part == nil else {
             throw Refusal(.badRequest, "part: only groups of a keyspace own keys")
         }
@@ -199,7 +199,7 @@ public struct Directory: Hashable, Sendable {
     ///
     /// - Parameter place: The group's index among the groups that one command adds.
     private mutating func add(
-        _ shape: GroupShape, to keyspace: GroupName?, copies: Int, _ place: Int, isPinned: Bool
+        _ shape: GroupDescriptor, to keyspace: GroupName?, copies: Int, _ index: Int, isPinned: Bool
     ) throws(Refusal) {
         guard table.group(shape.name) == nil else {
             throw Refusal(.conflict, "there is a group \(shape.name) already")
@@ -219,7 +219,7 @@ public struct Directory: Hashable, Sendable {
                 throw Refusal(.conflict, "plan \(plan.id) makes a group \(shape.name)")
             }
         }
-        let new = Directory.newID(table.version, place)
+        let new = Directory.newID(table.version, index)
         table.put(
             GroupRecord(
                 name: shape.name, id: shape.id ?? new.id,
@@ -230,10 +230,10 @@ public struct Directory: Hashable, Sendable {
 
     /// Derives an unused group id from the table's version and the group's index in its command.
     /// The incarnation is greater than the incarnations that nodes count by themselves.
-    private static func newID(_ version: Epoch, _ place: Int) -> (id: GroupID, incarnation: UInt64)
+    private static func newID(_ version: Epoch, _ index: Int) -> (id: GroupID, incarnation: UInt64)
     {
-        precondition(place < 1 << 20, "group \(place) of one command has no id of its own")
-        let number = version.rawValue << 20 | UInt64(place)
+        precondition(index < 1 << 20, "group \(index) of one command has no id of its own")
+        let number = version.rawValue << 20 | UInt64(index)
         return (GroupID(StateEncoder.mix(number)), 1 << 32 + version.rawValue)
     }
 
@@ -267,7 +267,7 @@ public struct Directory: Hashable, Sendable {
     /// epoch. Stale entries are ignored. All groups that have exchanged keys must be given
     /// together, so that each key keeps exactly one owner.
     private mutating func publish(
-        _ shapes: [GroupShape], isPinned: Bool, keepsPins: Bool
+        _ shapes: [GroupDescriptor], isPinned: Bool, keepsPins: Bool
     ) throws(Refusal) -> Bool {
         let news = shapes.filter { shape in
             table.group(shape.name).map { $0.id == shape.id && $0.epoch < shape.epoch }
@@ -285,7 +285,7 @@ public struct Directory: Hashable, Sendable {
             KeyPart.joined(news.compactMap(\.part), placement) == before
         else { throw Refusal(.conflict, "these groups don't own together what they owned before") }
         let (pinned, starts) = Directory.starts(of: old)
-        for (place, shape) in news.enumerated() {
+        for (index, shape) in news.enumerated() {
             guard let part = shape.part else {
                 throw Refusal(.badRequest, "\(shape.name): part missing")
             }
@@ -295,9 +295,9 @@ public struct Directory: Hashable, Sendable {
             guard var group = table.group(shape.name) else {
                 // A group that was split off inherits its parent's number of replicas.
                 let parent = old.first { !($0.part?.isDisjoint(with: part) ?? true) } ?? first
-                try add(shape, to: name, copies: parent.copies, place, isPinned: isHeld)
+                try add(shape, to: name, copies: parent.copies, index, isPinned: isHeld)
                 // Nodes of format 3 don't copy the parent's leader preference.
-                if keepsPins { _ = try carryOut(.setHome(shape.name, parent.home)) }
+                if keepsPins { _ = try perform(.setHome(shape.name, parent.home)) }
                 continue
             }
             precondition(group.epoch < shape.epoch, "the epoch of \(group.name) must rise")

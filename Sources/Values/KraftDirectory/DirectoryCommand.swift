@@ -11,18 +11,18 @@ public enum DirectoryCommand: Hashable, Sendable {
     case setPolicy(PlacementPolicy)
     /// Lists a keyspace with groups that together own all its positions. The groups may exist
     /// already.
-    case createKeyspace(KeyspaceRecord, [GroupShape], copies: Int)
+    case createKeyspace(KeyspaceRecord, [GroupDescriptor], copies: Int)
     /// Lists a group that belongs to no keyspace.
-    case createGroup(GroupShape, copies: Int)
+    case createGroup(GroupDescriptor, copies: Int)
     /// Removes a group, so that nodes may delete its replicas. Refused while the group owns keys.
     case removeGroup(GroupName, GroupID)
     /// Records the key ranges that groups have committed in their own logs. Stale entries have no
     /// effect.
     ///
     /// - `isPinned`: an operator has chosen the new borders, so placement must not merge them away.
-    case publish([GroupShape], isPinned: Bool)
+    case publish([GroupDescriptor], isPinned: Bool)
     /// Like `publish`, but a pinned group stays pinned, whichever borders it gets. Needs format 4.
-    case publishKeepingPins([GroupShape], isPinned: Bool)
+    case publishKeepingPins([GroupDescriptor], isPinned: Bool)
     /// Records the new id of a group that was recreated, for example from its last surviving
     /// replica. The group keeps its keys.
     case renew(GroupName, GroupID, incarnation: UInt64)

@@ -39,3 +39,14 @@ extension StandardWireFormat {
         isSound(header, body: body, binding: .opening)
     }
 }
+
+@available(*, deprecated, renamed: "UnknownPeer")
+public typealias Stranger = UnknownPeer
+
+extension Engine {
+    @available(*, deprecated, renamed: "blockingReason(of:)")
+    public func hindrance(of slot: GroupSlot) -> String? { blockingReason(of: slot) }
+
+    @available(*, deprecated, renamed: "reasonBlockingChange(of:)")
+    public func hindranceToChange(of slot: GroupSlot) -> String? { reasonBlockingChange(of: slot) }
+}

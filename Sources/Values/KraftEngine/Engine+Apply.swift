@@ -38,8 +38,10 @@ extension Engine {
         if groups[slot].machine != .onLoop {
             commit = min(commit, lastForWorker(slot, from: first))
         }
-        guard first <= commit, let place = groups[slot].index.place(of: first) else { return nil }
-        let run = groups[slot].index.run(at: place)
+        guard first <= commit, let position = groups[slot].index.position(of: first) else {
+            return nil
+        }
+        let run = groups[slot].index.run(at: position)
         guard var payload = log.payload(at: run.position, count: Int(run.payloadCount)) else {
             requestEntries(slot, at: first)
             return nil
@@ -52,7 +54,7 @@ extension Engine {
             mark = comparisons.mark(of: slot, groups[slot].serial, from: first)
             if let mark { end = min(end, mark.next) }
         }
-        let hasShape = groups[slot].hasShape
+        let hasKeyRange = groups[slot].hasKeyRange
         applyScratch.count = 0
         applyScratch.isEarly = false
         var advance: ApplyContext?
@@ -72,9 +74,9 @@ extension Engine {
             } else if kind == .shape {
                 // It may divide the state, so it is applied alone.
                 guard index == first else { break }
-                return prepareShape(slot, index, bytes, isCompared: mark == index)
+                return prepareRangeOrder(slot, index, bytes, isCompared: mark == index)
             } else {
-                takeEntry(slot, index, kind, bytes, hasShape: hasShape)
+                takeEntry(slot, index, kind, bytes, hasKeyRange: hasKeyRange)
             }
             offset = start + count
             index = index.next
@@ -105,10 +107,10 @@ extension Engine {
             versionBase: versionBase, isEarly: applyScratch.isEarly)
     }
 
-    private mutating func prepareShape(
+    private mutating func prepareRangeOrder(
         _ slot: Int, _ index: LogIndex, _ payload: UnsafeRawBufferPointer, isCompared: Bool
     ) -> ApplyWork? {
-        let division = applyShape(slot, index, payload)
+        let division = applyRangeOrder(slot, index, payload)
         if isCompared { comparisons.reached(slot) }
         guard division != nil || isCompared else {
             finishApply(slot, upTo: index)
@@ -137,13 +139,13 @@ extension Engine {
     @inline(__always)
     private mutating func takeEntry(
         _ slot: Int, _ index: LogIndex, _ kind: EntryKind?, _ bytes: UnsafeRawBufferPointer,
-        hasShape: Bool
+        hasKeyRange: Bool
     ) {
         switch kind {
-        case .command: takeCommand(slot, index, bytes, hasShape: hasShape)
+        case .command: takeCommand(slot, index, bytes, hasKeyRange: hasKeyRange)
         case .stampedCommand:
             takeStamp(slot, bytes)
-            takeCommand(slot, index, EntryStamp.rest(bytes), hasShape: hasShape)
+            takeCommand(slot, index, EntryStamp.rest(bytes), hasKeyRange: hasKeyRange)
         case .routedCommand: takeRouted(slot, index, bytes)
         case .stampedRoutedCommand:
             takeStamp(slot, bytes)
@@ -175,9 +177,9 @@ extension Engine {
     /// about.
     @inline(__always)
     private mutating func takeCommand(
-        _ slot: Int, _ index: LogIndex, _ command: UnsafeRawBufferPointer, hasShape: Bool
+        _ slot: Int, _ index: LogIndex, _ command: UnsafeRawBufferPointer, hasKeyRange: Bool
     ) {
-        if hasShape { return refuseStale(slot, at: index) }
+        if hasKeyRange { return refuseStale(slot, at: index) }
         collect(slot, index, command)
     }
 
@@ -356,8 +358,8 @@ extension CommittedBatch {
     /// Adds to the indexes that the state machine sees. Only for batches in the engine's own memory.
     fileprivate func raise(by distance: UInt64) {
         let own = UnsafeMutableBufferPointer(mutating: entries)
-        for place in own.indices {
-            own[place].context.index = LogIndex(own[place].context.index.rawValue &+ distance)
+        for index in own.indices {
+            own[index].context.index = LogIndex(own[index].context.index.rawValue &+ distance)
         }
     }
 }

@@ -4,7 +4,7 @@ extension Engine {
     /// Why a group can't serve this node's clients, as far as this node knows: nodes disagree about
     /// it, too few voters can elect a leader or commit, or its replica here has halted. Nil if
     /// nothing prevents it.
-    public func hindrance(of slot: GroupSlot) -> String? {
+    public func blockingReason(of slot: GroupSlot) -> String? {
         if isOutvoted, let conflict = foundingConflict { return conflict.description }
         if groups[slot.rawValue].isClosed, wantOfVoters(slot.rawValue) == nil {
             return "a backup is being restored. If that was interrupted, run the restore again"
@@ -30,9 +30,9 @@ extension Engine {
         reason.split(separator: " ").dropFirst(3).first == "voters"
     }
 
-    private func wantOfVoters(_ place: Int) -> String? {
-        let membership = groups[place].raft.membership
-        let missing = groups[place].missingOn
+    private func wantOfVoters(_ index: Int) -> String? {
+        let membership = groups[index].raft.membership
+        let missing = groups[index].missingOn
         var present = MemberSet()
         var without: [NodeID] = []
         var away: [NodeID] = []
@@ -77,15 +77,15 @@ extension Engine {
         return awaitedByChange(of: slot.rawValue)
     }
 
-    private func awaitedByChange(of place: Int) -> String? {
-        let raft = groups[place].raft
+    private func awaitedByChange(of index: Int) -> String? {
+        let raft = groups[index].raft
         let membership = raft.membership
         guard membership.goal != nil || !raft.isMembershipCommitted else { return nil }
         let late = membership.members.indices.filter { membership.awaited.contains($0) }
             .map { membership.members[$0].node }
         guard raft.isMembershipCommitted, !late.isEmpty else {
             let voters = membership.isJoint ? "the old and of the new voters" : "the voters"
-            let want = wantOfVoters(place).map { ": \($0)" } ?? ""
+            let want = wantOfVoters(index).map { ": \($0)" } ?? ""
             return "a majority of \(voters)" + want
         }
         let away = late.filter { $0 != configuration.node && !peers.isAlive($0) }
@@ -94,8 +94,8 @@ extension Engine {
     }
 
     /// Why a membership change of a group can't begin now, as far as this node knows.
-    public func hindranceToChange(of slot: GroupSlot) -> String? {
-        if let hindrance = hindrance(of: slot) { return hindrance }
+    public func reasonBlockingChange(of slot: GroupSlot) -> String? {
+        if let blockingReason = blockingReason(of: slot) { return blockingReason }
         if let awaited = awaitedByChange(of: slot.rawValue) { return "it waits for \(awaited)" }
         let damaged = groups[slot.rawValue].damagedMembers.map(\.node)
         guard !damaged.isEmpty else { return nil }

@@ -74,8 +74,8 @@ extension Engine {
     /// Adds up the forwarded commands by group. Returns how many requests wait for an answer.
     private func countForwarded(into cache: inout InvariantCache) -> Int {
         var count: Int = 0
-        for place in peers.indices where !peers[place].forwarded.isEmpty {
-            peers[place].forwarded.forEachWaiting { slot, serial, byteCount in
+        for index in peers.indices where !peers[index].forwarded.isEmpty {
+            peers[index].forwarded.forEachWaiting { slot, serial, byteCount in
                 count += 1
                 guard groups.holds(slot, serial) else { return }
                 cache.forwardedBytes[slot] += byteCount

@@ -5,68 +5,68 @@ import RaftCore
 extension Engine {
     // MARK: In
 
-    mutating func onMessages(_ place: Int, _ body: UnsafeRawBufferPointer, now: Instant) {
+    mutating func onMessages(_ index: Int, _ body: UnsafeRawBufferPointer, now: Instant) {
         var reader = ByteReader(body)
-        let connection = peers[place].connection
+        let connection = peers[index].connection
         while reader.remaining > 0 {
             guard let message = try? WireMessage.read(from: &reader) else {
-                return badFrame(place, "a malformed message", now: now)
+                return badFrame(index, "a malformed message", now: now)
             }
-            onMessage(place, message, now: now)
+            onMessage(index, message, now: now)
             // Field by field: a call would copy the whole link for each message.
-            guard peers[place].link.state != .down, peers[place].link.connection == connection,
+            guard peers[index].link.state != .down, peers[index].link.connection == connection,
                 !isFenced
             else { return }
         }
     }
 
-    private mutating func onMessage(_ place: Int, _ message: IncomingMessage, now: Instant) {
+    private mutating func onMessage(_ index: Int, _ message: IncomingMessage, now: Instant) {
         switch message {
         case .raft(let envelope, let message, let entries):
-            onRaft(place, envelope, message, entries, now: now)
-        case .beat(let beat): onBeat(place, beat, now: now)
+            onRaft(index, envelope, message, entries, now: now)
+        case .beat(let beat): onBeat(index, beat, now: now)
         case .proposal(let header, let command):
-            onForwardedProposal(place, header, command, now: now)
-        case .outcome(let outcome, let reply): onOutcome(place, outcome, reply, now: now)
-        case .readIndexRequest(let request): onReadIndexRequest(place, request, now: now)
-        case .readIndexReply(let reply): onReadIndexReply(place, reply, now: now)
+            onForwardedProposal(index, header, command, now: now)
+        case .outcome(let outcome, let reply): onOutcome(index, outcome, reply, now: now)
+        case .readIndexRequest(let request): onReadIndexRequest(index, request, now: now)
+        case .readIndexReply(let reply): onReadIndexReply(index, reply, now: now)
         case .transfer(let transfer):
             guard let slot = groups.slot(of: transfer.group) else { return }
             if transfer.target.isNone {
                 return stepDown(GroupSlot(rawValue: slot), now: now)
             }
             startTransfer(slot, to: transfer.target, now: now)
-        case .unknownReplica(let unknown): onUnknownReplica(place, unknown)
-        case .damagedReplica(let told): onDamagedReplica(place, told, now: now)
-        case .inquiry(let inquiry): onInquiry(place, inquiry, now: now)
+        case .unknownReplica(let unknown): onUnknownReplica(index, unknown)
+        case .damagedReplica(let told): onDamagedReplica(index, told, now: now)
+        case .inquiry(let inquiry): onInquiry(index, inquiry, now: now)
         case .invitation(let invitation)
         where isImplausible(
             invitation.record.incarnation, groups.removedIncarnation(of: invitation.record.name)):
-            badFrame(place, "an impossible incarnation of a group", now: now)
-        case .invitation(let invitation): onInvitation(place, invitation, now: now)
-        case .replicaBegun(let begun): onReplicaBegun(place, begun, now: now)
+            badFrame(index, "an impossible incarnation of a group", now: now)
+        case .invitation(let invitation): onInvitation(index, invitation, now: now)
+        case .replicaBegun(let begun): onReplicaBegun(index, begun, now: now)
         case .roster(let entries)
         where entries.contains { isImplausible($0.generation, roster.generation(of: $0.node)) }:
-            badFrame(place, "an impossible generation of a node", now: now)
+            badFrame(index, "an impossible generation of a node", now: now)
         case .roster(let entries): onRoster(entries, now: now)
         case .folders(let folders): onFolders(folders)
-        case .formats(let told): onFormats(place, told, now: now)
-        case .durable(let batch): roster.heard(durable: batch, at: place)
-        case .info(let info): peers[place].report.info = info
+        case .formats(let told): onFormats(index, told, now: now)
+        case .durable(let batch): roster.heard(durable: batch, at: index)
+        case .info(let info): peers[index].report.info = info
         case .reach(let nodes):
-            peers[place].report.reach = nodes
-            peers[place].report.reachReceivedAt = now
+            peers[index].report.reach = nodes
+            peers[index].report.reachReceivedAt = now
         case .disk(let report):
-            peers[place].report.disk = report
+            peers[index].report.disk = report
             diskReportsChanged()
-        case .server(let bytes): onServerMessage(place, bytes)
-        case .compare(let wanted): onCompare(place, wanted)
-        case .digest(let told): onDigest(place, told)
-        case .change(let change): onForwardedChange(place, change, now: now)
-        case .changeReply(let reply): onChangeReply(place, reply, now: now)
-        case .fetch(let fetch): onFetch(place, fetch, now: now)
-        case .fetchEnd(let end): onFetchEnd(place, end, now: now)
-        case .chunk: badFrame(place, "snapshot data on the wrong connection", now: now)
+        case .server(let bytes): onServerMessage(index, bytes)
+        case .compare(let wanted): onCompare(index, wanted)
+        case .digest(let told): onDigest(index, told)
+        case .change(let change): onForwardedChange(index, change, now: now)
+        case .changeReply(let reply): onChangeReply(index, reply, now: now)
+        case .fetch(let fetch): onFetch(index, fetch, now: now)
+        case .fetchEnd(let end): onFetchEnd(index, end, now: now)
+        case .chunk: badFrame(index, "snapshot data on the wrong connection", now: now)
         }
     }
 
@@ -87,22 +87,22 @@ extension Engine {
     }
 
     private mutating func onRaft(
-        _ place: Int, _ envelope: RaftEnvelope, _ message: Message,
+        _ index: Int, _ envelope: RaftEnvelope, _ message: Message,
         _ entries: UnsafeRawBufferPointer, now: Instant
     ) {
         guard entries.count <= configuration.log.segmentSizeBytes / 2 else {
-            return badFrame(place, "more entries than this node's segments hold", now: now)
+            return badFrame(index, "more entries than this node's segments hold", now: now)
         }
         guard let slot = groups.slot(of: envelope.group),
             groups[slot].raft.replica.id >= envelope.to
-        else { return reportUnknownReplica(place, envelope, message) }
+        else { return reportUnknownReplica(index, envelope, message) }
         guard isPossible(message, for: groups[slot].raft) else {
-            return badFrame(place, "an impossible term or index", now: now)
+            return badFrame(index, "an impossible term or index", now: now)
         }
         // Ignore messages for an earlier replica on this node, or for one that is being removed.
         guard groups[slot].raft.replica.id == envelope.to, !groups[slot].isLeaving else { return }
         if groups[slot].isDamaged {
-            return onRaftDamaged(place, slot, envelope, message, now: now)
+            return onRaftDamaged(index, slot, envelope, message, now: now)
         }
         guard !groups[slot].isStopped else { return }
         // A replica without the group's first state must not win, whoever votes.
@@ -115,7 +115,7 @@ extension Engine {
             case .append(let append) = message, append.count > 0,
             !groups[slot].raft.holdsEntries(of: append)
         {
-            return decline(slot, append, from: Replica(peers[place].node, envelope.from))
+            return decline(slot, append, from: Replica(peers[index].node, envelope.from))
         }
         // The leader sends them again when its answer is overdue.
         if case .append(let append) = message, append.count > 0, hasFollowerBacklog(slot),
@@ -124,27 +124,27 @@ extension Engine {
             return
         }
         if case .timeoutNow(let order) = message, !isTicking(slot) {
-            let leader = Replica(peers[place].node, envelope.from)
+            let leader = Replica(peers[index].node, envelope.from)
             groups[slot].raft.declineTransfer(order, from: leader, effects: &raftEffects)
             return absorb(slot, now: now)
         }
         if case .voteReply = message, !groups[slot].missingOn.isEmpty {
-            groups[slot].missingOn.removeAll { $0 == peers[place].node }
+            groups[slot].missingOn.removeAll { $0 == peers[index].node }
         }
         if case .voteReply = message, groups[slot].hasDamagedMembers {
             // A replica that knows of its damage doesn't vote. One that has only lost entries gets
             // them again from the next leader, which would resign at once if it didn't count.
-            let voter = Replica(peers[place].node, envelope.from)
+            let voter = Replica(peers[index].node, envelope.from)
             groups[slot].damagedMembers.removeAll { $0 == voter }
         }
         if groups[slot].raft.mayLeaveLeader(because: message) { keepPromise(slot) }
         groups[slot].raft.step(
-            from: Replica(peers[place].node, envelope.from), message,
+            from: Replica(peers[index].node, envelope.from), message,
             memberships: envelope.memberships, now: now, effects: &raftEffects)
         let offer = raftEffects.offer
         absorb(slot, entries: entries, now: now)
         if let offer {
-            onOffer(slot, offer, envelope.snapshot, from: peers[place].node, now: now)
+            onOffer(slot, offer, envelope.snapshot, from: peers[index].node, now: now)
         }
     }
 
@@ -176,11 +176,11 @@ extension Engine {
         touch(slot)
         if raftEffects.isHardStateChanged { writeHardState(of: slot) }
         if let append = raftEffects.append { writeEntries(append, of: slot, from: entries) }
-        var place = 0
-        while place < raftEffects.messages.count {
-            let (to, message) = raftEffects.messages[place]
+        var index = 0
+        while index < raftEffects.messages.count {
+            let (to, message) = raftEffects.messages[index]
             send(message, to: to, from: slot)
-            place += 1
+            index += 1
         }
         let isRoleChanged = raftEffects.isRoleChanged
         let isCommitAdvanced = raftEffects.isCommitAdvanced
@@ -268,7 +268,7 @@ extension Engine {
     }
 
     private mutating func transmit(_ message: Message, to replica: Replica, from slot: Int) {
-        guard let place = peers.readyPlace(of: replica.node) else { return }
+        guard let index = peers.readyPosition(of: replica.node) else { return }
         var envelope = RaftEnvelope(
             group: groups[slot].id, from: groups[slot].raft.replica.id, to: replica.id)
         if case .snapshot(let offer) = message {
@@ -289,7 +289,7 @@ extension Engine {
         }
         let size = WireMessage.size(message, envelope)
         guard case .append(let append) = message, append.count > 0 else {
-            let target = reserve(size, to: place)
+            let target = reserve(size, to: index)
             WireMessage.write(message, envelope, entriesCount: 0, to: target)
             return
         }
@@ -297,20 +297,20 @@ extension Engine {
         if let position = membership.position(of: replica),
             membership.witnesses.contains(position)
         {
-            return transmitWithheld(append, envelope, to: place, from: slot)
+            return transmitWithheld(append, envelope, to: index, from: slot)
         }
         let first = append.previous.index.next
         let (count, entriesCount) = available(
             slot, from: first, most: append.count, limitBytes: .max)
         precondition(count == append.count, "entries went away between look and send")
-        let target = reserve(size + entriesCount, to: place)
+        let target = reserve(size + entriesCount, to: index)
         WireMessage.write(message, envelope, entriesCount: entriesCount, to: target)
         copyEntries(slot, from: first, count: append.count, to: target + size)
     }
 
     /// Sends entries to a witness: without their data, except for membership entries.
     private mutating func transmitWithheld(
-        _ append: Message.Append, _ envelope: RaftEnvelope, to place: Int, from slot: Int
+        _ append: Message.Append, _ envelope: RaftEnvelope, to index: Int, from slot: Int
     ) {
         let first = append.previous.index.next
         let (_, byteCount) = available(slot, from: first, most: append.count, limitBytes: .max)
@@ -322,7 +322,7 @@ extension Engine {
         let kept = EntryRun.withheld(UnsafeRawBufferPointer(bytes), count: append.count)
         let message = Message.append(append)
         let size = WireMessage.size(message, envelope)
-        let target = reserve(size + kept.count, to: place)
+        let target = reserve(size + kept.count, to: index)
         WireMessage.write(message, envelope, entriesCount: kept.count, to: target)
         kept.withUnsafeBytes { bytes in
             if let source = bytes.baseAddress {
@@ -354,9 +354,9 @@ extension Engine {
         let members = groups[slot].raft.membership.members
         for position in members.indices {
             guard groups[slot].raft.wantedEntries(by: position) != nil,
-                let place = peers.place(of: members[position].node)
+                let index = peers.position(of: members[position].node)
             else { continue }
-            while hasRoom(place),
+            while hasRoom(index),
                 let wanted = groups[slot].raft.wantedEntries(by: position)
             {
                 let (count, byteCount) = available(
@@ -377,11 +377,11 @@ extension Engine {
     private func available(
         _ slot: Int, from first: LogIndex, most: Int, limitBytes: Int
     ) -> (count: Int, byteCount: Int) {
-        guard var place = groups[slot].index.place(of: first) else { return (0, 0) }
+        guard var index = groups[slot].index.position(of: first) else { return (0, 0) }
         var count = 0
         var byteCount = 0
-        while count < most, place < groups[slot].index.runCount {
-            let run = groups[slot].index.run(at: place)
+        while count < most, index < groups[slot].index.runCount {
+            let run = groups[slot].index.run(at: index)
             guard let payload = log.payload(at: run.position, count: Int(run.payloadCount))
             else { break }
             let skip = first + count - run.first
@@ -390,7 +390,7 @@ extension Engine {
             if skip == 0, rest <= most - count, run.usedCount > 0, Int(run.usedCount) <= room {
                 count += rest
                 byteCount += Int(run.usedCount)
-                place += 1
+                index += 1
                 continue
             }
             let start = EntryRun.size(payload, count: skip)
@@ -400,7 +400,7 @@ extension Engine {
             count += fitting.count
             byteCount += fitting.size
             if fitting.count < rest { break }
-            place += 1
+            index += 1
         }
         return (count, byteCount)
     }
@@ -408,11 +408,11 @@ extension Engine {
     private func copyEntries(
         _ slot: Int, from first: LogIndex, count: Int, to target: UnsafeMutableRawPointer
     ) {
-        guard var place = groups[slot].index.place(of: first) else { return }
+        guard var index = groups[slot].index.position(of: first) else { return }
         var target = target
         var copied = 0
         while copied < count {
-            let run = groups[slot].index.run(at: place)
+            let run = groups[slot].index.run(at: index)
             guard let payload = log.payload(at: run.position, count: Int(run.payloadCount))
             else { preconditionFailure("entries went away between look and copy") }
             let skip = first + copied - run.first
@@ -424,7 +424,7 @@ extension Engine {
             if let source = tail.baseAddress { target.copyMemory(from: source, byteCount: size) }
             target += size
             copied += taken
-            place += 1
+            index += 1
         }
     }
 }

@@ -54,7 +54,7 @@ extension Engine {
 
     /// A connected node that hears one to which this node has no connection; nil if there is none.
     package func intermediary(to node: NodeID, now: Instant) -> NodeID? {
-        guard formats.inUse >= .withSteadyFaults, let target = peers.place(of: node),
+        guard formats.inUse >= .withSteadyFaults, let target = peers.position(of: node),
             peers[target].liveness.heardByOthersSince != .never, !roster[target].hasLeft
         else { return nil }
         let index = peers.indices.first {
@@ -88,8 +88,8 @@ extension Engine {
         // The same broken link may also cut other nodes off. Ignore what they reported before they
         // could have noticed.
         var lastHeard = Instant.zero
-        for place in peers.indices where !peers[place].liveness.isAlive {
-            lastHeard = max(lastHeard, peers[place].liveness.lastHeard ?? .zero)
+        for position in peers.indices where !peers[position].liveness.isAlive {
+            lastHeard = max(lastHeard, peers[position].liveness.lastHeard ?? .zero)
         }
         let since = lastHeard + configuration.timing.electionTimeout
         for slot in groups.indices where groups.isLive(slot) && groups[slot].raft.isLeader {
@@ -117,12 +117,12 @@ extension Engine {
         var writer = ByteWriter()
         writer.write(MessageTag.reach.rawValue)
         writer.write(UInt16(clamping: heard.count))
-        for place in heard.prefix(Int(UInt16.max)) { writer.write(peers[place].node.rawValue) }
-        for place in peers.indices where peers[place].isReady { send(writer, to: place) }
+        for index in heard.prefix(Int(UInt16.max)) { writer.write(peers[index].node.rawValue) }
+        for index in peers.indices where peers[index].isReady { send(writer, to: index) }
     }
 
     /// Whether a node is alive and its disk healthy.
-    func isFitToLead(_ place: Int) -> Bool {
-        peers[place].liveness.isAlive && !peers[place].report.isBurdened
+    func isFitToLead(_ index: Int) -> Bool {
+        peers[index].liveness.isAlive && !peers[index].report.isBurdened
     }
 }

@@ -78,13 +78,13 @@ extension Engine {
     }
 
     public func metrics(of slot: GroupSlot) -> GroupMetrics {
-        let place = slot.rawValue
+        let index = slot.rawValue
         var metrics = GroupMetrics()
-        metrics.commandsApplied = groups[place].commandsApplied
-        metrics.bytesApplied = groups[place].bytesApplied
-        metrics.elections = groups[place].elections
+        metrics.commandsApplied = groups[index].commandsApplied
+        metrics.bytesApplied = groups[index].bytesApplied
+        metrics.elections = groups[index].elections
         metrics.sessions = sessionCount(of: slot)
-        if let latency = groups[place].cold.knownLatency { metrics.commitLatency = latency }
+        if let latency = groups[index].cold.knownLatency { metrics.commitLatency = latency }
         return metrics
     }
 
@@ -99,9 +99,9 @@ extension Engine {
     public var isShutOut: Bool { roster.isShutOut }
 
     public func peerStatus(now: Instant) -> [PeerStatus] {
-        peers.indices.map { place in
-            let (peer, member) = (peers[place], roster[place])
-            let isRefused = now < peer.report.strangerRefusedAt + PeerReport.strangerMemory
+        peers.indices.map { index in
+            let (peer, member) = (peers[index], roster[index])
+            let isRefused = now < peer.report.unknownPeerRefusedAt + PeerReport.strangerMemory
             return PeerStatus(
                 node: peer.node, address: member.lastAddress, isConnected: peer.isReady,
                 isAlive: peer.liveness.isAlive,
@@ -110,7 +110,7 @@ extension Engine {
                 groupsLed: peer.report.groupsLed, groups: peer.report.groups,
                 info: peer.report.info, stranger: isRefused ? peer.report.stranger : nil,
                 newestFormat: peer.report.newestFormat, memory: peer.report.memory,
-                isLinkCut: isLinkCut(to: place, now: now),
+                isLinkCut: isLinkCut(to: index, now: now),
                 hasIntermediary: intermediary(to: peer.node, now: now) != nil,
                 isDiskFull: peer.report.disk.isFull,
                 roundTrip: peer.liveness.roundTrip.value,
@@ -146,7 +146,7 @@ extension Engine {
     // MARK: For tests
 
     /// A cheap look at a group, for checkers that run after every turn.
-    package struct GroupGlance {
+    package struct GroupSummary {
         package var id: GroupID
         package var role: GroupStatus.Role
         package var state: GroupStatus.State
@@ -197,24 +197,24 @@ extension Engine {
 
     package func mark(of slot: GroupSlot) -> GroupMark { GroupMark(groups[slot.rawValue]) }
 
-    package func glance(at slot: GroupSlot, now: Instant = .never) -> GroupGlance {
-        let place = slot.rawValue
+    package func glance(at slot: GroupSlot, now: Instant = .never) -> GroupSummary {
+        let index = slot.rawValue
         var holdsLease = false
-        if groups[place].raft.isLeader, configuration.timing.leaseDuration > .zero, now != .never {
-            var raft = groups[place].raft
+        if groups[index].raft.isLeader, configuration.timing.leaseDuration > .zero, now != .never {
+            var raft = groups[index].raft
             holdsLease = raft.holdsLease(by: peers, now: now)
         }
-        return GroupGlance(
-            id: groups[place].id, role: groups[place].role, state: groups[place].state,
-            term: groups[place].raft.term,
-            vote: groups[place].raft.hardState.vote, leader: groups[place].raft.leader,
-            commitIndex: groups[place].raft.commitIndex,
-            appliedIndex: groups[place].appliedIndex, replica: groups[place].raft.replica,
-            configurations: groups[place].raft.configurations,
+        return GroupSummary(
+            id: groups[index].id, role: groups[index].role, state: groups[index].state,
+            term: groups[index].raft.term,
+            vote: groups[index].raft.hardState.vote, leader: groups[index].raft.leader,
+            commitIndex: groups[index].raft.commitIndex,
+            appliedIndex: groups[index].appliedIndex, replica: groups[index].raft.replica,
+            configurations: groups[index].raft.configurations,
             holdsLease: holdsLease,
-            lastIndex: groups[place].raft.log.lastIndex, base: groups[place].raft.log.base,
-            isRestoring: groups[place].isRestoring,
-            durableIndex: groups[place].raft.durableIndex)
+            lastIndex: groups[index].raft.log.lastIndex, base: groups[index].raft.log.base,
+            isRestoring: groups[index].isRestoring,
+            durableIndex: groups[index].raft.durableIndex)
     }
 
     package func incarnation(of slot: GroupSlot) -> UInt64 { groups[slot.rawValue].incarnation }

@@ -20,11 +20,11 @@ public struct Engine: ~Copyable {
     var dice: Dice
 
     // This node and the others.
-    var lives: Lives
+    var lives: BootEpochs
     var roster: Roster
     var peers: Peers
     var handshakes = PendingHandshakes()
-    var dissent = Dissent()
+    var bootstrapMismatch = BootstrapMismatch()
     /// Too few nodes are known to agree with this one about how the cluster began, so it serves
     /// nothing.
     var isOutvoted = false
@@ -64,7 +64,7 @@ public struct Engine: ~Copyable {
     var snapshots = SnapshotTraffic()
     var repairs = Repairs()
     var comparisons: Comparisons
-    var births = Births()
+    var pendingSplits = PendingSplits()
     var handOvers = HandOvers()
     /// How many groups this node leads.
     public internal(set) var groupsLed = 0
@@ -114,7 +114,7 @@ public struct Engine: ~Copyable {
         self.configuration = configuration.fitted()
         self.wire = wire
         raftOptions = Raft.SharedOptions(configuration.raftOptions)
-        lives = Lives(
+        lives = BootEpochs(
             recovered, store: newStore == 0 ? recovered.store : newStore, boot: boot,
             leaseMilliseconds: configuration.leaseMilliseconds, founding: configuration.founding,
             now: now)
@@ -291,12 +291,12 @@ public struct Engine: ~Copyable {
         isFenced = true
         for slot in groups.indices where groups.isLive(slot) { dropWaiting(of: slot, .nodeStopped) }
         for token in durability.removeAll() { complete(.local(token), .unknown) }
-        for place in peers.indices where !peers[place].link.isDown {
-            effects.closes.append(peers[place].connection)
-            peers[place].link.reset(nextDial: .never)
-            guard !peers[place].bulk.isDown else { continue }
-            effects.closes.append(peers[place].bulk.connection)
-            peers[place].bulk.reset(nextDial: .never)
+        for index in peers.indices where !peers[index].link.isDown {
+            effects.closes.append(peers[index].connection)
+            peers[index].link.reset(nextDial: .never)
+            guard !peers[index].bulk.isDown else { continue }
+            effects.closes.append(peers[index].bulk.connection)
+            peers[index].bulk.reset(nextDial: .never)
         }
         effects.closes += handshakes.removeAll()
         effects.notices.append(.fenced(reason: reason))

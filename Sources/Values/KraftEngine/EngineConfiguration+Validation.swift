@@ -22,7 +22,7 @@ extension EngineConfiguration {
         }
         let ids = peers.map(\.node)
         if ids.contains(.none) { throw fail("peers", "0 is not a node id") }
-        for (place, id) in ids.enumerated() where ids[..<place].contains(id) {
+        for (index, id) in ids.enumerated() where ids[..<index].contains(id) {
             throw fail("peers", "node \(id) twice")
         }
         guard log.segmentSizeBytes % LogFormat.blockSize == 0,

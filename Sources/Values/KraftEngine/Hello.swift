@@ -102,7 +102,7 @@ struct Hello: Hashable {
     /// Why `self`, received by `node` of `clusterID`, is refused. Nil if it is accepted.
     ///
     /// - `accepted`: the receiver's `formats`.
-    func objection(
+    func rejection(
         node: NodeID, clusterID: String, accepted: ClosedRange<FormatVersion>,
         expected known: NodeID? = nil, isPeer: (NodeID) -> Bool
     ) -> String? {

@@ -164,7 +164,7 @@ public struct PeerStatus: Sendable {
     public var info: String
     /// Set while a node is refused that gives the peer's id, but has another data folder. The peer has
     /// lost its folder, or two nodes were given the same id.
-    public var stranger: Stranger? = nil
+    public var stranger: UnknownPeer? = nil
     /// The newest format that its program reads; nil if it hasn't been connected since this node
     /// started.
     public var newestFormat: FormatVersion? = nil
@@ -182,7 +182,7 @@ public struct PeerStatus: Sendable {
 }
 
 /// A node that claims to be another one.
-public struct Stranger: Hashable, Sendable {
+public struct UnknownPeer: Hashable, Sendable {
     /// The id of its data folder.
     public var store: UInt64
     /// Where it says that it can be reached.

@@ -235,9 +235,9 @@ struct FrameWriter {
             larger.count = block.count
             block = larger
         }
-        let place = block.base + block.count
+        let index = block.base + block.count
         if advance { block.count += count }
-        return place
+        return index
     }
 
     mutating func seal(_ kind: FrameKind, format: some WireFormat) {

@@ -243,14 +243,14 @@ enum MessageTag: UInt8 {
 struct FieldWriter {
     private(set) var place: UnsafeMutableRawPointer
 
-    init(_ place: UnsafeMutableRawPointer, _ tag: MessageTag) {
-        self.place = place
+    init(_ index: UnsafeMutableRawPointer, _ tag: MessageTag) {
+        self.place = index
         put(tag.rawValue)
     }
 
     /// The start of a Raft message.
-    init(_ place: UnsafeMutableRawPointer, _ tag: MessageTag, _ envelope: RaftEnvelope) {
-        self.place = place
+    init(_ index: UnsafeMutableRawPointer, _ tag: MessageTag, _ envelope: RaftEnvelope) {
+        self.place = index
         put(tag.rawValue | (envelope.hasIDs ? MessageTag.replicaIDs : 0))
         put(envelope.group.rawValue)
         if envelope.hasIDs {
@@ -306,12 +306,12 @@ enum WireMessage {
         return envelope.size + 8 + body
     }
 
-    /// Writes `size(message)` bytes at `place`; `entriesCount` bytes of entries will follow.
+    /// Writes `size(message)` bytes at `index`; `entriesCount` bytes of entries will follow.
     static func write(
         _ message: Message, _ envelope: RaftEnvelope, entriesCount: Int,
-        to place: UnsafeMutableRawPointer
+        to index: UnsafeMutableRawPointer
     ) {
-        var out = FieldWriter(place, tag(message), envelope)
+        var out = FieldWriter(index, tag(message), envelope)
         out.put(message.term.rawValue)
         switch message {
         case .append(let m):
@@ -505,7 +505,7 @@ enum WireMessage {
         let isSound =
             switch kind {
             case .session, .sessionCommand: SessionEntry.isSound(kind, command)
-            case .shape: ShapeOrder.decode(command) != nil
+            case .shape: RangeOrder.decode(command) != nil
             default: true
             }
         guard isSound else { throw ByteReader.Malformed() }

@@ -120,9 +120,9 @@ extension UnsafeRawBufferPointer {
     @inline(__always)
     private func equals(_ text: StaticString, after change: (UInt8) -> UInt8) -> Bool {
         guard count == text.utf8CodeUnitCount else { return false }
-        var place = 0
-        while place < count, change(self[place]) == text.utf8Start[place] { place += 1 }
-        return place == count
+        var index = 0
+        while index < count, change(self[index]) == text.utf8Start[index] { index += 1 }
+        return index == count
     }
 
     /// Without whitespace at both ends.

@@ -62,27 +62,27 @@ public struct HTTPHead: Sendable {
 
     public var fieldCount: Int { fields.count }
 
-    public func name(at place: Int) -> String {
-        let field = fields[place]
+    public func name(at index: Int) -> String {
+        let field = fields[index]
         return String(decoding: text[Int(field.nameStart)..<Int(field.valueStart)], as: UTF8.self)
     }
 
-    public func value(at place: Int) -> String {
-        let field = fields[place]
+    public func value(at index: Int) -> String {
+        let field = fields[index]
         return String(decoding: text[Int(field.valueStart)..<Int(field.end)], as: UTF8.self)
     }
 
     /// Whether a field's name starts with these lower-case letters. Ignores the case of the name.
-    public func hasName(at place: Int, startingWith start: StaticString) -> Bool {
-        let field = fields[place]
+    public func hasName(at index: Int, startingWith start: StaticString) -> Bool {
+        let field = fields[index]
         let (begin, end) = (Int(field.nameStart), Int(field.valueStart))
         return end - begin >= start.utf8CodeUnitCount && matches(start, at: begin)
     }
 
     /// Whether a field limits what a request may change: it is `If`, `If-…` or `Content-Range`.
-    package func isCondition(at place: Int) -> Bool {
-        let start = Int(fields[place].nameStart)
-        switch (text[start] | 0x20, Int(fields[place].valueStart) - start) {
+    package func isCondition(at index: Int) -> Bool {
+        let start = Int(fields[index].nameStart)
+        switch (text[start] | 0x20, Int(fields[index].valueStart) - start) {
         case (UInt8(ascii: "i"), 2): return matches("if", at: start)
         case (UInt8(ascii: "i"), 3...): return matches("if-", at: start)
         case (UInt8(ascii: "c"), 13): return matches("content-range", at: start)
@@ -92,11 +92,11 @@ public struct HTTPHead: Sendable {
 
     /// Whether a field is a condition, or its name starts with these lower-case letters.
     package func hasCondition(orNameStartingWith start: StaticString) -> Bool {
-        for place in fields.indices {
+        for index in fields.indices {
             // The first letter rules out most names.
-            let first = text[Int(fields[place].nameStart)] | 0x20
-            if first == start.utf8Start[0], hasName(at: place, startingWith: start) { return true }
-            if first == UInt8(ascii: "i") || first == UInt8(ascii: "c"), isCondition(at: place) {
+            let first = text[Int(fields[index].nameStart)] | 0x20
+            if first == start.utf8Start[0], hasName(at: index, startingWith: start) { return true }
+            if first == UInt8(ascii: "i") || first == UInt8(ascii: "c"), isCondition(at: index) {
                 return true
             }
         }
@@ -107,12 +107,12 @@ public struct HTTPHead: Sendable {
     /// their values are joined by commas.
     public subscript(name: StaticString) -> String? {
         var value: String?
-        for place in fields.indices {
-            let field = fields[place]
+        for index in fields.indices {
+            let field = fields[index]
             guard Int(field.valueStart - field.nameStart) == name.utf8CodeUnitCount,
                 matches(name, at: Int(field.nameStart))
             else { continue }
-            let next = self.value(at: place)
+            let next = self.value(at: index)
             value = value.map { "\($0), \(next)" } ?? next
         }
         return value

@@ -94,3 +94,31 @@ extension ReplyBuffer {
     @available(*, deprecated, message: "refuse the command in canDecode, and call stop() here")
     public mutating func appendRefusal() { refuse() }
 }
+
+extension KeyedStateMachine {
+    @available(*, deprecated, renamed: "longPollTimeout(for:)")
+    public func patience(for query: Query) -> Duration? { nil }
+
+    public func longPollTimeout(for query: Query) -> Duration? {
+        EarlierMachine<Self>.timeout(of: self, for: query)
+    }
+}
+
+/// Lets the default of `longPollTimeout(for:)` call a machine's deprecated method without a warning.
+private protocol EarlierLongPoll {
+    associatedtype Machine: KeyedStateMachine
+    static func patience(of machine: Machine, for query: Machine.Query) -> Duration?
+}
+
+extension EarlierLongPoll {
+    static func timeout(of machine: Machine, for query: Machine.Query) -> Duration? {
+        patience(of: machine, for: query)
+    }
+}
+
+private enum EarlierMachine<Machine: KeyedStateMachine>: EarlierLongPoll {
+    @available(*, deprecated)
+    static func patience(of machine: Machine, for query: Machine.Query) -> Duration? {
+        machine.patience(for: query)
+    }
+}

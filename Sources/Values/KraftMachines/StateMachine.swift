@@ -209,7 +209,7 @@ public struct CommittedBatch: Sequence {
         CommittedBatch(UnsafeBufferPointer(rebasing: entries[..<end]))
     }
     package func from(_ start: Int) -> CommittedBatch { part(start..<count) }
-    func only(_ place: Int) -> CommittedBatch { part(place..<(place + 1)) }
+    func only(_ index: Int) -> CommittedBatch { part(index..<(index + 1)) }
     private func part(_ range: Range<Int>) -> CommittedBatch {
         var batch = CommittedBatch(UnsafeBufferPointer(rebasing: entries[range]))
         batch.progress = progress

@@ -26,10 +26,10 @@ extension Router {
         guard !news.isEmpty else { return nil }
         var owners = self.owners.filter { $0.epoch != Router.nobody }
         for claim in news {
-            let place = Router.place(of: claim.group, in: owners)
+            let position = Router.position(of: claim.group, in: owners)
             // It has no keys yet, and so no epoch that could be wrong.
-            if !place.found {
-                owners.insert(Owner(group: claim.group, epoch: Epoch(0)), at: place.index)
+            if !position.found {
+                owners.insert(Owner(group: claim.group, epoch: Epoch(0)), at: position.index)
             }
         }
         try RoutingLimits.check(groupCount: owners.count)
@@ -38,10 +38,10 @@ extension Router {
             return Piece(
                 start: start(at: index),
                 owner: owner.epoch == Router.nobody
-                    ? nil : Router.place(of: owner.group, in: owners).index)
+                    ? nil : Router.position(of: owner.group, in: owners).index)
         }
         for claim in news {
-            let owner = Router.place(of: claim.group, in: owners).index
+            let owner = Router.position(of: claim.group, in: owners).index
             // The keys of a group that is known at a later epoch have moved on.
             pieces = Router.giving(claim.part, to: owner, pieces) {
                 owners[$0].epoch < claim.epoch
@@ -55,10 +55,11 @@ extension Router {
         }
         if pieces.contains(where: { $0.owner == nil }) {
             // Look-ups by name find the group itself, which comes first.
-            let place = Router.place(of: news[0].group, in: owners).index + 1
-            owners.insert(Owner(group: news[0].group, epoch: Router.nobody), at: place)
+            let position = Router.position(of: news[0].group, in: owners).index + 1
+            owners.insert(Owner(group: news[0].group, epoch: Router.nobody), at: position)
             for index in pieces.indices {
-                pieces[index].owner = pieces[index].owner.map { $0 < place ? $0 : $0 + 1 } ?? place
+                pieces[index].owner =
+                    pieces[index].owner.map { $0 < position ? $0 : $0 + 1 } ?? position
             }
         }
         var table = IntervalTable(reserving: pieces.count)

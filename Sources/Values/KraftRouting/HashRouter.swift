@@ -26,7 +26,7 @@ extension Router {
             let start = (index * slots + groups.count - 1) / groups.count
             try table.append(
                 start: positions.start(of: UInt64(start)),
-                owner: UInt32(place(of: group, in: owners).index))
+                owner: UInt32(position(of: group, in: owners).index))
         }
         return try Router(
             owners: owners, version: version, rule: .hash(positions), table: table, hashing: hashing

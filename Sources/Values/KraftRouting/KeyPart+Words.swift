@@ -26,8 +26,8 @@ extension KeyPart: CustomStringConvertible {
 
     /// The intervals in order. The last may have no end.
     public var intervals: [(start: [UInt8], end: [UInt8]?)] {
-        stride(from: 0, to: borders.count, by: 2).map { place in
-            (borders[place], place + 1 < borders.count ? borders[place + 1] : nil)
+        stride(from: 0, to: borders.count, by: 2).map { index in
+            (borders[index], index + 1 < borders.count ? borders[index + 1] : nil)
         }
     }
 

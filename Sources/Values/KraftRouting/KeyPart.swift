@@ -88,9 +88,9 @@ public struct KeyPart: Hashable, Sendable {
         if placement.slotCount == 0 { return nil }
         self.placement = placement
         self.borders = borders
-        for place in borders.indices {
-            guard isPosition(borders[place]) else { return nil }
-            if place > 0, !KeyOrder.precedes(borders[place - 1], borders[place]) { return nil }
+        for index in borders.indices {
+            guard isPosition(borders[index]) else { return nil }
+            if index > 0, !KeyOrder.precedes(borders[index - 1], borders[index]) { return nil }
         }
     }
 

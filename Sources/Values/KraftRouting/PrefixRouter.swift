@@ -80,7 +80,7 @@ extension Router {
 
         for rule in rules {
             while let end = open.last?.end, !KeyOrder.precedes(rule.prefix, end) { try close() }
-            let owner = UInt32(place(of: rule.group, in: owners).index)
+            let owner = UInt32(position(of: rule.group, in: owners).index)
             try table.append(start: rule.prefix, owner: owner)
             open.append((KeyOrder.successor(ofPrefix: rule.prefix), owner))
         }

@@ -52,7 +52,7 @@ extension Router {
             }
             guard range.start == end else { throw gap(from: end, to: range.start) }
             try table.append(
-                start: range.start, owner: UInt32(place(of: range.group, in: owners).index))
+                start: range.start, owner: UInt32(position(of: range.group, in: owners).index))
             border = range.end
         }
         if let end = border { throw gap(from: end, to: nil) }

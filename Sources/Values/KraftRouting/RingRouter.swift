@@ -115,20 +115,20 @@ extension Router {
     ///   `duplicate`, `outOfBounds`.
     public func adding(_ group: RingGroup) throws(RoutingError) -> Router {
         var ring = try self.ring(for: "adding a group")
-        let place = Router.place(of: group.name, in: owners)
-        guard !place.found else {
+        let position = Router.position(of: group.name, in: owners)
+        guard !position.found else {
             throw RoutingError(.duplicate, "group \(group.name) is already on the ring")
         }
         try RoutingLimits.check(groupCount: owners.count + 1)
         var owners = self.owners
-        owners.insert(Owner(group: group.name), at: place.index)
-        ring.weights.insert(group.weight, at: place.index)
+        owners.insert(Owner(group: group.name), at: position.index)
+        ring.weights.insert(group.weight, at: position.index)
         let table = try ring.table(owners: owners)
-        let place32 = UInt32(place.index)
+        let place32 = UInt32(position.index)
         let changed = table.changedOwners(since: self.table, ownerCount: owners.count) { old in
             old < place32 ? old : old + 1
         }
-        for index in owners.indices where changed[index] && index != place.index {
+        for index in owners.indices where changed[index] && index != position.index {
             owners[index].epoch = owners[index].epoch.next
         }
         return try next(owners: owners, rule: .consistentHash(ring), table: table)
@@ -140,15 +140,15 @@ extension Router {
     ///   `unknownGroup`, `noGroup` when it was the last one.
     public func removing(_ group: GroupName) throws(RoutingError) -> Router {
         var ring = try self.ring(for: "removing a group")
-        guard let place = listedIndex(of: group) else {
+        guard let position = listedIndex(of: group) else {
             throw RoutingError(.unknownGroup, "\(group) isn't a group of this router")
         }
         try RoutingLimits.check(groupCount: owners.count - 1)
         var owners = self.owners
-        owners.remove(at: place)
-        ring.weights.remove(at: place)
+        owners.remove(at: position)
+        ring.weights.remove(at: position)
         let table = try ring.table(owners: owners)
-        let place32 = UInt32(place)
+        let place32 = UInt32(position)
         let changed = table.changedOwners(since: self.table, ownerCount: owners.count) { old in
             old == place32 ? nil : old < place32 ? old : old - 1
         }

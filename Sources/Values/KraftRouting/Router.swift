@@ -164,16 +164,16 @@ public struct Router: Sendable {
         var owners = self.owners
         for new in epochs {
             try RoutingLimits.check(epoch: new.epoch)
-            let place = Router.place(of: new.group, in: owners)
-            if place.found {
-                let old = owners[place.index].epoch
+            let index = Router.position(of: new.group, in: owners)
+            if index.found {
+                let old = owners[index.index].epoch
                 guard new.epoch >= old else {
                     throw RoutingError(
                         .outOfBounds, "\(new.group) is at epoch \(old), not before \(new.epoch)")
                 }
-                owners[place.index].epoch = new.epoch
+                owners[index.index].epoch = new.epoch
             } else if kind == .custom {
-                owners.insert(new, at: place.index)
+                owners.insert(new, at: index.index)
                 try RoutingLimits.check(groupCount: owners.count)
             } else {
                 throw RoutingError(.unknownGroup, "\(new.group) isn't a group of this router")
@@ -195,12 +195,12 @@ public struct Router: Sendable {
 
     /// The index of `group` in `owners`.
     func listedIndex(of group: GroupName) -> Int? {
-        let place = Router.place(of: group, in: owners)
-        return place.found ? place.index : nil
+        let index = Router.position(of: group, in: owners)
+        return index.found ? index.index : nil
     }
 
     /// The index of `group` in `owners`, or where it would be inserted.
-    static func place(of group: GroupName, in owners: [Owner]) -> (index: Int, found: Bool) {
+    static func position(of group: GroupName, in owners: [Owner]) -> (index: Int, found: Bool) {
         var low = 0
         var high = owners.count
         while low < high {

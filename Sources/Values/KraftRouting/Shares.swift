@@ -32,7 +32,7 @@ extension Router {
                     .range(start: table.start(bytesAt: index), end: table.end(bytesAt: index)))
             }
         case .prefix(let rules?):
-            rules.map { share(Router.place(of: $0.group, in: owners).index, .prefix($0.prefix)) }
+            rules.map { share(Router.position(of: $0.group, in: owners).index, .prefix($0.prefix)) }
         case .custom: owners.indices.map { share($0, .custom) }
         }
     }

@@ -99,8 +99,8 @@ public struct LogTerms: Sendable {
             return
         }
         // The run that holds the new first entry.
-        let kept = older.indices.first { place in
-            (place + 1 < older.count ? older[place + 1] : newest).first > index.next
+        let kept = older.indices.first { position in
+            (position + 1 < older.count ? older[position + 1] : newest).first > index.next
         }
         if let kept {
             older.removeFirst(kept)

@@ -208,12 +208,12 @@ public struct Membership: Hashable, Sendable {
         var count = 0
         for position in members.indices where voters.contains(position) {
             let new = value(position)
-            var place = count
-            while place > 0, sorted[place - 1] < new {
-                sorted[place] = sorted[place - 1]
-                place -= 1
+            var index = count
+            while index > 0, sorted[index - 1] < new {
+                sorted[index] = sorted[index - 1]
+                index -= 1
             }
-            sorted[place] = new
+            sorted[index] = new
             count += 1
         }
         return sorted[count / 2]

@@ -109,9 +109,9 @@ extension Membership {
         _ member: Int, at position: EntryPosition
     ) throws(MembershipChange.Invalid) -> Membership {
         if onlyReturnsVotes, let before = abandoned(),
-            let place = before.position(of: members[member])
+            let index = before.position(of: members[member])
         {
-            return try before.replacing(place, at: position)
+            return try before.replacing(index, at: position)
         }
         var members = members
         guard isVoter(member) else {
@@ -161,17 +161,17 @@ extension Membership {
         let kept = kept.union(renewed)
         func moved(_ set: MemberSet) -> MemberSet {
             var result = MemberSet()
-            var place = 0
+            var index = 0
             for position in members.indices where kept.contains(position) {
-                if set.contains(position) { result.insert(place) }
-                place += 1
+                if set.contains(position) { result.insert(index) }
+                index += 1
             }
             return result
         }
         return Membership(
-            members: members.indices.filter { kept.contains($0) }.map { place in
-                renewed.contains(place)
-                    ? Replica(members[place].node, ReplicaID(added: entry)) : members[place]
+            members: members.indices.filter { kept.contains($0) }.map { index in
+                renewed.contains(index)
+                    ? Replica(members[index].node, ReplicaID(added: entry)) : members[index]
             },
             voters: moved(voters), outgoing: MemberSet(), witnesses: moved(witnesses),
             returning: moved(returning), goal: nil, finished: finished)
@@ -224,13 +224,13 @@ extension Membership {
 
         mutating func remove(_ node: NodeID) throws(MembershipChange.Invalid) {
             try note(node)
-            guard let place = items.firstIndex(where: { $0.replica.node == node }) else {
+            guard let index = items.firstIndex(where: { $0.replica.node == node }) else {
                 if dropped?.contains(node) ?? false { return }
                 throw .init(reason: "node \(node) is not a member")
             }
-            items[place].isVoter = false
-            items[place].isReturning = false
-            items[place].isKept = false
+            items[index].isVoter = false
+            items[index].isReturning = false
+            items[index].isKept = false
         }
 
         mutating func add(
@@ -239,14 +239,14 @@ extension Membership {
             try note(addition.node)
             let isVoter = addition.kind != .learner
             let isWitness = addition.kind == .witness
-            guard let place = items.firstIndex(where: { $0.replica.node == addition.node }) else {
+            guard let index = items.firstIndex(where: { $0.replica.node == addition.node }) else {
                 items.append(
                     Item(
                         replica: Replica(addition.node, ReplicaID(added: position)),
                         wasVoter: false, isVoter: isVoter, isWitness: isWitness))
                 return
             }
-            guard items[place].isWitness == isWitness else {
+            guard items[index].isWitness == isWitness else {
                 // A witness has no data to serve, and a member's data isn't deleted as a side
                 // effect.
                 throw .init(
@@ -254,12 +254,12 @@ extension Membership {
                         + "remove it first")
             }
             // A returning member would get its vote back by itself; this cancels that.
-            let isRetired = items[place].isReturning && !isVoter
-            if isRetired { items[place].isReturning = false }
-            guard items[place].isVoter != isVoter || isRetired else {
+            let isRetired = items[index].isReturning && !isVoter
+            if isRetired { items[index].isReturning = false }
+            guard items[index].isVoter != isVoter || isRetired else {
                 throw .init(reason: "node \(addition.node) is a \(addition.kind) already")
             }
-            items[place].isVoter = isVoter
+            items[index].isVoter = isVoter
         }
 
         mutating func begin(
@@ -272,7 +272,7 @@ extension Membership {
             items.sort { $0.replica.node < $1.replica.node }
             func set(_ isIn: (Item) -> Bool) -> MemberSet {
                 var set = MemberSet()
-                for (place, item) in items.enumerated() where isIn(item) { set.insert(place) }
+                for (index, item) in items.enumerated() where isIn(item) { set.insert(index) }
                 return set
             }
             let now = set { $0.wasVoter }

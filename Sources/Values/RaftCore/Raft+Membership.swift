@@ -44,13 +44,13 @@ extension Raft {
         _ member: Replica, now: Instant, effects: inout RaftEffects
     ) throws(ChangeRefusal) -> EntryPosition {
         guard role == .leader else { throw .notLeader }
-        guard let place = membership.position(of: member), place != selfPosition else {
+        guard let index = membership.position(of: member), index != selfPosition else {
             throw .invalid(reason: "not a member")
         }
         // A change that waits for this new member can continue with its replacement.
         let isFree =
             membership.goal == nil || membership.onlyReturnsVotes
-            || membership.isStaging && membership.isNewcomer(place)
+            || membership.isStaging && membership.isNewcomer(index)
         guard !isTransferring, isMembershipCommitted, isFree,
             commitIndex >= leadership.termStartIndex
         else {
@@ -58,7 +58,7 @@ extension Raft {
         }
         let position = nextPosition
         do {
-            appendMembership(try membership.replacing(place, at: position), &effects)
+            appendMembership(try membership.replacing(index, at: position), &effects)
         } catch { throw .invalid(reason: error.reason) }
         return position
     }

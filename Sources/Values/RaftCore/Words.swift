@@ -7,12 +7,12 @@ extension EntryPosition {
 
 extension Raft {
     package var roleInWords: String {
-        let place = "in t\(term)"
+        let index = "in t\(term)"
         return switch role {
-        case .leader: "leads \(place)"
-        case .candidate: "is candidate \(place)"
-        case .preCandidate: "asks who would vote for it \(place)"
-        case .follower: leader.isNone ? "follows nobody \(place)" : "follows \(leader) \(place)"
+        case .leader: "leads \(index)"
+        case .candidate: "is candidate \(index)"
+        case .preCandidate: "asks who would vote for it \(index)"
+        case .follower: leader.isNone ? "follows nobody \(index)" : "follows \(leader) \(index)"
         }
     }
 }

@@ -103,7 +103,7 @@ final class BankRun: TransactionStage, @unchecked Sendable {
     {
         for attempt in 0..<BankRun.sendLimit {
             let sent = Environment.spawn { [keyspace] in
-                await keyspace.carryOut(transaction, in: session, timeout: .seconds(2))
+                await keyspace.perform(transaction, in: session, timeout: .seconds(2))
             }
             // Some clients lose the connection, and go to another node while this one still works.
             let hangsUp = session != nil && random.chance(150)

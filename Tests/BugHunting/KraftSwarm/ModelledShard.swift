@@ -65,7 +65,7 @@ struct ModelledShard: KeyedStateMachine, Sendable {
     func answer(_ query: QueueQuery, at now: GroupTime) -> QueueAnswer {
         shard.answer(query, at: now)
     }
-    func patience(for query: QueueQuery) -> Duration? { shard.patience(for: query) }
+    func longPollTimeout(for query: QueueQuery) -> Duration? { shard.longPollTimeout(for: query) }
     func digest() -> UInt64 { shard.digest() }
     func snapshot() -> QueueSnapshot { shard.snapshot() }
     mutating func restore(from pieces: inout SnapshotPieces) throws {

@@ -9,7 +9,7 @@ import RaftCore
 final class PlanClients {
     private let keyspace: GroupName
     private let simulation: Simulation<ClusterMachine>
-    private let conductors: SimulatedConductors<ClusterMachine>
+    private let nodeAgents: SimulatedNodeAgents<ClusterMachine>
     private var router: Router
     private var random: SeededRandom
     private var lastID: UInt64
@@ -20,10 +20,10 @@ final class PlanClients {
     /// - `number`: tells its commands and random numbers from those of other keyspaces.
     init(
         _ keyspace: GroupName, number: UInt64, _ router: Router,
-        _ simulation: Simulation<ClusterMachine>, _ conductors: SimulatedConductors<ClusterMachine>
+        _ simulation: Simulation<ClusterMachine>, _ nodeAgents: SimulatedNodeAgents<ClusterMachine>
     ) {
         (self.keyspace, self.router) = (keyspace, router)
-        (self.simulation, self.conductors) = (simulation, conductors)
+        (self.simulation, self.nodeAgents) = (simulation, nodeAgents)
         random = SeededRandom(seed: simulation.seed, stream: 4_010 + number)
         lastID = number << 32
     }
@@ -72,7 +72,7 @@ final class PlanClients {
 
     /// Whether what was written at an epoch must still be there.
     private func isKept(_ epoch: Epoch) -> Bool {
-        conductors.newest.keyspace(keyspace).map { epoch >= $0.firstEpoch }
+        nodeAgents.newest.keyspace(keyspace).map { epoch >= $0.firstEpoch }
             ?? (keyspace == DirectoryEntries.keyspace)
     }
 
@@ -90,7 +90,7 @@ final class PlanClients {
             let local = simulation.claims(on: node).filter {
                 PlanRun.keyspace(of: $0.group) == keyspace
             }
-            for claims in [conductors.conductor(of: node).table.claims(of: keyspace), local] {
+            for claims in [nodeAgents.nodeAgent(of: node).table.claims(of: keyspace), local] {
                 if let newer = try? router.learning(claims) { router = newer }
             }
         }

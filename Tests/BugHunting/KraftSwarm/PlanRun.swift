@@ -5,7 +5,7 @@ import KraftTestKit
 import RaftCore
 
 /// Runs one seed of a cluster that arranges itself: an operator begins plans at random, clients write, faults
-/// happen, and the directory's leader is killed at each step of what it does (see `SimulatedConductors`).
+/// happen, and the directory's leader is killed at each step of what it does (see `SimulatedNodeAgents`).
 ///
 /// In the end all plans must have ended, and the steward must have nothing left to do. Each group must have its
 /// replicas on nodes that are there for it, each key one owner, and all groups together what clients were told.
@@ -16,7 +16,7 @@ package final class PlanRun {
     private let plan: KraftTestKit.Plan
     private let simulation: Simulation<ClusterMachine>
     private let injector: FaultInjector<ClusterMachine>
-    private let conductors: SimulatedConductors<ClusterMachine>
+    private let nodeAgents: SimulatedNodeAgents<ClusterMachine>
     private let policy: PlacementPolicy
     private let booksRouter: Router
     private let clients: [PlanClients]
@@ -91,14 +91,14 @@ package final class PlanRun {
         policy.replaceAfter = random.pick(.seconds(10), .seconds(300))
         let stranger = !hasLoss && plan.nodes > 4 ? simulation.nodeIDs.last : nil
         if hasLoss { policy.replaceAfter = min(policy.replaceAfter, .seconds(40)) }
-        conductors = SimulatedConductors(
+        nodeAgents = SimulatedNodeAgents(
             simulation, router, outsiders: simulation.nodeIDs.filter { $0 > 3 },
             random: SeededRandom(seed: seed, stream: 4_001)
         ) { [DirectoryEntries.keyspace] + ($0 == stranger ? [] : [PlanRun.books]) }
         booksRouter = PlanRun.router((1...2).map { PlanRun.name("\(PlanRun.books).\($0)") })
         clients = [
-            PlanClients(DirectoryEntries.keyspace, number: 0, router, simulation, conductors),
-            PlanClients(PlanRun.books, number: 1, booksRouter, simulation, conductors),
+            PlanClients(DirectoryEntries.keyspace, number: 0, router, simulation, nodeAgents),
+            PlanClients(PlanRun.books, number: 1, booksRouter, simulation, nodeAgents),
         ]
         (self.plan, self.policy, self.stranger, self.random) = (plan, policy, stranger, random)
         usedNames = first.count
@@ -131,8 +131,8 @@ package final class PlanRun {
 
     public func run() -> SeedReport {
         keepAlive()
-        conductors.watch = { [unowned self] in watch($0, $1) }
-        conductors.start()
+        nodeAgents.watch = { [unowned self] in watch($0, $1) }
+        nodeAgents.start()
         injector.start()
         operate()
         if random.chance(300) { sendAway(random.pick(simulation.nodeIDs)) }
@@ -145,14 +145,14 @@ package final class PlanRun {
         simulation.run(for: plan.duration)
         calmDown()
         judge()
-        for plan in conductors.table.map({ Array($0.plans) }) ?? [] { count(plan) }
+        for plan in nodeAgents.table.map({ Array($0.plans) }) ?? [] { count(plan) }
         counts.count("writes", clients[0].acknowledged.count)
         counts.count("writes to the second keyspace", clients[1].acknowledged.count)
         counts.count("names used again", epochs.values.count { $0.count > 1 })
-        if conductors.newest.keyspace(PlanRun.books)?.firstEpoch ?? .first > .first {
+        if nodeAgents.newest.keyspace(PlanRun.books)?.firstEpoch ?? .first > .first {
             counts.count("keyspaces made again")
         }
-        counts += conductors.counts
+        counts += nodeAgents.counts
         let report = SeedReport(simulation, counts)
         simulation.close()
         return report
@@ -212,8 +212,8 @@ package final class PlanRun {
                 $0.key != group.id
                     && ($0.value.overlaps(seen)
                         || $0.value.lowerBound > seen.upperBound
-                            && conductors.newest.isRemoved($0.key)
-                            && conductors.newest.group(group.name)?.id == group.id)
+                            && nodeAgents.newest.isRemoved($0.key)
+                            && nodeAgents.newest.group(group.name)?.id == group.id)
             }) == true {
                 simulation.report((.ownership, "\(group.name) has the epochs of an earlier group"))
             }
@@ -225,7 +225,7 @@ package final class PlanRun {
     private func operate() {
         simulation.after(.milliseconds(random.number(in: 20...250))) { [self] in
             guard !isStopped else { return }
-            if let directory = conductors.table,
+            if let directory = nodeAgents.table,
                 directory.table.keyspace(DirectoryEntries.keyspace) != nil
             {
                 operate(directory)
@@ -245,7 +245,7 @@ package final class PlanRun {
         let command: DirectoryCommand?
         switch random.below(16) {
         case 0:
-            if let node = random.element(conductors.outsiders) { join(node, directory) }
+            if let node = random.element(nodeAgents.outsiders) { join(node, directory) }
             return
         case 1:
             let node = directory.table.nodes.first { $0.mode == .maintenance }
@@ -296,7 +296,7 @@ package final class PlanRun {
             let format = simulation.format(on: leader), command.format <= format
         else { return }
         simulation.note("an operator wants: \(command)")
-        conductors.propose(command, on: leader) { _ in }
+        nodeAgents.propose(command, on: leader) { _ in }
     }
 
     /// A node that has left may come back, once the directory knows that it has left.
@@ -309,7 +309,7 @@ package final class PlanRun {
         guard node != emptied else { return }
         simulation.note("node \(node) joins")
         counts.count("joins")
-        conductors.join(node)
+        nodeAgents.join(node)
     }
 
     /// Something to want. It needn't be possible.
@@ -386,7 +386,7 @@ package final class PlanRun {
         }
         isStopped = true
         for keyspace in clients { keyspace.isStopped = true }
-        conductors.killLeaders(atMost: 0)
+        nodeAgents.killLeaders(atMost: 0)
         simulation.after(.seconds(2)) { [self] in
             let roomy = KeyspaceSettings(splitSizeBytes: 1 << 20, isDividing: true)
             if plan.seed % 2 == 0 { propose(.setKeyspace(DirectoryEntries.keyspace, roomy)) }
@@ -405,13 +405,13 @@ package final class PlanRun {
     /// Ends maintenance, and lets nodes come back if too few are left.
     private func provideNodes() {
         simulation.after(.milliseconds(500)) { [self] in
-            if let directory = conductors.table {
+            if let directory = nodeAgents.table {
                 let nodes = directory.table.nodes
                 for node in nodes where node.mode == .maintenance {
                     propose(.setMode(node.id, .active))
                 }
                 if holders(directory.table).count(where: { $0 != stranger }) < PlanRun.leastNodes {
-                    for node in conductors.outsiders { join(node, directory) }
+                    for node in nodeAgents.outsiders { join(node, directory) }
                 }
                 giveUpBooksIfLost(directory)
             }
@@ -440,13 +440,13 @@ package final class PlanRun {
 
     /// What isn't yet as it should be; nil in the end.
     private var unrest: String? {
-        guard let directory = conductors.table else { return "the directory has no leader" }
+        guard let directory = nodeAgents.table else { return "the directory has no leader" }
         let table = directory.table
         guard table.group(.directory) != nil, table.keyspace(DirectoryEntries.keyspace) != nil
         else { return "the directory doesn't list all groups" }
         if let plan = directory.plans.first(where: \.isRunning) {
             let leader = simulation.leader(of: GroupName.directory.string).map(
-                conductors.conductor(of:))
+                nodeAgents.nodeAgent(of:))
             let reason = leader?.office?.step(of: plan).waitsFor ?? "nothing"
             return "plan \(plan.id), \(plan.goal), still waits for \(reason)"
         }
@@ -456,14 +456,14 @@ package final class PlanRun {
         if let plan = owed.first(where: PlanRun.hasStoodStill) {
             return "plan \(plan.id), \(plan.goal), was given up: \(plan.outcome ?? .done)"
         }
-        let (time, errand) = conductors.lastAction
+        let (time, errand) = nodeAgents.lastAction
         let since = max(time.rawValue, calmBegan.rawValue)
         guard simulation.now.rawValue - since > PlanRun.quietTime.rawValue else {
             return "the steward doesn't come to rest: \(errand)"
         }
         for node in simulation.nodeIDs
-        where !conductors.outsiders.contains(node) && node != death?.node
-            && conductors.conductor(of: node).table != table
+        where !nodeAgents.outsiders.contains(node) && node != death?.node
+            && nodeAgents.nodeAgent(of: node).table != table
         {
             return "node \(node) has an old table"
         }
@@ -496,7 +496,7 @@ package final class PlanRun {
         // A node that has left with an emptied disk talks to nobody.
         guard
             simulation.strays(of: name).allSatisfy({
-                $0 == emptied && conductors.outsiders.contains($0)
+                $0 == emptied && nodeAgents.outsiders.contains($0)
             })
         else {
             return "a former member keeps its replica of \(name)"
@@ -507,7 +507,7 @@ package final class PlanRun {
     /// A replica of a group that the directory doesn't list.
     private func leftover(_ table: DirectoryTable) -> String? {
         for name in simulation.groupNames where table.group(name) == nil {
-            for node in simulation.nodeIDs where !conductors.outsiders.contains(node) {
+            for node in simulation.nodeIDs where !nodeAgents.outsiders.contains(node) {
                 guard let replica = simulation.status(of: name.string, on: node),
                     // One that was split off while its keyspace was deleted stays for ever.
                     table.isRemoved(replica.id) || PlanRun.keyspace(of: name) != PlanRun.books
@@ -519,7 +519,7 @@ package final class PlanRun {
     }
 
     private func judge() {
-        guard simulation.violations.isEmpty, let table = conductors.table?.table else { return }
+        guard simulation.violations.isEmpty, let table = nodeAgents.table?.table else { return }
         for keyspace in clients { keyspace.judge(table) }
         simulation.inspectDisks()
     }

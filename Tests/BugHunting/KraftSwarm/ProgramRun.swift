@@ -36,7 +36,7 @@ private struct Books: RecordStateMachine {
 
     func answer(_ query: Query) -> [UInt64] { records[query.account] ?? [] }
 
-    func patience(for query: Query) -> Duration? {
+    func longPollTimeout(for query: Query) -> Duration? {
         query.waitMilliseconds > 0 && answer(query).count <= query.count
             ? .milliseconds(query.waitMilliseconds) : nil
     }
@@ -96,7 +96,7 @@ private final class ProgramRun: @unchecked Sendable {
                 busyClients > 0 ? "\(busyClients) calls don't end" : nil
             }
             await cluster.waitForSweepers {
-                guard let directory = cluster.conductors?.table,
+                guard let directory = cluster.nodeAgents?.table,
                     !directory.plans.contains(where: \.isRunning)
                 else { return nil }
                 return cluster.machines(of: directory.table.groups.map(\.name))
@@ -207,7 +207,7 @@ private final class ProgramRun: @unchecked Sendable {
 
     private func changeGroups() async {
         let owners =
-            cluster.conductors?.table?.table.groups.filter { $0.part?.isEmpty == false } ?? []
+            cluster.nodeAgents?.table?.table.groups.filter { $0.part?.isEmpty == false } ?? []
         guard let group = random.element(owners) else { return }
         let keys = ProgramRun.accounts.filter { group.part?.contains(Array($0.utf8)) == true }
         let key = random.element(keys)

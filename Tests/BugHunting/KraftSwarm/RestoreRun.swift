@@ -94,7 +94,7 @@ final class RestoreRun: @unchecked Sendable {
         } else {
             var booking = Transaction()
             booking.add(.append(account, value: [UInt8](repeating: 0, count: 8)))
-            let outcome = await keyspace.carryOut(booking, in: nil, timeout: .milliseconds(300))
+            let outcome = await keyspace.perform(booking, in: nil, timeout: .milliseconds(300))
             guard case .committed(let replies) = outcome,
                 case .appended(let version, let length)? = KeyValueStore.Reply(bytes: replies[0])
             else { return false }

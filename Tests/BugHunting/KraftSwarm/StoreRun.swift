@@ -105,7 +105,7 @@ private final class BulkRun: TransactionStage, @unchecked Sendable {
                 transaction.read(key)
             }
         }
-        let outcome = await keyspace.carryOut(transaction, in: nil, timeout: .seconds(3))
+        let outcome = await keyspace.perform(transaction, in: nil, timeout: .seconds(3))
         if let number { register.end(number, outcome, at: simulation.now) }
         guard case .committed(let replies) = outcome else { return }
         counts.count(number == nil ? "bulk reads" : "bulk writes")
@@ -190,7 +190,7 @@ private final class EvictionRun: TransactionStage, @unchecked Sendable {
         var write = Transaction()
         write.add(
             .put(all[index], value: Register.value(number, sizeBytes: EvictionRun.valueSizeBytes)))
-        let outcome = await keyspace.carryOut(write, in: nil, timeout: .seconds(1))
+        let outcome = await keyspace.perform(write, in: nil, timeout: .seconds(1))
         registers[index].end(number, outcome, at: simulation.now)
         if case .committed = outcome { counts.count("writes to a cache") }
     }

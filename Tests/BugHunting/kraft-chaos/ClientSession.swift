@@ -8,7 +8,7 @@ struct ClientSession: Sendable {
     /// For `timeout_ms`: what nodes use if it is missing.
     static let timeoutMilliseconds = 5_000
     /// How long a request is repeated after the end of the run.
-    private static let patience: Duration = .seconds(60)
+    private static let timeLimit: Duration = .seconds(60)
     private static let timeout: Duration = .milliseconds(2 * timeoutMilliseconds)
 
     private let cluster: ChaosCluster
@@ -39,7 +39,7 @@ struct ClientSession: Sendable {
     mutating func send(
         _ method: HTTPMethod, _ path: String, body: [UInt8]? = nil
     ) async -> HTTPClientAnswer? {
-        let deadline = ContinuousClock.now + ClientSession.patience
+        let deadline = ContinuousClock.now + ClientSession.timeLimit
         while ContinuousClock.now < deadline {
             if method != .get { sequence += 1 }
             let fields = [("Kraft-Session", token), ("Kraft-Sequence", "\(sequence)")]
@@ -63,10 +63,10 @@ struct ClientSession: Sendable {
         fields: [(String, String)]
     ) async -> HTTPClientAnswer? {
         let begin = ContinuousClock.now
-        var deadline = begin + ClientSession.patience
+        var deadline = begin + ClientSession.timeLimit
         var node = Int.random(in: 1...cluster.count)
         while ContinuousClock.now < deadline {
-            if isWanted() { deadline = .now + ClientSession.patience }
+            if isWanted() { deadline = .now + ClientSession.timeLimit }
             if let answer = await attempt(method, path, body, fields, through: node) {
                 attempts.answer(after: .now - begin)
                 return answer

@@ -32,7 +32,7 @@ final class DiskNemesis: Nemesis {
     private let state = Mutex(State())
 
     /// How long a node may take to come back.
-    private static let patience = Duration.seconds(25)
+    private static let timeLimit = Duration.seconds(25)
 
     init(cluster: ChaosCluster, seed: UInt64) {
         self.cluster = cluster
@@ -195,7 +195,7 @@ final class DiskNemesis: Nemesis {
     }
 
     private func answer(of node: Int, logsFrom begin: [UInt64]) async -> Answer {
-        let deadline = ContinuousClock.now + DiskNemesis.patience
+        let deadline = ContinuousClock.now + DiskNemesis.timeLimit
         var keptOutSince: ContinuousClock.Instant?
         var damagedSince: ContinuousClock.Instant?
         while ContinuousClock.now < deadline {

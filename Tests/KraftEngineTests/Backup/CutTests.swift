@@ -90,14 +90,14 @@ struct CutTests {
         let phases: [Restoration.Phase?] = [
             nil, .loading(attempt: 1, pieceCount: 2), .whole, .open(digest: 5),
         ]
-        try fuzz(orders.map { ShapeOrder.restore($0) })
+        try fuzz(orders.map { RangeOrder.restore($0) })
         try fuzz(try phases.map { try mark(1, nil, $0) })
     }
 
     @Test func `orders of a recovery are read as they were written, and spoilt ones trap nobody`()
         throws
     {
-        let orders: [ShapeOrder] = [
+        let orders: [RangeOrder] = [
             .confine(all), .skip(upTo: GroupTime(milliseconds: 1_800_000_000_000)),
             .reassign(all, at: Epoch(2), to: Epoch(1_026)),
         ]

@@ -152,7 +152,7 @@ enum LostLog {
                 log.segmentPrepared(preparation.number)
             }
             guard let write = log.takeWrite() else { return }
-            memory.carryOut(write)
+            memory.perform(write)
             _ = log.written(write.id)
         }
     }

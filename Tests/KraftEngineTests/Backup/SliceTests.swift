@@ -23,7 +23,7 @@ struct SliceTests {
         let state = EngineState(
             name: name, incarnation: 1, epoch: .first,
             configuration: .init(index: .zero, membership: members), sessions: nil,
-            shape: Shape(descriptor: Descriptor(owned: owned, epoch: .first)), rules: rules)
+            shape: KeyRangeState(descriptor: Descriptor(owned: owned, epoch: .first)), rules: rules)
         let position = EntryPosition(index: LogIndex(500), term: Term(1))
         var frozen = FrozenGroup(
             SnapshotName(group: GroupID(1), position: position, nonce: 1), state,
@@ -140,7 +140,7 @@ struct SliceTests {
         let node = try TestNode(groups: 1, limits: LostLog.limits, newest: format)
         try #require(node.engine.format == format)
         let size = FormatVersion(4).partLimitBytes
-        var shape = Shape(descriptor: Descriptor(owned: owned, epoch: .first))
+        var shape = KeyRangeState(descriptor: Descriptor(owned: owned, epoch: .first))
         shape.restoration = Restoration(
             backup: 7, phase: .loading(attempt: 1, pieceCount: 1),
             staged: [[UInt8](unsafeUninitializedCapacity: size) { $1 = size }])

@@ -34,7 +34,7 @@ extension LogMemory: TestDisk {
         guard write.offset + write.byteCount <= segments[write.segment]?.count ?? 0 else {
             return false
         }
-        carryOut(write)
+        perform(write)
         return true
     }
 

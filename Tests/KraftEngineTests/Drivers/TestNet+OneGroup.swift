@@ -37,7 +37,7 @@ extension TestNet {
 
     var leader: Int? { nodes.indices.first { glance($0)?.role == .leader } }
 
-    func glance(_ place: Int) -> Engine.GroupGlance? {
+    func glance(_ place: Int) -> Engine.GroupSummary? {
         nodes[place].slots.first.map { nodes[place].engine.glance(at: $0) }
     }
 

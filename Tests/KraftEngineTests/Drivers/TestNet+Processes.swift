@@ -6,9 +6,9 @@ import RaftCore
 /// Nodes that start and stop, for tests of what concerns nodes rather than groups. A node is known by
 /// its name. What a test does to it takes effect in the next `run`.
 extension TestNet {
-    private func running(_ name: NodeID) -> TestNode? { place(of: name).map { nodes[$0] } }
+    private func running(_ name: NodeID) -> TestNode? { position(of: name).map { nodes[$0] } }
 
-    private func place(of name: NodeID) -> Int? {
+    private func position(of name: NodeID) -> Int? {
         nodes.firstIndex { $0.isRunning && $0.name == name }
     }
 
@@ -37,7 +37,7 @@ extension TestNet {
     }
 
     func stop(_ node: NodeID) {
-        guard let place = place(of: node) else { return }
+        guard let place = position(of: node) else { return }
         folders[node] = nodes[place].memory
         nodes[place].stop()
         disconnect(place)
@@ -64,7 +64,7 @@ extension TestNet {
         peers(of: node).filter(\.isConnected).map(\.node).sorted()
     }
 
-    func glance(_ group: GroupName, on node: NodeID) -> Engine.GroupGlance? {
+    func glance(_ group: GroupName, on node: NodeID) -> Engine.GroupSummary? {
         guard let node = running(node), let slot = node.engine.slot(of: group) else { return nil }
         return node.engine.glance(at: slot)
     }
@@ -87,7 +87,7 @@ extension TestNet {
 
     /// Sends a stranger's first frame, on a connection of its own.
     func speak(to node: NodeID, _ kind: FrameKind, _ body: [UInt8]) {
-        guard let place = place(of: node) else { return }
+        guard let place = position(of: node) else { return }
         send(WireSamples.frame(kind, body), on: connect(to: place))
     }
 }

@@ -48,7 +48,8 @@ struct SnapshotSample {
             let part = KeyPart(.key, from: [7], to: [9])
         else { return [] }
         let time = GroupTime(milliseconds: 1_800_000_000_000)
-        var shape = Shape(descriptor: Descriptor(owned: part, epoch: Epoch(7)), child: GroupID(99))
+        var shape = KeyRangeState(
+            descriptor: Descriptor(owned: part, epoch: Epoch(7)), child: GroupID(99))
         shape.isChildSafe = true
         let plain = EngineState(
             name: name, incarnation: 3, epoch: Epoch(7), time: time,

@@ -105,9 +105,9 @@ struct WireFuzzTests {
             {
                 throw FuzzFinding("a hello beyond its limits", mutator.seed)
             }
-            let objection = hello.objection(
+            let rejection = hello.rejection(
                 node: 2, clusterID: "cluster", accepted: .oldest ... .newest, isPeer: { $0 == 1 })
-            if let objection, objection.utf8.count > 512 || !objection.utf8.allSatisfy({ $0 < 127 })
+            if let rejection, rejection.utf8.count > 512 || !rejection.utf8.allSatisfy({ $0 < 127 })
             {
                 throw FuzzFinding("an objection that isn't for a log", mutator.seed)
             }

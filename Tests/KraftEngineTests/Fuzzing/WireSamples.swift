@@ -44,16 +44,16 @@ enum WireSamples {
             return []
         }
         return [
-            payload { ShapeOrder.own(part, at: .first).encode(into: &$0) },
+            payload { RangeOrder.own(part, at: .first).encode(into: &$0) },
             payload {
-                ShapeOrder.split(part, of: GroupID(7), to: name, incarnation: 1, at: .first).encode(
+                RangeOrder.split(part, of: GroupID(7), to: name, incarnation: 1, at: .first).encode(
                     into: &$0)
             },
-            payload { ShapeOrder.safe(child: GroupID(99)).encode(into: &$0) },
+            payload { RangeOrder.safe(child: GroupID(99)).encode(into: &$0) },
         ] + handOver(of: part).map { order in payload { order.encode(into: &$0) } }
     }()
 
-    private static func handOver(of part: KeyPart) -> [ShapeOrder] {
+    private static func handOver(of part: KeyPart) -> [RangeOrder] {
         let id = HandOverID(giver: GroupID(7), epoch: Epoch(3))
         return [
             .give(part, of: GroupID(7), to: GroupID(8), receiverEpoch: Epoch(5), at: Epoch(2)),

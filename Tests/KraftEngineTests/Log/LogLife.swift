@@ -302,8 +302,8 @@ struct LogLife {
         return log.takeWrite()
     }
 
-    mutating func carryOut(_ write: LogWrite) {
-        memory.carryOut(write)
+    mutating func perform(_ write: LogWrite) {
+        memory.perform(write)
         _ = log.written(write.id)
         log.trim()
     }

@@ -47,7 +47,7 @@ struct LogLifeTests {
                             continue
                         }
                     }
-                    life.carryOut(write)
+                    life.perform(write)
                     if dice.next() % 6 == 0 {
                         _ = try check(life.memory, life, "whole", seed)
                     }
@@ -83,7 +83,7 @@ struct LogLifeTests {
             for _ in 0..<60 {
                 for _ in 0...(dice.next() % 12) { life.step() }
                 while let write = life.takeWrite() {
-                    life.carryOut(write)
+                    life.perform(write)
                     writes.append((write.segment, write.offset, write.byteCount))
                 }
             }

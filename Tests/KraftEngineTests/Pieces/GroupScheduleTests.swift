@@ -61,7 +61,7 @@ struct GroupScheduleTests {
 
     private func due(_ schedule: inout Schedule, _ now: Instant) -> [Int] {
         var slots: [Int] = []
-        schedule.beginLook()
+        schedule.beginCheck()
         while let slot = schedule.nextDue(now: now) { slots.append(slot) }
         return slots
     }

@@ -94,7 +94,7 @@ struct LinkPieceTests {
         #expect(need(now) == .nothing)
         #expect(need(now + timing.handshakeTimeout) == .close)
         var dice = Dice(seed: 1)
-        peer.disconnected(patience: nil, most: .seconds(1), &dice, now: now)
+        peer.disconnected(timeLimit: nil, most: .seconds(1), &dice, now: now)
         #expect(need(now) == .nothing, "there is a pause first")
         peer.link.accept(Handshake(connection: ConnectionID(rawValue: 1), since: now), now: now)
         peer.connected(hello(2, nonce: 1), pause: .milliseconds(20), now: now)

@@ -119,11 +119,11 @@ struct RequestPieceTests {
         }
         changes.asked(0, 3, request: 5)
         #expect(changes[0].isAsked)
-        #expect(changes.nextLook == now, "the second is due")
+        #expect(changes.nextCheck == now, "the second is due")
         changes.tried(1, now: now)
-        #expect(changes.nextLook > now)
-        #expect(changes.place(of: 5, to: 2) == nil)
-        #expect(changes.place(of: 5, to: 3) == 0)
+        #expect(changes.nextCheck > now)
+        #expect(changes.position(of: 5, to: 2) == nil)
+        #expect(changes.position(of: 5, to: 3) == 0)
         #expect(tokens(changes.takeAsked(of: 3).map(\.origin)) == [1])
         #expect(tokens(changes.removeAll().map(\.origin)) == [2])
     }

@@ -41,15 +41,15 @@ struct RosterPieceTests {
     @Test("a member can't be replaced by another node of its id, but may come back with its data")
     func identity() {
         var roster = roster()
-        let isNews = roster.recognise(PeerIdentity(store: 7, lives: 1, boot: 1), at: 0)
-        #expect(isNews)
+        let isUpdate = roster.recognise(PeerIdentity(store: 7, lives: 1, boot: 1), at: 0)
+        #expect(isUpdate)
         let isNewsAgain = roster.recognise(PeerIdentity(store: 7, lives: 1, boot: 1), at: 0)
         #expect(!isNewsAgain)
-        #expect(roster.objection(toJoining: 2, address: "x", store: 8) != nil)
-        #expect(roster.objection(toJoining: 2, address: "x", store: 7) == nil)
-        #expect(roster.objection(toJoining: 2, address: "x", store: nil) != nil)
-        #expect(roster.objection(toJoining: 1, address: "x", store: nil) != nil)
-        #expect(roster.objection(toJoining: 5, address: "x", store: 9) == nil)
+        #expect(roster.rejection(toJoining: 2, address: "x", store: 8) != nil)
+        #expect(roster.rejection(toJoining: 2, address: "x", store: 7) == nil)
+        #expect(roster.rejection(toJoining: 2, address: "x", store: nil) != nil)
+        #expect(roster.rejection(toJoining: 1, address: "x", store: nil) != nil)
+        #expect(roster.rejection(toJoining: 5, address: "x", store: 9) == nil)
     }
 
     @Test("all nodes get the same entry, in whatever order they hear what others say")
@@ -131,8 +131,8 @@ struct RosterPieceTests {
             roster.notReached(at: 0)
         }
         #expect(tried == ["old", "b", "old"])
-        let isNews = roster.announced("new", at: 0, isReached: false)
-        #expect(isNews && roster[0].reachableAddress == "new")
+        let isUpdate = roster.announced("new", at: 0, isReached: false)
+        #expect(isUpdate && roster[0].reachableAddress == "new")
         roster.notReached(at: 0)
         #expect(roster[0].reachableAddress == "b" && roster[0].lastAddress == "new")
         // Others say where it went, but not that it is where it always was.

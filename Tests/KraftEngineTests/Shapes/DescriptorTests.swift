@@ -22,8 +22,8 @@ import Testing
     @Test func `a cut at another epoch, of foreign keys or during a hand-over changes nothing`() {
         var group = Descriptor(owned: DescriptorTests.keys(from: 5), epoch: .first)
         let before = group
-        func obstacle(_ part: KeyPart, _ epoch: Epoch) -> Descriptor.Obstacle? {
-            do throws(Descriptor.Obstacle) {
+        func obstacle(_ part: KeyPart, _ epoch: Epoch) -> Descriptor.Rejection? {
+            do throws(Descriptor.Rejection) {
                 _ = try group.split(off: part, at: epoch)
                 return nil
             } catch { return error }

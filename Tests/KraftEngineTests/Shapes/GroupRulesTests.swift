@@ -8,8 +8,8 @@ import Testing
 struct GroupRulesTests {
     private let all = KeyPart(allOf: .key)
 
-    private func decode(order bytes: [UInt8]) -> ShapeOrder? {
-        bytes.withUnsafeBytes { ShapeOrder.decode($0) }
+    private func decode(order bytes: [UInt8]) -> RangeOrder? {
+        bytes.withUnsafeBytes { RangeOrder.decode($0) }
     }
 
     private func decode(state bytes: [UInt8]) -> EngineState? {
@@ -17,7 +17,7 @@ struct GroupRulesTests {
     }
 
     @Test func `the orders of format 5 have these bytes, and no shorter or longer ones`() {
-        let samples: [(order: ShapeOrder, hex: HexBytes)] = [
+        let samples: [(order: RangeOrder, hex: HexBytes)] = [
             (.confine(all), "0B 00 01000000 00000000"),
             (.skip(upTo: GroupTime(milliseconds: 0x0102)), "0C 0201000000000000"),
             (
@@ -35,7 +35,7 @@ struct GroupRulesTests {
     }
 
     @Test func `no order makes an epoch fall, or leaves versions no room to rise`() {
-        let orders: [ShapeOrder] = [
+        let orders: [RangeOrder] = [
             .reassign(all, at: Epoch(2), to: Epoch(2)), .reassign(all, at: Epoch(2), to: .first),
             .skip(upTo: GroupTime(milliseconds: 1 << 48)),
         ]

@@ -6,7 +6,7 @@ import Testing
 
 @Suite("The clocks in an order to absorb a part")
 struct HandOverClocksTests {
-    private func order(_ clocks: HandOverClocks?) -> ShapeOrder {
+    private func order(_ clocks: HandOverClocks?) -> RangeOrder {
         .absorb(
             .init(
                 id: HandOverID(giver: GroupID(7), epoch: Epoch(3)), part: KeyPart(allOf: .key),
@@ -21,19 +21,19 @@ struct HandOverClocksTests {
     }
 
     /// As the receiver's leader writes it into its log.
-    private func stamped(_ order: ShapeOrder, _ time: UInt64) -> [UInt8] {
+    private func stamped(_ order: RangeOrder, _ time: UInt64) -> [UInt8] {
         var writer = ByteWriter()
         order.encode(into: &writer)
         var bytes = writer.bytes
         bytes.withUnsafeMutableBytes { bytes in
             guard let start = bytes.baseAddress else { return }
-            ShapeOrder.stamp(start, count: bytes.count, GroupTime(milliseconds: time))
+            RangeOrder.stamp(start, count: bytes.count, GroupTime(milliseconds: time))
         }
         return bytes
     }
 
-    private func decode(_ bytes: [UInt8]) -> ShapeOrder? {
-        bytes.withUnsafeBytes { ShapeOrder.decode($0) }
+    private func decode(_ bytes: [UInt8]) -> RangeOrder? {
+        bytes.withUnsafeBytes { RangeOrder.decode($0) }
     }
 
     @Test func `the leader stamps an order with clocks, and leaves one of format 3 alone`() {

@@ -154,7 +154,7 @@ struct HandOverSearch {
         var answer: (HandOverID, Descriptor.Answer)?
         switch message {
         case .cut(let place, let epoch, let receiverEpoch):
-            do throws(Descriptor.Obstacle) {
+            do throws(Descriptor.Rejection) {
                 try next.groups[place].descriptor.give(
                     HandOverSearch.all, by: GroupID(UInt64(place)), at: epoch,
                     to: GroupID(UInt64(1 - place)), at: receiverEpoch, version: 0)

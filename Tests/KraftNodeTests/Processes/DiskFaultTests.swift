@@ -258,7 +258,7 @@ extension TestCluster {
             let start = ContinuousClock.now
             let answer = try await put("timed\(number)", "v", to: id)
             guard answer.status == 200 else {
-                throw NodeProcess.Trouble(description: "a write was answered \(answer.text)")
+                throw NodeProcess.Problem(description: "a write was answered \(answer.text)")
             }
             times.append(ContinuousClock.now - start)
         }

@@ -21,7 +21,7 @@ final class FaultyDisk: Sendable {
         try compiler.run()
         compiler.waitUntilExit()
         guard compiler.terminationStatus == 0 else {
-            throw NodeProcess.Trouble(description: "the library of faults can't be compiled")
+            throw NodeProcess.Problem(description: "the library of faults can't be compiled")
         }
     }
 

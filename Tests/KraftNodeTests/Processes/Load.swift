@@ -70,7 +70,7 @@ final class Load: Sendable {
     /// Reads everything back through each of the nodes, once the writers have ended.
     func readBack(from nodes: [Int]) async throws {
         for node in nodes {
-            let found = await Readback.of(writers.books, through: [node], patience: .zero) {
+            let found = await Readback.of(writers.books, through: [node], timeLimit: .zero) {
                 [cluster] _ in
                 Load.wire { await Load.ask($0, of: node, in: cluster, timeoutMilliseconds: 5_000) }
             }

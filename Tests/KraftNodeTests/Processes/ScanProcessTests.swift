@@ -141,7 +141,7 @@ extension ProcessTests {
                             // The nodes' clocks agree to a few milliseconds.
                             let isEarly = ContinuousClock.now - start < span - .milliseconds(20)
                             if isEarly, status == 404 {
-                                throw NodeProcess.Trouble(description: key)
+                                throw NodeProcess.Problem(description: key)
                             }
                             return status == 404 ? true : nil
                         }

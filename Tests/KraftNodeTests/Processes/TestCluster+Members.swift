@@ -27,13 +27,13 @@ extension TestCluster {
                 return [409, 503, 504].contains(answer.status) ? nil : answer
             }
             guard let plan = begun["plan"] else {
-                throw NodeProcess.Trouble(description: "\(group) \(body): \(begun.text)")
+                throw NodeProcess.Problem(description: "\(group) \(body): \(begun.text)")
             }
             ended = try await planEnd(plan, on: id)
             // Then the group is as it was before.
         } while ended["error"]?.contains("the leader was lost") == true
         guard ended["state"] == state else {
-            throw NodeProcess.Trouble(description: "\(group) \(body): \(ended.text)")
+            throw NodeProcess.Problem(description: "\(group) \(body): \(ended.text)")
         }
         return ended
     }

@@ -7,7 +7,7 @@ import KraftServer
 typealias Answer = HTTPClientAnswer
 
 extension NodeProcess {
-    typealias Trouble = HarnessError
+    typealias Problem = HarnessError
 }
 
 extension Answer {

@@ -45,7 +45,7 @@ struct SecuredNode {
         let queues = QueueService(tokens: tokens)
         let store = KeyValueService(
             kraft, router: try .hash(groups: [try #require(GroupName("kv-0"))], hashing: .tags),
-            redis: "127.0.0.1:0", guests: [queues])
+            redis: "127.0.0.1:0", participants: [queues])
         let server = KraftServer(
             kraft, http: "127.0.0.1:0", services: [tokens, store, queues, VectorService()],
             browsers: browsers)

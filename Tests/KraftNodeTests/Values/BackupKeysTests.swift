@@ -147,7 +147,7 @@ struct BackupKeysTests {
     func `an open transaction takes effect if home has committed it, and is undone otherwise`()
         throws
     {
-        var (home, other) = (KeyValueStore(), KeyValueStore())
+        var (primary, other) = (KeyValueStore(), KeyValueStore())
         let keys = try (0..<4).map(BackupKeysTests.key)
         func share(_ place: Int) -> Transaction {
             var share = Transaction()
@@ -156,14 +156,15 @@ struct BackupKeysTests {
         }
         let heads = [0, 2].map {
             TransactionHead(
-                id: TransactionID(process: 1, number: UInt64($0)), home: keys[$0], deadline: .never)
+                id: TransactionID(process: 1, number: UInt64($0)), primary: keys[$0],
+                deadline: .never)
         }
         let context = ApplyContext(index: LogIndex(5))
         _ = other.apply(TransactionCommand.prepare(heads[0], share(1)), at: context)
         _ = other.apply(TransactionCommand.prepare(heads[1], share(3)), at: context)
-        _ = home.apply(
+        _ = primary.apply(
             TransactionCommand.decide(heads[0], others: [keys[1]], share(0)), at: context)
-        try withBackup([("kv-0", home), ("kv-1", other)]) { backup in
+        try withBackup([("kv-0", primary), ("kv-1", other)]) { backup in
             #expect(backup.contents.openTransactionCount == 2)
             let store = try #require(try stores(backup, groupCount: 1).first)
             let versions = keys.map { key in key.bytes.withUnsafeBytes { store.version(of: $0) } }

@@ -45,8 +45,8 @@ private func entries(_ count: UInt32, hasLeft: NodeID? = nil) -> [DirectoryEntri
     }
 }
 
-private func observe(_ status: NodeStatus) -> Conductor.Observation {
-    Conductor.Observation(
+private func observe(_ status: NodeStatus) -> NodeAgent.Observation {
+    NodeAgent.Observation(
         node: status.node, address: "", datacenter: nil, format: .newest, hasRoom: true,
         peers: status.peers, groups: status.groups)
 }
@@ -76,7 +76,7 @@ struct DepartureTests {
 @Suite struct NodeNewsTests {
     @Test func `a node reports whom it misses, and who claims to be somebody else`() {
         var status = node([], absent: 3)
-        status.peers[1].stranger = Stranger(store: 9, address: "h:9")
+        status.peers[1].stranger = UnknownPeer(store: 9, address: "h:9")
         let report = observe(status).news(CommandRates(), DirectoryTable()).node
         #expect(report.missing == [3])
         #expect(report.strangers == [.init(3, store: 9, address: "h:9")])
@@ -164,13 +164,13 @@ struct DepartureTests {
             )
         }
         let merged = GroupName("merged")!
-        var steward = Steward(now: .zero)
-        steward.take(
+        var scheduler = DirectoryScheduler(now: .zero)
+        scheduler.take(
             NodeReport(1, groups: names + [merged]),
             (names + [merged]).map { GroupReport(group($0)) }, at: .zero)
-        _ = steward.next(directory, at: .zero)
+        _ = scheduler.next(directory, at: .zero)
         let routing = Keyspaces()
-        routing.learn(steward.leaders)
+        routing.learn(scheduler.leaders)
         #expect(routing.leader(of: merged) == 1)
         routing.learn(directory.table)
         #expect(routing.leader(of: merged) == nil)

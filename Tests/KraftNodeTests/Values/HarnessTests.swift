@@ -75,9 +75,9 @@ struct WriteLedgerTests {
             load.tally.problems == [
                 "k0: found nothing, acknowledged 3", "k1: write 2 was answered with number(1)",
             ])
-        let found = await Readback.of(load.books, through: [1], patience: .zero, wire: wire)
+        let found = await Readback.of(load.books, through: [1], timeLimit: .zero, wire: wire)
         #expect(found.lost == ["k0", "k1"] && !found.isClean)
-        let silent = await Readback.of(load.books, through: [1], patience: .milliseconds(1)) { _ in
+        let silent = await Readback.of(load.books, through: [1], timeLimit: .milliseconds(1)) { _ in
             { _ in nil }
         }
         #expect(silent.unreadable == ["k0", "k1"] && !silent.isClean)

@@ -76,7 +76,7 @@ struct MembersBodyTests {
             .init(node: 3, kind: .learner),
         ]
         func words(_ text: String) throws -> String {
-            try body(text).change.objection(members: members, nodes: [1, 2, 3, 4])
+            try body(text).change.rejection(members: members, nodes: [1, 2, 3, 4])
         }
         #expect(try words(#"{"add":[{"node":9}]}"#).hasPrefix("add[0].node: node 9 is not in"))
         #expect(try words(#"{"add":[{"node":1}]}"#).hasPrefix("add[0].kind: node 1 is a voter"))

@@ -57,7 +57,7 @@ private final class CallerSearch: @unchecked Sendable {
             case .failure(let error): endings[account] = error.code
             }
         }
-        write.isPatient = random.chance(500)
+        write.keepsRetrying = random.chance(500)
         accounts.onLoop.propose(
             try #require(ByteWriter.bytes(of: CallAccounts.Deposit(account: account))), on: key,
             in: random.pick(.pooled, .pooledIfForwarded), timeout: timeout, write)

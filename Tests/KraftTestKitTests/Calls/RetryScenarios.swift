@@ -21,14 +21,14 @@ struct RetryScenarios {
         try CallStage.run { stage async throws in
             let (connections, start) = (stage.cluster.client, stage.cluster.now)
             let closed = KraftError(.unavailable, "closed")
-            connections.obstacleToCalls = closed
+            connections.errorBlockingCalls = closed
             #expect(
                 await stage.error { try await stage.client.read(.balance("a")) }?.message
                     == "closed")
             // Nor for the answer to a command that may have taken effect.
-            connections.obstacleToCalls = nil
+            connections.errorBlockingCalls = nil
             stage.intercept = { _, send, reply in
-                connections.obstacleToCalls = closed
+                connections.errorBlockingCalls = closed
                 send { _ in reply(CallStage.lostAnswer) }
             }
             let error = await stage.error { try await stage.client.propose(.init(account: "a")) }
@@ -95,7 +95,7 @@ struct RetryScenarios {
             guard case .transact(let bytes, _, _, let epoch) = request.work,
                 let command = ByteReader.value(TransactionCommand.self, of: bytes, as: .command),
                 let error = refusal
-                    ?? table.objection(to: command, for: Route(group: group, epoch: Epoch(epoch)))
+                    ?? table.rejection(to: command, for: Route(group: group, epoch: Epoch(epoch)))
             else {
                 Issue.record("the retry isn't refused")
                 return send(reply)

@@ -101,7 +101,7 @@ struct TransactionScenarios {
                 error?.code == .outcomeUnknown
                     && error?.message.contains("doesn't remember") == true)
             // As a server's port makes it.
-            let outcome = await accounts.onLoop.carryOut(
+            let outcome = await accounts.onLoop.perform(
                 try Transaction(depositingTo: ["a"]), in: SessionTag(session: id, sequence: 1),
                 timeout: .seconds(5))
             #expect(outcome.error?.code == .outcomeUnknown)
@@ -193,7 +193,7 @@ struct TransactionScenarios {
             stage.cluster.crash(3)
             await stage.cluster.sleep(for: .seconds(3))
             let deposits = try Transaction(depositingTo: ["a", "x"])
-            async let outcome = stage.accounts(on: 1).onLoop.carryOut(
+            async let outcome = stage.accounts(on: 1).onLoop.perform(
                 deposits, in: nil, timeout: .seconds(6))
             await stage.cluster.sleep(for: .milliseconds(20))
             let locked = await stage.error {
@@ -217,7 +217,7 @@ struct TransactionScenarios {
             let own = try #require(KeyBytes("x"))
             let other = try #require(KeyBytes(KeyspaceSpan.qualified(own.bytes, by: "debts")))
             let head = TransactionHead(
-                id: TransactionID(process: 1, number: 1), home: own, deadline: .never)
+                id: TransactionID(process: 1, number: 1), primary: own, deadline: .never)
             var share = Transaction()
             share.add(
                 try #require(ByteWriter.bytes(of: CallAccounts.Deposit(account: "x"))), on: other)

@@ -249,8 +249,8 @@ struct ConnectionScenarios {
 
     // MARK: Strangers
 
-    @Test("A stranger costs its own connection at most", arguments: StrangerConduct.allCases)
-    func stranger(conduct: StrangerConduct) {
+    @Test("A stranger costs its own connection at most", arguments: UnknownPeerConduct.allCases)
+    func stranger(conduct: UnknownPeerConduct) {
         let stage = Stage { $0.timing.handshakeTimeout = .milliseconds(800) }
         let leader = stage.elect()
         let term = stage.term(leader)

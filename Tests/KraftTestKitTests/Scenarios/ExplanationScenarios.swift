@@ -12,7 +12,7 @@ struct ExplanationScenarios {
         let stage: Stage
         let leader: NodeID
         let followers: [NodeID]
-        private var watches: [NodeID: TroubleWatch] = [:]
+        private var watches: [NodeID: ProblemWatch] = [:]
 
         init(seed: UInt64) {
             stage = Stage(seed: seed)
@@ -30,7 +30,7 @@ struct ExplanationScenarios {
                 stage.wait(milliseconds: 500)
                 for node in stage.nodes {
                     stage.simulation.inspect(node) {
-                        watches[node, default: TroubleWatch()].look(at: $0, now: $1)
+                        watches[node, default: ProblemWatch()].look(at: $0, now: $1)
                     }
                 }
             }
@@ -38,7 +38,7 @@ struct ExplanationScenarios {
 
         func condition(of node: NodeID) -> NodeCondition? {
             stage.simulation.inspect(node) { engine, now in
-                watches[node, default: TroubleWatch()].condition(
+                watches[node, default: ProblemWatch()].condition(
                     of: node, engine, slots: engine.slots, now: now)
             }
         }

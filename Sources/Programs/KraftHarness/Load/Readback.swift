@@ -24,10 +24,10 @@ package struct Readback: Sendable {
 
     /// Reads a part of the keys through one node, the next part through the next one.
     ///
-    /// - `patience`: for how long after the first failure reads are repeated, through the same node.
+    /// - `timeLimit`: for how long after the first failure reads are repeated, through the same node.
     /// - `progress`: is told how many of how many keys have been read.
     package static func of(
-        _ books: [WriteLedger], through nodes: [Int], patience: Duration,
+        _ books: [WriteLedger], through nodes: [Int], timeLimit: Duration,
         wire: @escaping @Sendable (_ node: Int) -> CommandWire,
         progress: @escaping @Sendable (Int, Int) -> Void = { _, _ in }
     ) async -> Readback {
@@ -35,18 +35,18 @@ package struct Readback: Sendable {
             let (keys, wires) = (books.flatMap(\.keys), nodes.map(wire))
             var (result, deadline) = (Readback(), ContinuousClock.Instant?.none)
             for start in stride(from: 0, to: keys.count, by: partCount) {
-                let place = start / partCount % nodes.count
+                let index = start / partCount % nodes.count
                 var rest = Array(keys[start..<min(start + partCount, keys.count)])
                 while !rest.isEmpty {
-                    let isLast = patience == .zero || deadline.map { $0 < .now } == true
-                    let replies = wires[place](rest.map { ["GET", $0.name] })
+                    let isLast = timeLimit == .zero || deadline.map { $0 < .now } == true
+                    let replies = wires[index](rest.map { ["GET", $0.name] })
                     let pairs = zip(rest, WriteLoad.replies(replies, to: rest.count))
                     for (key, reply) in pairs where isLast || !reply.isError {
-                        result.add(key, found: reply, through: nodes[place])
+                        result.add(key, found: reply, through: nodes[index])
                     }
                     rest = isLast ? [] : pairs.filter(\.1.isError).map(\.0)
                     guard !rest.isEmpty else { break }
-                    deadline = deadline ?? .now + patience
+                    deadline = deadline ?? .now + timeLimit
                     Thread.sleep(forTimeInterval: 0.1)
                 }
                 progress(result.keys, keys.count)

@@ -5,7 +5,7 @@ package typealias CommandWire = (_ commands: [[String]]) -> [RedisReply]?
 /// A blocking connection to a node's Redis port, for one thread.
 package final class RedisConnection {
     /// Longer than a node takes to answer, if only that the outcome is unknown.
-    private static let patienceSeconds = 20
+    private static let timeoutSeconds = 20
 
     private let port: UInt16
     private let socket: RawSocket
@@ -13,7 +13,7 @@ package final class RedisConnection {
 
     package init(port: UInt16) throws {
         self.port = port
-        socket = try RawSocket(port: port, patienceSeconds: RedisConnection.patienceSeconds)
+        socket = try RawSocket(port: port, timeoutSeconds: RedisConnection.timeoutSeconds)
         reader = RedisReplyReader(socket.read)
     }
 

@@ -76,32 +76,32 @@ package struct WriteLedger: Sendable {
 
     /// Returns the command of a write that is about to be sent. A place has at most one under way.
     @discardableResult
-    package mutating func begin(_ place: Int) -> [String] {
+    package mutating func begin(_ index: Int) -> [String] {
         lastNumber += 1
-        current[place].isUsed = true
-        current[place].open = place < valueCount ? lastNumber : current[place].acknowledged + 1
-        let key = current[place].name
-        return place < valueCount ? ["SET", key, String(lastNumber)] : ["INCR", key]
+        current[index].isUsed = true
+        current[index].open = index < valueCount ? lastNumber : current[index].acknowledged + 1
+        let key = current[index].name
+        return index < valueCount ? ["SET", key, String(lastNumber)] : ["INCR", key]
     }
 
     /// Records how a write ended. Returns what is wrong with its answer, if anything.
-    package mutating func settle(_ place: Int, _ reply: RedisReply) -> String? {
-        let key = current[place]
+    package mutating func settle(_ index: Int, _ reply: RedisReply) -> String? {
+        let key = current[index]
         guard let expected = key.open else { preconditionFailure("no write of \(key.name) began") }
         guard reply != .outcomeUnknown else {
             abandoned.append(key)
-            current[place] = Key(name: name(key.number + count), number: key.number + count)
+            current[index] = Key(name: name(key.number + count), number: key.number + count)
             return nil
         }
-        current[place].open = nil
+        current[index].open = nil
         guard !reply.isError else { return nil }
-        current[place].acknowledged = expected
-        if reply == (place < valueCount ? .text("OK") : .number(expected)) { return nil }
-        current[place].fault = .wrong
-        if place >= valueCount, case .number(let sum) = reply {
+        current[index].acknowledged = expected
+        if reply == (index < valueCount ? .text("OK") : .number(expected)) { return nil }
+        current[index].fault = .wrong
+        if index >= valueCount, case .number(let sum) = reply {
             // Report this once, and look for other problems from here on.
-            current[place].acknowledged = sum
-            if sum < expected { current[place].fault = .lost }
+            current[index].acknowledged = sum
+            if sum < expected { current[index].fault = .lost }
         }
         return "\(key.name): write \(expected) was answered with \(reply)"
     }

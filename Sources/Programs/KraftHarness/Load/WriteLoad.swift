@@ -68,18 +68,19 @@ package final class WriteLoad: Sendable {
                 if let limit = pace.lagLimit { due = max(due, .now - limit) }
                 Thread.sleep(forTimeInterval: max(0, (due - .now) / .seconds(1)))
             }
-            let places = (0..<pace.batch).map { (turn * pace.batch + $0) % ledger.count }
-            let replies = WriteLoad.replies(wire(places.map { ledger.begin($0) }), to: places.count)
+            let indexes = (0..<pace.batch).map { (turn * pace.batch + $0) % ledger.count }
+            let replies = WriteLoad.replies(
+                wire(indexes.map { ledger.begin($0) }), to: indexes.count)
             if pause != nil {
                 delays.withLock { if $0.count < WriteLoad.delayLimit { $0.append(.now - due) } }
             }
-            for (place, reply) in zip(places, replies) {
-                if let problem = ledger.settle(place, reply) { tally.report(problem) }
+            for (index, reply) in zip(indexes, replies) {
+                if let problem = ledger.settle(index, reply) { tally.report(problem) }
             }
             tally.add(replies)
             turn += 1
             if let interval = pace.readInterval, turn % interval == 0 {
-                check(ledger[places[0]], wire)
+                check(ledger[indexes[0]], wire)
             }
             if replies.contains(where: \.isError) { Thread.sleep(forTimeInterval: 0.02) }
         }

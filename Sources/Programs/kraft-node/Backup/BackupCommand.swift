@@ -142,9 +142,9 @@ struct BackupCommand: AsyncParsableCommand {
                 "a collection or the first queue was made meanwhile. Begin again, in another folder"
             )
         }
-        for place in parts.indices.dropFirst() {
+        for index in parts.indices.dropFirst() {
             try finish(
-                BackupFolder("\(to)/\(names[place - 1])"), with: items[place], of: clients[place],
+                BackupFolder("\(to)/\(names[index - 1])"), with: items[index], of: clients[index],
                 begun: begun,
                 companions: [])
         }
@@ -244,7 +244,7 @@ struct BackupCommand: AsyncParsableCommand {
 
 /// Downloads one group's backup from its leader.
 struct BackupDownload {
-    struct Trouble: Error {
+    struct Failure: Error {
         var message: String
         /// Whether a retry may succeed.
         var isPassing: Bool
@@ -263,7 +263,7 @@ struct BackupDownload {
             attempts += 1
             do {
                 return try await attempt()
-            } catch let trouble as Trouble {
+            } catch let trouble as Failure {
                 complain("\(group): \(trouble.message)")
                 guard trouble.isPassing, attempts < 5 else { throw trouble.exit }
                 try await Task.sleep(for: .milliseconds(300))
@@ -271,7 +271,7 @@ struct BackupDownload {
         }
     }
 
-    /// Reads the backup completely, checks it, and describes it. Throws `Trouble`, and what `take`
+    /// Reads the backup completely, checks it, and describes it. Throws `Failure`, and what `take`
     /// throws.
     @discardableResult
     func run(_ take: ([UInt8]) throws(KraftError) -> Void) async throws -> BackupFacts {
@@ -284,7 +284,7 @@ struct BackupDownload {
             do {
                 part = try await iterator.next()
             } catch {
-                throw Trouble(
+                throw Failure(
                     message: "it was interrupted: \(error)", isPassing: true,
                     exit: NodeExit.unreachable)
             }
@@ -314,8 +314,8 @@ struct BackupDownload {
         }
     }
 
-    private static func spoilt(_ damage: SnapshotDecoder.Damage, _ client: NodeClient) -> Trouble {
-        Trouble(
+    private static func spoilt(_ damage: SnapshotDecoder.Damage, _ client: NodeClient) -> Failure {
+        Failure(
             message: "the data from \(client.url) is \(damage)", isPassing: true,
             exit: NodeExit.storage)
     }
@@ -329,7 +329,7 @@ struct BackupDownload {
                 HTTPClientRequest(.get, client.url + path, credentials: client.credentials),
                 timeout: .milliseconds(client.timeoutMilliseconds + 2_000))
         } catch {
-            throw Trouble(
+            throw Failure(
                 message: "\(client.url) can't be reached: \(error)", isPassing: true,
                 exit: NodeExit.unreachable)
         }
@@ -338,7 +338,7 @@ struct BackupDownload {
                 status: response.status, headers: response.headers, body: [])
             do { for try await part in parts { answer.body += part } } catch { answer.body = [] }
             let error = try? answer.json(ErrorInfo.self).error
-            throw Trouble(
+            throw Failure(
                 message: error.map { "\($0.code): \($0.message)" } ?? "status \(answer.status)",
                 isPassing: [429, 503].contains(answer.status),
                 exit: NodeClient.exit(status: answer.status))

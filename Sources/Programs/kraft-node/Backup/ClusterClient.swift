@@ -17,14 +17,14 @@ struct ClusterClient {
     let members: [UInt32: NodeClient]
 
     /// How long a node may take to describe its cluster, in milliseconds.
-    private static let patience = 3_000
+    private static let timeLimit = 3_000
 
     /// Tries the given nodes one after the other. Throws an exit code if none can be reached.
     init(_ options: ClusterOptions, keyspace: String? = nil) async throws {
         var found: (NodeClient, ClusterInfo)?
         for url in try NodeList.given(options.url) {
             var probe = NodeClient(
-                url: url, timeoutMilliseconds: min(options.timeout, ClusterClient.patience),
+                url: url, timeoutMilliseconds: min(options.timeout, ClusterClient.timeLimit),
                 credentials: try options.access.credentials(for: url))
             guard let info = try? await probe.send(.get, "/v1/cluster/info").json(ClusterInfo.self)
             else { continue }
@@ -83,7 +83,7 @@ struct ClusterClient {
     func groups() async -> [GroupInfo] {
         var all: [GroupInfo] = []
         for var node in members.values.filter({ $0.url != entry.url }) + [entry] {
-            node.timeoutMilliseconds = min(entry.timeoutMilliseconds, ClusterClient.patience)
+            node.timeoutMilliseconds = min(entry.timeoutMilliseconds, ClusterClient.timeLimit)
             node.isQuiet = true
             let groups = try? await node.send(.get, "/v1/groups").json([GroupInfo].self)
             all += groups ?? []
@@ -99,13 +99,13 @@ struct ClusterClient {
     }
 
     /// How long a group may have no known leader.
-    private static let electionPatience = Duration.seconds(30)
+    private static let electionTimeLimit = Duration.seconds(30)
 
     /// The leader of a group. Waits for an election to end, and for nodes that have just started to
     /// become known again.
     func leader(of name: String) async throws -> (node: UInt32, client: NodeClient) {
         let limit = min(
-            ClusterClient.electionPatience, .milliseconds(entry.timeoutMilliseconds))
+            ClusterClient.electionTimeLimit, .milliseconds(entry.timeoutMilliseconds))
         let deadline = ContinuousClock.now + limit
         var quiet = entry
         quiet.isQuiet = true
@@ -153,10 +153,10 @@ struct ClusterOptions: ParsableArguments {
     func tell(_ line: String) { if json { complain(line) } else { say(line) } }
 
     /// The selected groups. Throws if one of the names isn't in `known`.
-    func chosen(from known: [String], _ place: String) throws -> [String] {
+    func chosen(from known: [String], _ index: String) throws -> [String] {
         guard !group.isEmpty else { return known }
         if let stranger = group.first(where: { !known.contains($0) }) {
-            complain("\(stranger): no such group \(place)")
+            complain("\(stranger): no such group \(index)")
             throw NodeExit.usage
         }
         return group

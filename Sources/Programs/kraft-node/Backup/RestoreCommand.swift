@@ -129,7 +129,7 @@ struct RestoreCommand: AsyncParsableCommand {
         let restore = ClusterRestore(
             keys.contents, into: HTTPBackupNodes(cluster), only: only,
             timeout: .milliseconds(options.timeout))
-        try await carryOut(restore, cluster, beside: others)
+        try await perform(restore, cluster, beside: others)
     }
 
     /// Checks all of the backup, and says what it is.
@@ -163,7 +163,7 @@ struct RestoreCommand: AsyncParsableCommand {
         return keys
     }
 
-    private func carryOut(
+    private func perform(
         _ restore: ClusterRestore<KeyValueStore>, _ cluster: ClusterClient,
         beside others: CompanionRestore?
     ) async throws {
@@ -188,7 +188,7 @@ struct RestoreCommand: AsyncParsableCommand {
         let steps = try await others?.steps(options, isDryRun: dryRun) ?? []
         guard !dryRun else { return }
         // Empty groups are cheap to move.
-        try await RestoredMembers.carryOut(Array(members.values), in: cluster)
+        try await RestoredMembers.perform(Array(members.values), in: cluster)
         for phase in steps.isEmpty ? [.opening] : RestorePhase.allCases {
             for step in steps { try await step(phase) }
             try await restore.run(upTo: phase)

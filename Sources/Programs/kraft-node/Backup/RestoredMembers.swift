@@ -22,11 +22,11 @@ struct RestoredMembers {
     }
 
     /// Changes the members of all groups that need it, side by side.
-    static func carryOut(_ all: [RestoredMembers], in cluster: ClusterClient) async throws {
+    static func perform(_ all: [RestoredMembers], in cluster: ClusterClient) async throws {
         let changes = all.filter { !$0.change.add.isEmpty || !$0.change.remove.isEmpty }
         try await withThrowingTaskGroup(of: Void.self) { tasks in
-            for (place, members) in changes.enumerated() {
-                if place >= groupsAtOnce { try await tasks.next() }
+            for (index, members) in changes.enumerated() {
+                if index >= groupsAtOnce { try await tasks.next() }
                 tasks.addTask {
                     let (_, client) = try await cluster.leader(of: members.group)
                     let end = ContinuousClock.now + .milliseconds(client.timeoutMilliseconds)

@@ -118,9 +118,9 @@ struct VectorCommand: AsyncParsableCommand {
             -> Int
         {
             var points: [JSON] = []
-            for (place, line) in lines.enumerated() where line.contains(where: { $0 > 0x20 }) {
+            for (index, line) in lines.enumerated() where line.contains(where: { $0 > 0x20 }) {
                 do { _ = try JSON(parsing: Array(line), floats: VectorOperation.floats) } catch {
-                    throw fail(before + place + 1, error.message.replacing("body: ", with: ""))
+                    throw fail(before + index + 1, error.message.replacing("body: ", with: ""))
                 }
                 points.append(.raw(String(decoding: line.drop { $0 > 0x7F }, as: UTF8.self)))
             }

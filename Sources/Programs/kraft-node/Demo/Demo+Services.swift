@@ -30,7 +30,7 @@ extension Demo {
         }
         _ = try await post("/v1/queues/\(queue)/enqueue", ["jobs": .array(jobs)], cluster)
         var done: Set<String> = []
-        let deadline = ContinuousClock.now + Demo.patience
+        let deadline = ContinuousClock.now + Demo.timeLimit
         while done.count < Demo.jobCount {
             guard deadline > .now else {
                 throw HarnessError(description: "only \(done.count) jobs came out of the queue")

@@ -11,7 +11,7 @@ final class Demo: Sendable {
     private let started = ContinuousClock.now
 
     /// If the cluster makes no progress for this long, the demo has failed.
-    static let patience = Duration.seconds(30)
+    static let timeLimit = Duration.seconds(30)
 
     init(options: DemoOptions, _ screen: DemoScreen) {
         self.options = options
@@ -225,7 +225,7 @@ final class Demo: Sendable {
         _ what: String, every pause: Duration = .milliseconds(100),
         until isDone: () async -> Bool
     ) async throws {
-        try await waitFor(what, within: Demo.patience, every: pause, until: isDone)
+        try await waitFor(what, within: Demo.timeLimit, every: pause, until: isDone)
     }
 
     // MARK: Verification

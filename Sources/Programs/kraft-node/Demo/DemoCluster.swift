@@ -38,9 +38,9 @@ final class DemoCluster: Sendable {
     // MARK: Clients
 
     /// To the node at a place, or to the next one while that is down.
-    func wire(from place: Int) -> CommandWire {
+    func wire(from index: Int) -> CommandWire {
         RedisConnection.wire { [self] _ in
-            nodes.redisPort(from: place, among: places.withLock { $0 })
+            nodes.redisPort(from: index, among: places.withLock { $0 })
         }
     }
 
@@ -58,7 +58,7 @@ final class DemoCluster: Sendable {
         _ load: WriteLoad, progress: @escaping @Sendable (Int, Int) -> Void = { _, _ in }
     ) async -> Readback {
         await Readback.of(
-            load.books, through: places.withLock { $0 }, patience: Demo.patience,
+            load.books, through: places.withLock { $0 }, timeLimit: Demo.timeLimit,
             wire: { [nodes] id in RedisConnection.wire { _ in try? nodes.port("redis", of: id) } },
             progress: progress)
     }
@@ -83,9 +83,9 @@ final class DemoCluster: Sendable {
     @discardableResult
     func order(
         _ path: String, _ body: String, of nodes: [Int], timeout: Duration = .seconds(6),
-        atMost patience: Duration = Demo.patience
+        atMost timeLimit: Duration = Demo.timeLimit
     ) async throws -> Data {
-        let deadline = ContinuousClock.now + patience
+        let deadline = ContinuousClock.now + timeLimit
         var answer = "no answer"
         for turn in 0... {
             let node = nodes[turn % nodes.count]

@@ -10,7 +10,7 @@ final class Resize: Sendable {
     private let screen: DemoScreen
 
     /// How long each step may take.
-    private static let patience = Duration.seconds(90)
+    private static let timeLimit = Duration.seconds(90)
     /// How long the cluster is watched before and after it grows.
     private static let restTime = Duration.seconds(5)
     private static let migrationsAtOnce = 16
@@ -82,11 +82,11 @@ final class Resize: Sendable {
     }
 
     /// Repeats the writes until all have succeeded.
-    private func put(_ value: String, at keys: Range<Int>, through place: Int) async throws {
-        try await waitFor("the groups to take data", within: Resize.patience, every: .seconds(0.1))
+    private func put(_ value: String, at keys: Range<Int>, through index: Int) async throws {
+        try await waitFor("the groups to take data", within: Resize.timeLimit, every: .seconds(0.1))
         {
             await onThread { [cluster] in
-                cluster.wire(from: place)(keys.map { ["SET", "data/\($0)", value] })
+                cluster.wire(from: index)(keys.map { ["SET", "data/\($0)", value] })
             } == keys.map { _ in .text("OK") }
         }
     }
@@ -161,7 +161,7 @@ final class Resize: Sendable {
         }
         // This plan ends when nothing is left that would improve the cluster.
         let answer = try await cluster.order(
-            "/v1/cluster/rebalance", "{}", of: cluster.founders, atMost: Resize.patience)
+            "/v1/cluster/rebalance", "{}", of: cluster.founders, atMost: Resize.timeLimit)
         let plan = try JSONDecoder().decode(PlanReference.self, from: answer).plan
         try await wait("replicas and leaders to be spread") { node in
             await cluster.read(PlanInfo.self, "/v1/plans/\(plan)", of: node)?.state == "done"
@@ -176,7 +176,7 @@ final class Resize: Sendable {
             for node in cluster.newcomers {
                 try await cluster.order(
                     path, #"{"node_id":\#(node)}"#, of: cluster.founders,
-                    timeout: .seconds(timeout), atMost: Resize.patience)
+                    timeout: .seconds(timeout), atMost: Resize.timeLimit)
             }
         }
         for node in cluster.newcomers { await cluster.end(node) }
@@ -184,7 +184,7 @@ final class Resize: Sendable {
 
     /// Asks one of the first nodes now and then.
     private func wait(_ what: String, until isDone: (Int) async -> Bool) async throws {
-        try await waitFor(what, within: Resize.patience, every: .milliseconds(250)) {
+        try await waitFor(what, within: Resize.timeLimit, every: .milliseconds(250)) {
             await isDone(cluster.founders[0])
         }
     }

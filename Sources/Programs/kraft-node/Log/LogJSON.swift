@@ -20,8 +20,8 @@ struct LogJSON: Encodable {
         var segment: UInt64
         var offset: Int
 
-        init(_ place: LogReport.Place) {
-            (segment, offset) = (place.segment, place.offset)
+        init(_ index: LogReport.Place) {
+            (segment, offset) = (index.segment, index.offset)
         }
     }
 

@@ -11,8 +11,8 @@ struct LogText {
             report.groups.map { ($0.id, $0.name.string) }, uniquingKeysWith: { $1 })
     }
 
-    private static func text(_ place: LogReport.Place) -> String {
-        "segment \(place.segment), offset \(place.offset)"
+    private static func text(_ index: LogReport.Place) -> String {
+        "segment \(index.segment), offset \(index.offset)"
     }
 
     /// Whether the log is sound, and if not, why.

@@ -148,12 +148,12 @@ struct NodeRunner {
     ) async throws(KraftError) -> (KraftError?, isUnknown: Bool) {
         let record = entry.record
         let requirement = requirement(Protection(manager.configuration))
-        if let objection = await requirement.objection(by: manager) { throw objection }
+        if let rejection = await requirement.rejection(by: manager) { throw rejection }
         let services = NodeRunner.services(tokens)
         let store = KeyValueService(
             manager, router: try record.routing.map(NodeRunner.router),
             redis: settings.redis?.description,
-            guests: services.compactMap { $0 as? any TransactionGuest })
+            participants: services.compactMap { $0 as? any TransactionParticipant })
         let server = KraftServer(
             manager, http: settings.http.description,
             services: (tokens.map { [$0] } ?? []) + [store] + services,
@@ -180,8 +180,8 @@ struct NodeRunner {
                 }
             }
             tasks.addTask {
-                guard let objection = await requirement.watch(manager) else { return }
-                post.yield(.notOpened(objection))
+                guard let rejection = await requirement.watch(manager) else { return }
+                post.yield(.notOpened(rejection))
                 // This closes all ports to requests at once.
                 await manager.shutdown()
             }

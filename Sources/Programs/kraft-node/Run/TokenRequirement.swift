@@ -41,7 +41,7 @@ struct TokenRequirement {
     /// Why the node must not serve, by the nodes that it knows now; nil if none requires tokens.
     ///
     /// - `members`: the nodes that count; nil for all.
-    func objection(by kraft: KraftMultiRaft, members: Set<NodeID>? = nil) async -> KraftError? {
+    func rejection(by kraft: KraftMultiRaft, members: Set<NodeID>? = nil) async -> KraftError? {
         guard isUnexplained else { return nil }
         let strict = await kraft.peers().first { peer in
             !peer.hasLeft && members?.contains(peer.node) != false
@@ -72,7 +72,7 @@ struct TokenRequirement {
             connected.subtract(met)
             met.formUnion(connected)
             let counted = connected.intersection(members ?? connected)
-            if let objection = await objection(by: kraft, members: counted) { return objection }
+            if let rejection = await rejection(by: kraft, members: counted) { return rejection }
         }
         return nil
     }

@@ -121,7 +121,9 @@ struct NodeSettings: Equatable {
     /// Either `peers` or `join` says how the node enters its cluster. So the highest layer that has one
     /// decides, and the other in a lower layer doesn't count.
     private mutating func readEntrance(_ reader: SettingsReader) {
-        let (ofPeers, ofJoin) = (reader.place(of: .peers) ?? .max, reader.place(of: .join) ?? .max)
+        let (ofPeers, ofJoin) = (
+            reader.position(of: .peers) ?? .max, reader.position(of: .join) ?? .max
+        )
         if ofPeers < ofJoin {
             peers = readPeers(reader)
         } else if ofJoin < ofPeers {

@@ -15,7 +15,7 @@ final class SettingsReader {
         warnings = layers.flatMap(\.warnings)
         let texts = SettingsText(environment: environment)
         for field in SettingsField.allCases {
-            for (place, layer) in layers.enumerated() {
+            for (index, layer) in layers.enumerated() {
                 guard var entry = layer.entries[field] else { continue }
                 do throws(SettingsError) {
                     guard let text = try texts.value(of: entry, isPath: field.isPath) else {
@@ -25,7 +25,7 @@ final class SettingsReader {
                     let isExact =
                         field == .clusterID && entry.isQuoted && text == entry.text.trimmed
                     if !isExact { entry.text = text }
-                    found[field] = (entry, place)
+                    found[field] = (entry, index)
                 } catch {
                     problems.append((field, "\(field.rawValue) (\(entry.origin)): \(error)"))
                 }
@@ -37,7 +37,7 @@ final class SettingsReader {
     func text(_ field: SettingsField) -> String? { found[field]?.entry.text }
 
     /// The place of the layer that sets the field.
-    func place(of field: SettingsField) -> Int? { found[field]?.place }
+    func position(of field: SettingsField) -> Int? { found[field]?.place }
 
     /// Whether the field is named somewhere, but has no value.
     func isEmpty(_ field: SettingsField) -> Bool {
@@ -58,11 +58,11 @@ final class SettingsReader {
 
     /// Takes a setting letter by letter, if a data folder was made with that reading.
     func keepLiteral(_ field: SettingsField, if isInUse: (String) -> Bool) {
-        guard let place = layers.firstIndex(where: { $0.entries[field] != nil }),
-            let entry = layers[place].entries[field], entry.text != text(field), isInUse(entry.text)
+        guard let index = layers.firstIndex(where: { $0.entries[field] != nil }),
+            let entry = layers[index].entries[field], entry.text != text(field), isInUse(entry.text)
         else { return }
         problems.removeAll { $0.field == field }
-        found[field] = (entry, place)
+        found[field] = (entry, index)
         warnings.append(
             "\(field.rawValue) (\(entry.origin)): '\(entry.text)' is taken literally, because the data "
                 + "folder was made with it")

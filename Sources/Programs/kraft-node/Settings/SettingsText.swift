@@ -62,9 +62,9 @@ struct SettingsText {
         let digits = text.prefix { $0.isASCII && ($0.isNumber || $0 == ".") }
         let unit = String(text.dropFirst(digits.count)).trimmed.lowercased()
         var factors: [String: Double] = ["": 1, "b": 1]
-        for (place, letter) in ["k", "m", "g", "t"].enumerated() {
-            for end in ["", "i", "ib"] { factors[letter + end] = pow(1_024, Double(place + 1)) }
-            factors[letter + "b"] = pow(1_000, Double(place + 1))
+        for (index, letter) in ["k", "m", "g", "t"].enumerated() {
+            for end in ["", "i", "ib"] { factors[letter + end] = pow(1_024, Double(index + 1)) }
+            factors[letter + "b"] = pow(1_000, Double(index + 1))
         }
         // In 100.000 the dot may separate thousands.
         guard let number = Double(digits), let factor = factors[unit], number * factor < 1e18,

@@ -43,7 +43,7 @@ extension HostedKeyspace {
     package func spanningTransactions(in box: MachineBox) -> [TransactionID] {
         var ids: [TransactionID] = []
         withTransactions(in: box) { state in
-            ids = state.transactions.locks.filter(\.head.home.isQualified).map(\.head.id)
+            ids = state.transactions.locks.filter(\.head.primary.isQualified).map(\.head.id)
         }
         return ids
     }

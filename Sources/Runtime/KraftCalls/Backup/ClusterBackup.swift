@@ -126,8 +126,8 @@ package struct ClusterBackup: Sendable {
     /// Releases the cut on all leaders. A node that misses this request releases the cut after a
     /// timeout.
     private func end(_ cut: UInt64, on leaders: [[NodeID]]) async {
-        _ = try? await each { place, part in
-            await leaders[place].mapAtOnce { node in
+        _ = try? await each { index, part in
+            await leaders[index].mapAtOnce { node in
                 try? await part.nodes.ask(node, .end(cut: cut), timeout: .seconds(1))
             }
         }

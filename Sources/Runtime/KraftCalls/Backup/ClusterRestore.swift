@@ -72,10 +72,10 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     /// phases together.
     package func run(upTo phase: RestorePhase) async throws(KraftError) {
         var restore = self
-        try await restore.carryOut(upTo: phase)
+        try await restore.perform(upTo: phase)
     }
 
-    private mutating func carryOut(upTo phase: RestorePhase) async throws(KraftError) {
+    private mutating func perform(upTo phase: RestorePhase) async throws(KraftError) {
         // The deadline moves with the progress.
         var backoff = Backoff()
         var deadline: ContinuousClock.Instant?

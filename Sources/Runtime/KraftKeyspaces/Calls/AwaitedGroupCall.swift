@@ -60,7 +60,7 @@ package final class KeyspaceRead<Schema: KeyspaceSchema>: AwaitedGroupCall, @unc
     init(_ query: Schema.Query, _ consistency: ReadConsistency) {
         self.query = query
         super.init()
-        (attempt.work, attempt.consistency, isPatient) = (.read, consistency, true)
+        (attempt.work, attempt.consistency, keepsRetrying) = (.read, consistency, true)
     }
 
     package override func encodedQuery() throws(KraftError) -> [UInt8] {

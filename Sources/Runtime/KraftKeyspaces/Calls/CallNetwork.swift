@@ -18,7 +18,7 @@ package protocol CallNetwork: AnyObject, Sendable {
     func randomNumber() -> UInt64
 
     /// Why no further attempt can succeed; nil while some may.
-    var obstacleToCalls: KraftError? { get }
+    var errorBlockingCalls: KraftError? { get }
 
     /// How long a group may take to commit. Nil if the network doesn't measure that; the caller
     /// then uses its own measurements.

@@ -28,7 +28,7 @@ extension Caller {
         guard !contact.isPreparing else {
             let error = KraftError(
                 .unavailable, "the group has not answered in time", group: contact.name)
-            return pause(call, or: contact.obstacle ?? error)
+            return pause(call, or: contact.blockingError ?? error)
         }
         contact.isPreparing = true
         let preparation = ClosureCall { [self] outcome in
@@ -43,12 +43,12 @@ extension Caller {
                     try take(try outcome.get().reply)
                 }
             } catch {
-                contact.obstacle = error
+                contact.blockingError = error
                 // If the group has no room for an opened session, the next one may be brief.
                 if error.code == .overloaded { contact.sessions.allowBriefOnes() }
                 return recover(call, from: error)
             }
-            contact.obstacle = nil
+            contact.blockingError = nil
             attempt(call)
         }
         start(
@@ -109,8 +109,8 @@ extension Caller {
     /// Updates the keyspace's routing table from the groups' claims. Asks the other nodes only if
     /// the local groups report no change. Concurrent refreshes share one round of requests.
     func refresh(_ lane: Lane, then: (() -> Void)? = nil) {
-        if then != nil || network.now >= lane.nextLook {
-            lane.nextLook = network.now + Caller.lookInterval
+        if then != nil || network.now >= lane.nextCheck {
+            lane.nextCheck = network.now + Caller.lookInterval
             if learnHere(lane.table) { return then?() ?? () }
         }
         let isFirst = lane.refreshing == nil

@@ -36,7 +36,7 @@ extension Caller {
         guard error.code == .notFound || isLost, let contact = call.attempt.contact else {
             return retry(call, after: error)
         }
-        if let obstacle = obstacle(to: call) { return giveUp(call, obstacle) }
+        if let blockingError = blockingError(to: call) { return giveUp(call, blockingError) }
         guard network.now < call.progress.deadline else {
             return giveUp(call, KraftError(.unavailable, error.message, group: contact.name))
         }
@@ -58,7 +58,7 @@ extension Caller {
         let retryState = retryState(of: call)
         var doubt = retryState.doubt ?? SessionRetries(group: group)
         do throws(KraftError) {
-            let isOver = error.isForgotten || obstacle(to: call) != nil
+            let isOver = error.isForgotten || blockingError(to: call) != nil
             let pause = try doubt.pause(after: error, rest: isOver ? .zero : rest(of: call))
             retryState.doubt = doubt
             network.after(pause) { [self] in attempt(call) }
@@ -88,7 +88,7 @@ extension Caller {
         case .unavailable, .overloaded:
             // A replica's early refusal is retried for every call. Had the replica not refused, the
             // call would have waited there for a leader.
-            if call.isPatient || call.progress.retryState?.refusal?.message == error.message {
+            if call.keepsRetrying || call.progress.retryState?.refusal?.message == error.message {
                 return pause(call, or: error)
             }
         case .full: if network.evicts { return pause(call, or: error) }
@@ -99,7 +99,7 @@ extension Caller {
 
     /// Makes the next attempt after a pause. Fails if there is no time for one.
     func pause(_ call: GroupCall, or failure: KraftError) {
-        if let obstacle = obstacle(to: call) { return giveUp(call, obstacle) }
+        if let blockingError = blockingError(to: call) { return giveUp(call, blockingError) }
         // An attempt with hardly any time would leave the outcome unknown.
         guard let pause = retryState(of: call).backoff.next(within: rest(of: call) / 2) else {
             return giveUp(call, failure)

@@ -119,7 +119,7 @@ package final class Caller: @unchecked Sendable {
         precondition(call.progress.caller == nil, "the call is under way")
         call.progress.caller = self
         call.progress.deadline = network.now + timeout
-        call.progress.isRepeated = isRepeated || call.isPatient
+        call.progress.isRepeated = isRepeated || call.keepsRetrying
         (call.attempt.tag, call.attempt.node) = (nil, .none)
     }
 
@@ -148,7 +148,7 @@ package final class Caller: @unchecked Sendable {
             }
         }
         guard let contact = call.attempt.contact else { preconditionFailure("a call has a group") }
-        if let obstacle = obstacle(to: call) { return giveUp(call, obstacle) }
+        if let blockingError = blockingError(to: call) { return giveUp(call, blockingError) }
         if let retryState = call.progress.retryState {
             (retryState.others, retryState.fallsBack, retryState.refusal) = (nil, false, nil)
         }
@@ -217,10 +217,10 @@ package final class Caller: @unchecked Sendable {
     }
 
     /// Why the call can make no further attempt; nil if it can.
-    func obstacle(to call: GroupCall) -> KraftError? {
+    func blockingError(to call: GroupCall) -> KraftError? {
         if call.progress.isCancelled { return .cancelled(call.group) }
         if let table = call.attempt.contact?.table, table.isClosed { return table.deletion }
-        return network.obstacleToCalls
+        return network.errorBlockingCalls
     }
 
     private func needsTicket(_ call: GroupCall, _ replica: ReplicaRole) -> Bool {
@@ -310,7 +310,7 @@ package final class Caller: @unchecked Sendable {
                 reply.withUnsafeBytes { take($0, at: answer.index, for: call) }
             } catch {
                 if mayServe, [.notFound, .overloaded, .unavailable].contains(error.code),
-                    obstacle(to: call) == nil, canServe(call, network.replica(of: contact))
+                    blockingError(to: call) == nil, canServe(call, network.replica(of: contact))
                 {
                     return serve(call)
                 }

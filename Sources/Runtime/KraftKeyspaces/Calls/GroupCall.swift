@@ -25,7 +25,7 @@ open class GroupCall: @unchecked Sendable {
     }
 
     /// Whether a group that is unavailable or overloaded is asked again until the deadline.
-    public final var isPatient = false
+    public final var keepsRetrying = false
     /// Whether a command or query is repeated while a transaction has locked its keys. Otherwise
     /// the reply says so.
     public final var waitsForLocks = true

@@ -14,7 +14,7 @@ package final class GroupContact {
     /// need either back off.
     var isPreparing = false
     /// Why the last preparation failed; nil if it succeeded.
-    var obstacle: KraftError?
+    var blockingError: KraftError?
     /// The node that last served the group or failed to. `isServing` is false after a failure.
     private(set) var holder: (node: NodeID, isServing: Bool)?
     /// A reading of the group's clock, and when it was taken. One group's clock may be days ahead
@@ -67,7 +67,7 @@ final class Lane {
     @exclusivity(unchecked) private var contacts: [GroupContact] = []
     private var named: [GroupName: GroupContact] = [:]
     /// When the groups on this node may be asked for their keys again.
-    var nextLook = Instant.zero
+    var nextCheck = Instant.zero
     /// The callbacks that wait for other nodes to report their groups' keys. Nil unless such a
     /// refresh is in flight.
     var refreshing: [() -> Void]?
@@ -91,19 +91,19 @@ final class Lane {
     }
 
     func owner(of key: [UInt8]) -> (contact: GroupContact, epoch: Epoch) {
-        guard let place = key.withUnsafeBytes({ router.ownerIndex($0) }) else {
+        guard let index = key.withUnsafeBytes({ router.ownerIndex($0) }) else {
             let route = router.route(key)
             return (contact(route.group), route.epoch)
         }
-        return (contacts[place], router.owners[place].epoch)
+        return (contacts[index], router.owners[index].epoch)
     }
 
     /// Returns a group's contact. A group that the routing doesn't list gets a temporary contact.
     ///
     /// - Parameter place: The group's likely index among the router's owners. It saves a lookup.
-    func contact(_ group: GroupName, at place: Int = 0) -> GroupContact {
-        if contacts.indices.contains(place), contacts[place].name == group {
-            return contacts[place]
+    func contact(_ group: GroupName, at index: Int = 0) -> GroupContact {
+        if contacts.indices.contains(index), contacts[index].name == group {
+            return contacts[index]
         }
         return named[group] ?? GroupContact(group, in: table)
     }

@@ -20,7 +20,7 @@ public final class LoopKeyspace: Sendable {
     /// Calls `then` once, to the nearest two milliseconds, or earlier if the node ends. Returns
     /// false instead once the node has stopped serving.
     public func after(_ pause: Duration, _ then: @escaping () -> Void) -> Bool {
-        guard caller.network.obstacleToCalls == nil else { return false }
+        guard caller.network.errorBlockingCalls == nil else { return false }
         caller.network.after(pause, then)
         return true
     }
@@ -113,7 +113,7 @@ public final class LoopKeyspace: Sendable {
         let deadline = Environment.now + timeout
         let results = await queries.mapAtOnce { route, query -> Result<[UInt8], KraftError> in
             let call = AwaitedGroupCall()
-            (call.attempt.payload, call.isPatient) = (query, true)
+            (call.attempt.payload, call.keepsRetrying) = (query, true)
             let timeout = Nanoseconds(deadline.timeLeft)
             do throws(KraftError) {
                 return .success(
@@ -133,29 +133,29 @@ public final class LoopKeyspace: Sendable {
     /// changes until the timeout.
     ///
     /// With a `session`, the transaction takes effect at most once for that tag.
-    public func carryOut(
+    public func perform(
         _ transaction: Transaction, in session: SessionTag? = nil, timeout: Nanoseconds,
         then: @escaping (Transaction.Outcome) -> Void
     ) {
         let run = TransactionRun(transaction, in: [table], session: session, by: caller)
-        run.start(timeout: timeout, isPatient: false, then: then)
+        run.start(timeout: timeout, keepsRetrying: false, then: then)
     }
 
     /// Executes a transaction for a task, from any thread. A cancelled task still waits for the
     /// outcome.
-    public func carryOut(
+    public func perform(
         _ transaction: Transaction, in session: SessionTag?, timeout: Duration
     ) async -> Transaction.Outcome {
         await caller.onLoop(or: .failed(.loopHasEnded)) { [self] then in
-            carryOut(transaction, in: session, timeout: Nanoseconds(timeout), then: then)
+            perform(transaction, in: session, timeout: Nanoseconds(timeout), then: then)
         }
     }
 
-    /// Rejects further transactions on this loop, and waits up to `patience` for those in flight.
+    /// Rejects further transactions on this loop, and waits up to `timeLimit` for those in flight.
     /// Call it before shutdown: a stopping node can't send a transaction's remaining commands, so
     /// the outcome would be unknown. Can be called from any thread.
-    public func drainTransactions(patience: Duration) async {
-        let deadline = Environment.now + patience
+    public func drainTransactions(timeLimit: Duration) async {
+        let deadline = Environment.now + timeLimit
         while deadline > Environment.now {
             let count = await caller.onLoop(or: 0) { [caller] then in
                 caller.transactions.isDraining = true

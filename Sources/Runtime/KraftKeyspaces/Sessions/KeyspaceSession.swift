@@ -124,7 +124,7 @@ extension Keyspace {
         try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<GroupTime?> in
             let version = table.version
-            let (owners, obstacle) = try table.owners(of: nil)
+            let (owners, blockingError) = try table.owners(of: nil)
             let errors = await owners.mapAtOnce { owner -> KraftError? in
                 do throws(KraftError) {
                     _ = try await self.onLoop.ask(
@@ -139,7 +139,7 @@ extension Keyspace {
             {
                 return .done(birth)
             }
-            if let failure = failures.first ?? obstacle {
+            if let failure = failures.first ?? blockingError {
                 return try await recover(from: failure, version, deadline)
             }
             // A group that split before it opened the session has not copied the session to the

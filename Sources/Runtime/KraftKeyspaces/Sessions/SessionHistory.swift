@@ -51,18 +51,18 @@ struct SessionHistory: Sendable {
     /// brief and the number's birth time has left the ring.
     func tag(of number: UInt64, in id: SessionID) -> SessionTag? {
         guard young != nil else { return SessionTag(session: id, sequence: number) }
-        let place = Int(number % UInt64(numbers.count))
-        guard numbers[place] == number else { return nil }
-        return SessionTag(brief: id, born: births[place], number: number)
+        let index = Int(number % UInt64(numbers.count))
+        guard numbers[index] == number else { return nil }
+        return SessionTag(brief: id, born: births[index], number: number)
     }
 
     /// Records that a number is used. Returns true if an earlier transaction with this number may
     /// have taken effect.
     mutating func use(_ number: UInt64) -> Bool {
-        let place = Int(number % UInt64(numbers.count))
-        guard numbers[place] < number else { return true }
-        numbers[place] = number
-        births[place] = young?.birth ?? .zero
+        let index = Int(number % UInt64(numbers.count))
+        guard numbers[index] < number else { return true }
+        numbers[index] = number
+        births[index] = young?.birth ?? .zero
         return false
     }
 }

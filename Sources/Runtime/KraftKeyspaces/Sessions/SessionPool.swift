@@ -79,10 +79,10 @@ package struct SessionPool: Sendable {
     /// given back.
     package mutating func take(at now: Instant) -> Ticket? {
         if sessions.contains(where: { $0.end <= now }) { sessions.removeAll { $0.end <= now } }
-        guard let place = sessions.firstIndex(where: { $0.numbers.hasRoom }) else { return nil }
-        let (id, number) = (sessions[place].id, sessions[place].numbers.take())
+        guard let index = sessions.firstIndex(where: { $0.numbers.hasRoom }) else { return nil }
+        let (id, number) = (sessions[index].id, sessions[index].numbers.take())
         var tag = SessionTag(session: id, sequence: number)
-        if case .brief(let birth?) = sessions[place].kind {
+        if case .brief(let birth?) = sessions[index].kind {
             tag = SessionTag(brief: id, born: birth, number: number)
         }
         return Ticket(session: id, tag: tag, number: number, taken: now)
@@ -93,15 +93,15 @@ package struct SessionPool: Sendable {
     ///
     /// - Parameter failure: Nil if the command was executed.
     package mutating func giveBack(_ ticket: Ticket, _ failure: KraftError.Code?, at now: Instant) {
-        guard let place = sessions.firstIndex(where: { $0.id == ticket.session }) else { return }
-        sessions[place].numbers.giveBack(ticket.number)
-        switch (failure, sessions[place].kind) {
+        guard let index = sessions.firstIndex(where: { $0.id == ticket.session }) else { return }
+        sessions[index].numbers.giveBack(ticket.number)
+        switch (failure, sessions[index].kind) {
         case (nil, .opened):
             let end = ticket.taken + Nanoseconds(SessionPool.timeToLive / 2)
-            sessions[place].end = max(sessions[place].end, end)
+            sessions[index].end = max(sessions[index].end, end)
         case (.sessionExpired?, let kind):
-            if case .brief = kind, now < sessions[place].end { mayBeBrief = false }
-            sessions.remove(at: place)
+            if case .brief = kind, now < sessions[index].end { mayBeBrief = false }
+            sessions.remove(at: index)
         default: break
         }
     }

@@ -43,11 +43,11 @@ package final class SessionWindow: Sendable {
             state.nextWaiter += 1
             return state.nextWaiter
         }
-        let patience = Environment.spawn { [self] in
+        let timeLimit = Environment.spawn { [self] in
             try? await Environment.sleep(until: deadline)
             giveUp(id, KraftError(.overloaded, "the session's window is full", group: group))
         }
-        defer { patience.cancel() }
+        defer { timeLimit.cancel() }
         return try await withTaskCancellationHandler {
             await withUnsafeContinuation { continuation in
                 wait(Waiter(id: id, continuation: continuation))
@@ -79,8 +79,8 @@ package final class SessionWindow: Sendable {
 
     private func giveUp(_ id: UInt64, _ error: KraftError) {
         let waiter = state.withLock { state -> Waiter? in
-            guard let place = state.waiters.firstIndex(where: { $0.id == id }) else { return nil }
-            return state.waiters.remove(at: place)
+            guard let index = state.waiters.firstIndex(where: { $0.id == id }) else { return nil }
+            return state.waiters.remove(at: index)
         }
         waiter?.continuation.resume(returning: .failure(error))
     }

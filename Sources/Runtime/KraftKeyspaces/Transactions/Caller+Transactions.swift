@@ -49,8 +49,8 @@ extension Caller {
     ///
     /// - Parameter isWide: Whether the transaction spans several keyspaces. Only then may it have
     ///   qualified keys.
-    func objection(to transaction: Transaction, isWide: Bool) -> KraftError? {
-        if let obstacle = network.obstacleToCalls { return obstacle }
+    func rejection(to transaction: Transaction, isWide: Bool) -> KraftError? {
+        if let blockingError = network.errorBlockingCalls { return blockingError }
         if transactions.isDraining { return KraftError(.unavailable, "the node is shutting down") }
         guard transactions.count < Caller.runningLimit else {
             return KraftError(
@@ -112,20 +112,20 @@ extension Caller {
 
     private func sendSettled() {
         var homes: [(route: Route, span: KeyspaceSpan, ids: [TransactionID])] = []
-        var places: [Route: Int] = [:]
+        var indexes: [Route: Int] = [:]
         for (head, span) in transactions.settled {
-            let route = span.route(head.home.bytes)
-            let place = places[route] ?? homes.count
-            if place == homes.count {
-                places[route] = place
+            let route = span.route(head.primary.bytes)
+            let index = indexes[route] ?? homes.count
+            if index == homes.count {
+                indexes[route] = index
                 homes.append((route, span, []))
             }
-            homes[place].ids.append(head.id)
+            homes[index].ids.append(head.id)
         }
         transactions.settled = []
         // A failure is harmless: the sweeper on the group's leader settles the attempts later.
-        for home in homes {
-            send(.settle(home.ids, isOver: true), to: home.route, of: home.span) { _ in }
+        for primary in homes {
+            send(.settle(primary.ids, isOver: true), to: primary.route, of: primary.span) { _ in }
         }
     }
 
@@ -138,13 +138,13 @@ extension Caller {
     ) {
         let span = KeyspaceSpan(tables.map { lane(of: $0) })
         var cleaner = TransactionCleaner(leftover)
-        func carryOut(_ orders: [TransactionCleaner.Order]) {
+        func perform(_ orders: [TransactionCleaner.Order]) {
             for order in orders {
-                send(order.command, to: order.route, of: span) { carryOut(cleaner.take($0, span)) }
+                send(order.command, to: order.route, of: span) { perform(cleaner.take($0, span)) }
             }
             if cleaner.isOver { then() }
         }
-        carryOut(cleaner.begin(span))
+        perform(cleaner.begin(span))
     }
 }
 

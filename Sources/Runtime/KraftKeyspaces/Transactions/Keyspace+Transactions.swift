@@ -160,7 +160,7 @@ public struct SpanningTransaction: Sendable {
         return await caller.onLoop(or: .failed(.loopHasEnded)) { then in
             TransactionRun(
                 transaction, in: tables, session: session, isRepeated: isRepeated, by: caller
-            ).start(timeout: rest, isPatient: true, then: then)
+            ).start(timeout: rest, keepsRetrying: true, then: then)
         }
     }
 

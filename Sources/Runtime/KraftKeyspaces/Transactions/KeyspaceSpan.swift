@@ -68,7 +68,7 @@ struct KeyspaceSpan: KeyOwners {
 extension TransactionLeftover {
     /// The other keyspaces in which the attempt has keys, as far as this group knows.
     package var otherKeyspaces: [String] {
-        var keys = [head.home]
+        var keys = [head.primary]
         if case .decision(_, let open) = self { keys += open }
         return Set(keys.compactMap { KeyspaceSpan.parts(of: $0.bytes)?.keyspace }).sorted()
     }
@@ -88,7 +88,7 @@ extension TransactionCommand {
 
     fileprivate func renamingKeys(_ rename: (KeyBytes) -> KeyBytes) -> TransactionCommand {
         func renamed(_ head: TransactionHead) -> TransactionHead {
-            TransactionHead(id: head.id, home: rename(head.home), deadline: head.deadline)
+            TransactionHead(id: head.id, primary: rename(head.primary), deadline: head.deadline)
         }
         func renamed(_ share: Transaction) -> Transaction {
             var result = Transaction()

@@ -10,11 +10,11 @@ extension LoopKeyspace {
             isRetry = true
             // Decisions move between groups with their keys. So all groups must confirm in the same
             // round, at the epochs of one routing table.
-            let (owners, obstacle) = try table.owners(of: nil)
+            let (owners, blockingError) = try table.owners(of: nil)
             let failures = await owners.mapAtOnce { owner in
                 await self.seal(Route(group: owner.group, epoch: owner.epoch), deadline)
             }
-            guard let failure = obstacle ?? failures.lazy.compactMap({ $0 }).first else {
+            guard let failure = blockingError ?? failures.lazy.compactMap({ $0 }).first else {
                 return .done(())
             }
             let reason =

@@ -5,7 +5,7 @@
 /// off between attempts, and draws an id for each attempt. It also chooses each command's session
 /// and timeout.
 ///
-/// The primary (`home`) is the group that records the decision to commit or abort. The other groups
+/// The primary (`primary`) is the group that records the decision to commit or abort. The other groups
 /// are participants.
 ///
 /// Nothing stores a run. The callbacks of its pending calls and timers keep it alive.
@@ -18,10 +18,10 @@ final class TransactionRun {
     private let span: KeyspaceSpan
     private let session: SessionTag?
     /// Why the transaction is rejected before its first attempt; nil if it may start.
-    private let objection: KraftError?
+    private let rejection: KraftError?
     private var coordinator: TransactionCoordinator
     private var deadline = Instant.zero
-    private var isPatient = false
+    private var keepsRetrying = false
     /// Bounds the random pause between attempts. Doubles with each pause.
     private var backoff: Backoff = Backoff(upTo: .milliseconds(64))
     /// Whether attempts queue for locks on the leaders (see `LockLine`) instead of failing. Most
@@ -29,10 +29,10 @@ final class TransactionRun {
     /// usually doesn't queue.
     private var waitsInLine = false
     /// The primary of the first attempt. It keeps the statistics of lock conflicts.
-    private var firstHome: GroupContact?
+    private var firstPrimary: GroupContact?
     /// Why a group couldn't accept a command of this attempt. Reported in place of a less specific
     /// `unavailable`.
-    private var obstacle: KraftError?
+    private var blockingError: KraftError?
     private var then: (Transaction.Outcome) -> Void = { _ in }
 
     /// - Parameter tables: The transaction's keyspaces. Keys of all but the first keyspace are
@@ -47,8 +47,8 @@ final class TransactionRun {
         span = KeyspaceSpan(tables.map { caller.lane(of: $0) })
         coordinator = TransactionCoordinator(
             transaction, isInSession: session != nil, isRepeated: isRepeated)
-        let objection = caller.objection(to: transaction, isWide: span.isWide)
-        self.objection = isRepeated ? objection?.ofRepetition : objection
+        let rejection = caller.rejection(to: transaction, isWide: span.isWide)
+        self.rejection = isRepeated ? rejection?.ofRepetition : rejection
     }
 
     /// Starts the first attempt.
@@ -57,26 +57,28 @@ final class TransactionRun {
     /// - Parameter then: Called once. It is called before this method returns if the transaction is
     ///   empty or rejected.
     func start(
-        timeout: Nanoseconds, isPatient: Bool, then: @escaping (Transaction.Outcome) -> Void
+        timeout: Nanoseconds, keepsRetrying: Bool, then: @escaping (Transaction.Outcome) -> Void
     ) {
-        guard objection == nil, coordinator.home != nil else {
-            let outcome = objection.map { Transaction.Outcome.failed($0) }
+        guard rejection == nil, coordinator.primary != nil else {
+            let outcome = rejection.map { Transaction.Outcome.failed($0) }
             return then(outcome ?? .committed(replies: []))
         }
-        (deadline, self.isPatient, self.then) = (caller.network.now + timeout, isPatient, then)
+        (deadline, self.keepsRetrying, self.then) = (
+            caller.network.now + timeout, keepsRetrying, then
+        )
         caller.transactions.count += 1
-        firstHome = home
-        waitsInLine = firstHome?.losses.skipsFirstAttempt() == true
+        firstPrimary = primary
+        waitsInLine = firstPrimary?.losses.skipsFirstAttempt() == true
         begin()
     }
 
     private var hasTime: Bool {
-        caller.network.obstacleToCalls == nil && caller.network.now < deadline
+        caller.network.errorBlockingCalls == nil && caller.network.now < deadline
     }
 
     /// The group that owns the primary key now. Nil for an empty transaction.
-    private var home: GroupContact? {
-        coordinator.home.map { key in
+    private var primary: GroupContact? {
+        coordinator.primary.map { key in
             let group = span.route(key.bytes).group
             return span.lane(of: group).contact(group)
         }
@@ -85,33 +87,34 @@ final class TransactionRun {
     /// Starts an attempt with a fresh id. The id of an attempt that queues for locks includes its
     /// start time, which orders the queues.
     private func begin() {
-        guard let home else { return }
+        guard let primary else { return }
         let network = caller.network
-        obstacle = nil
-        let time = max(network.time(of: home), home.time(at: network.now))
+        blockingError = nil
+        let time = max(network.time(of: primary), primary.time(at: network.now))
         let birth = waitsInLine ? network.clusterTime ?? time : nil
         func id() -> TransactionID {
             let id = TransactionID(process: network.randomNumber(), number: network.randomNumber())
             return birth.map(id.inLine) ?? id
         }
-        carryOut(
+        perform(
             coordinator.begin(id(), at: time, span, extraTime: Duration(caller.extended(.zero))))
     }
 
-    private func carryOut(_ orders: [TransactionCoordinator.Order]) {
+    private func perform(_ orders: [TransactionCoordinator.Order]) {
         for order in orders {
             switch order {
             case .send(let number, let route, let command):
                 caller.send(
                     command, in: session(of: command), to: route, of: span,
-                    timeout: timeout(of: command), isRepeated: isPatient, waitsInLine: waitsInLine
+                    timeout: timeout(of: command), isRepeated: keepsRetrying,
+                    waitsInLine: waitsInLine
                 ) { [self] answer in take(answer, for: number) }
             case .withdraw(let route, let command):
                 caller.send(command, to: route, of: span, waitsInLine: true) { _ in }
             case .answer(.failed(let error)) where error.code == .unavailable:
-                then(.failed(obstacle ?? error))
+                then(.failed(blockingError ?? error))
             case .answer(let outcome):
-                if !waitsInLine { firstHome?.losses.note(hasMetLock: false) }
+                if !waitsInLine { firstPrimary?.losses.note(hasMetLock: false) }
                 then(outcome)
             case .pause: pause()
             case .settle(let head): caller.settle(head, in: span)
@@ -124,7 +127,7 @@ final class TransactionRun {
         // Without jitter, two transactions could conflict again and again.
         let pause = 1 + caller.network.randomNumber() % backoff.next().wholeMilliseconds
         caller.network.after(.milliseconds(pause)) { [self] in
-            if hasTime { begin() } else { carryOut(coordinator.giveUp()) }
+            if hasTime { begin() } else { perform(coordinator.giveUp()) }
         }
     }
 
@@ -133,7 +136,7 @@ final class TransactionRun {
     private func session(of command: TransactionCommand) -> GroupCall.Session {
         if let session { return command.endsTransaction ? .given(session) : .none }
         // A single-group transaction is retried in a pooled session, like any other command.
-        if case .atomic = command { return isPatient ? .pooled : .pooledIfForwarded }
+        if case .atomic = command { return keepsRetrying ? .pooled : .pooledIfForwarded }
         return .none
     }
 
@@ -159,21 +162,21 @@ final class TransactionRun {
         var answer = answer
         if case .reply(.locked) = answer, !waitsInLine {
             waitsInLine = true
-            firstHome?.losses.note(hasMetLock: true)
+            firstPrimary?.losses.note(hasMetLock: true)
         }
-        if case .failed(let error) = answer, isPatient, hasTime,
+        if case .failed(let error) = answer, keepsRetrying, hasTime,
             error.code == .unavailable || error.code == .overloaded
         {
             // The command had no effect, so the coordinator may retry it as it would after a stale
             // route.
-            obstacle = KraftError(
+            blockingError = KraftError(
                 .unavailable, error.message, group: error.group, leader: error.leader)
             answer = .stale
         }
         let orders = coordinator.take(answer, for: number, span, hasTime: hasTime)
-        if coordinator.homeTime > .zero {
-            home?.learn(coordinator.homeTime, at: caller.network.now)
+        if coordinator.primaryTime > .zero {
+            primary?.learn(coordinator.primaryTime, at: caller.network.now)
         }
-        carryOut(orders)
+        perform(orders)
     }
 }

@@ -40,8 +40,8 @@ package struct ClientFrames: Sendable {
         return message
     }
 
-    private func number(at place: Int, byteCount: Int) -> UInt64 {
-        bytes[place..<place + byteCount].reversed().reduce(0) { $0 << 8 | UInt64($1) }
+    private func number(at index: Int, byteCount: Int) -> UInt64 {
+        bytes[index..<index + byteCount].reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }
 
     package static func write(

@@ -14,15 +14,15 @@ final class GroupPlaces: Sendable {
         var strays: [GroupName: [Int]] = [:]
 
         /// Whether this adapter owns the name now. If not, its replica is a stray.
-        mutating func hold(_ name: GroupName, _ place: Int) -> Bool {
-            if owners[name] == nil, strays[name] == nil { owners[name] = place }
-            guard owners[name] != place else { return true }
-            addStray(name, place)
+        mutating func hold(_ name: GroupName, _ index: Int) -> Bool {
+            if owners[name] == nil, strays[name] == nil { owners[name] = index }
+            guard owners[name] != index else { return true }
+            addStray(name, index)
             return false
         }
 
-        mutating func addStray(_ name: GroupName, _ place: Int) {
-            if strays[name]?.contains(place) != true { strays[name, default: []].append(place) }
+        mutating func addStray(_ name: GroupName, _ index: Int) {
+            if strays[name]?.contains(index) != true { strays[name, default: []].append(index) }
         }
     }
 
@@ -57,15 +57,15 @@ final class GroupPlaces: Sendable {
     }
 
     /// Claims a name for `createGroup`, or keeps it. Throws `conflict` if it is on another adapter.
-    func claim(_ name: GroupName, at place: Int) throws(KraftError) {
+    func claim(_ name: GroupName, at index: Int) throws(KraftError) {
         let others = names.withLock { names -> [Int] in
-            if let owner = names.owners[name] { return owner == place ? [] : [owner] }
+            if let owner = names.owners[name] { return owner == index ? [] : [owner] }
             if var strays = names.strays[name] {
-                guard let own = strays.firstIndex(of: place) else { return strays }
+                guard let own = strays.firstIndex(of: index) else { return strays }
                 strays.remove(at: own)
                 names.strays[name] = strays
             }
-            names.owners[name] = place
+            names.owners[name] = index
             return []
         }
         guard others.isEmpty else { throw conflict(name, on: others) }
@@ -73,26 +73,26 @@ final class GroupPlaces: Sendable {
 
     /// Claims a name that an engine already has. If another adapter owns it, it becomes a stray
     /// here.
-    func holds(_ name: GroupName, at place: Int) -> Bool {
-        names.withLock { $0.hold(name, place) }
+    func holds(_ name: GroupName, at index: Int) -> Bool {
+        names.withLock { $0.hold(name, index) }
     }
 
     /// Like `holds`, for a name from the disk. If another adapter has it too, neither takes
     /// precedence: nobody owns it until `createGroup` decides.
-    func recovered(_ name: GroupName, at place: Int) -> Bool {
+    func recovered(_ name: GroupName, at index: Int) -> Bool {
         names.withLock { names in
-            guard !names.hold(name, place) else { return true }
+            guard !names.hold(name, index) else { return true }
             if let owner = names.owners.removeValue(forKey: name) { names.addStray(name, owner) }
             return false
         }
     }
 
     /// Releases a name. If exactly one other adapter holds a replica of it, that one now owns it.
-    func release(_ name: GroupName, from place: Int) {
+    func release(_ name: GroupName, from index: Int) {
         names.withLock { names in
-            if names.owners[name] == place { names.owners[name] = nil }
+            if names.owners[name] == index { names.owners[name] = nil }
             guard var strays = names.strays[name] else { return }
-            strays.removeAll { $0 == place }
+            strays.removeAll { $0 == index }
             if names.owners[name] == nil, strays.count == 1 {
                 names.owners[name] = strays.removeLast()
             }
@@ -101,10 +101,10 @@ final class GroupPlaces: Sendable {
     }
 
     private func conflict(
-        _ name: GroupName, on places: [Int], _ advice: String = ""
+        _ name: GroupName, on indexes: [Int], _ advice: String = ""
     ) -> KraftError {
-        let words = places.sorted().map { place in
-            adapters[place].map { "adapter \($0)" } ?? "the shared adapter"
+        let words = indexes.sorted().map { index in
+            adapters[index].map { "adapter \($0)" } ?? "the shared adapter"
         }
         return KraftError(
             .conflict, "group \(name) is on \(words.joined(separator: " and ")) here\(advice)",

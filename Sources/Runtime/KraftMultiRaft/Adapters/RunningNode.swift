@@ -5,7 +5,7 @@ import Synchronization
 /// adapters don't know each other.
 final class RunningNode: Sendable {
     /// How long `end` waits for loops that don't answer.
-    private static let exitPatience: Duration = .seconds(8)
+    private static let exitTimeout: Duration = .seconds(8)
 
     /// The shared adapter, then the dedicated ones.
     let runtimes: [NodeRuntime]
@@ -17,8 +17,8 @@ final class RunningNode: Sendable {
 
     var shared: NodeRuntime { runtimes[0] }
 
-    private init(_ runtimes: [NodeRuntime], _ places: GroupPlaces?, _ fence: Fence) {
-        (self.runtimes, self.places, self.fence) = (runtimes, places, fence)
+    private init(_ runtimes: [NodeRuntime], _ indexes: GroupPlaces?, _ fence: Fence) {
+        (self.runtimes, self.places, self.fence) = (runtimes, indexes, fence)
         listensUntil = .now + (runtimes.first?.configuration.listeningTime ?? .zero)
     }
 
@@ -49,11 +49,11 @@ final class RunningNode: Sendable {
         var runtimes: [NodeRuntime] = []
         do throws(KraftError) {
             // One after the other: most of the time goes into reading the same disk.
-            for (place, part) in parts.enumerated() {
+            for (index, part) in parts.enumerated() {
                 runtimes.append(
                     try await NodeRuntime.start(
                         part.configuration, adapter: part.adapter,
-                        place: places.map { ($0, place) }, hub: hub, keyspaces: keyspaces,
+                        place: places.map { ($0, index) }, hub: hub, keyspaces: keyspaces,
                         memory: memory, whenFenced: fence.raise))
             }
             try configuration.markAdapters()
@@ -69,11 +69,11 @@ final class RunningNode: Sendable {
     func end() async {
         let count = runtimes.count
         let (exits, exit) = AsyncStream<Int>.makeStream()
-        for (place, runtime) in runtimes.enumerated() {
-            runtime.loop.execute { runtime.driver.beginShutdown { exit.yield(place) } }
+        for (index, runtime) in runtimes.enumerated() {
+            runtime.loop.execute { runtime.driver.beginShutdown { exit.yield(index) } }
         }
-        let patience = Task.detached {
-            try? await Task.sleep(for: RunningNode.exitPatience)
+        let timeLimit = Task.detached {
+            try? await Task.sleep(for: RunningNode.exitTimeout)
             exit.finish()
         }
         // Detached, so that a cancelled caller can't cut it short: the folder's lock must be
@@ -81,14 +81,14 @@ final class RunningNode: Sendable {
         let ended = await Task.detached {
             var ended: [Int] = []
             if count == 0 { return ended }
-            for await place in exits {
-                ended.append(place)
+            for await index in exits {
+                ended.append(index)
                 if ended.count == count { break }
             }
             return ended
         }.value
-        patience.cancel()
-        for place in ended { runtimes[place].join() }
+        timeLimit.cancel()
+        for index in ended { runtimes[index].join() }
         // A loop that didn't end may still write to the disk. Keep the folder locked while this
         // process lives.
         if ended.count < count { _ = Unmanaged.passRetained(self) }

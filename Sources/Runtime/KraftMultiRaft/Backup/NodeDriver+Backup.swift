@@ -13,7 +13,7 @@ extension NodeDriver {
             return call.fail(KraftError(.conflict, "a witness holds no data", group: name))
         }
         guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
-        noteNews()
+        noteUpdate()
         // All of its keys are wanted, whichever they are.
         engine.read(
             slot, .linearizable, route: engine.status(of: slot).epoch, token: token,
@@ -63,7 +63,7 @@ extension NodeDriver {
         guard isServing else { throw .notRunning(name) }
         guard let slot = engine.slot(of: name) else { throw .noSuchGroup(name) }
         try checkEmpty(name, slot, try emptyMachine(name))
-        noteNews()
+        noteUpdate()
         try engine.adopt(slot, work.adoption, byteCount: work.byteCount, now: now)
         logger.notice(
             "the group adopted the state of a backup",
@@ -87,7 +87,7 @@ extension NodeDriver {
     ) throws(KraftError) {
         guard let box = groups.indices.contains(slot.rawValue) ? groups[slot.rawValue]?.box : nil
         else { throw .noSuchGroup(name) }
-        if let obstacle = box.obstacle(group: name) { throw obstacle }
+        if let blockingError = box.blockingError(group: name) { throw blockingError }
         guard box.knownDigest == empty.digest() else {
             throw KraftError(
                 .conflict, "the group isn't empty: backups can be restored only into empty groups",

@@ -33,50 +33,50 @@ struct CallTable {
     /// Like `add`, but takes over the caller's reference, unless the table is full.
     mutating func add(retained call: Unmanaged<Call>, count: Int = 1) -> RequestToken? {
         precondition((1...CallTable.positionLimit).contains(count))
-        let place: Int
+        let index: Int
         if let last = free.popLast() {
-            place = last
+            index = last
         } else {
             guard entries.count < CallTable.placeLimit else { return nil }
-            place = entries.count
+            index = entries.count
             entries.append(Entry())
         }
-        entries[place].call = call
-        entries[place].missing = count
-        return entries[place].generation << 44 | UInt64(place) << 20
+        entries[index].call = call
+        entries[index].missing = count
+        return entries[index].generation << 44 | UInt64(index) << 20
     }
 
     /// The call and position of a token whose request has ended; nil if it had already ended.
     mutating func take(_ token: RequestToken) -> (call: Call, position: Int)? {
-        let place = Int(token >> 20) & (CallTable.placeLimit - 1)
+        let index = Int(token >> 20) & (CallTable.placeLimit - 1)
         let position = Int(token) & (CallTable.positionLimit - 1)
-        precondition(place < entries.count, "an unknown token")
-        guard entries[place].generation == token >> 44 else { return nil }
-        entries[place].missing -= 1
+        precondition(index < entries.count, "an unknown token")
+        guard entries[index].generation == token >> 44 else { return nil }
+        entries[index].missing -= 1
         // The last request also releases the table's reference.
-        let isLast = entries[place].missing == 0
-        guard let call = entries[place].call else {
+        let isLast = entries[index].missing == 0
+        guard let call = entries[index].call else {
             preconditionFailure("a used slot without a call")
         }
         guard isLast else { return (call.takeUnretainedValue(), position) }
-        empty(place)
+        empty(index)
         return (call.takeRetainedValue(), position)
     }
 
-    private mutating func empty(_ place: Int) {
-        entries[place].call = nil
-        let next = (entries[place].generation + 1) & CallTable.generationMask
-        entries[place].generation = next == 0 ? 1 : next
-        free.append(place)
+    private mutating func empty(_ index: Int) {
+        entries[index].call = nil
+        let next = (entries[index].generation + 1) & CallTable.generationMask
+        entries[index].generation = next == 0 ? 1 : next
+        free.append(index)
     }
 
     /// Removes and returns all calls. Nothing will complete them any more.
     mutating func removeAll() -> [Call] {
         var calls: [Call] = []
-        for place in entries.indices {
-            guard let call = entries[place].call else { continue }
+        for index in entries.indices {
+            guard let call = entries[index].call else { continue }
             calls.append(call.takeRetainedValue())
-            empty(place)
+            empty(index)
         }
         return calls
     }

@@ -91,7 +91,7 @@ final class ProposeManyCall: AwaitedCall, @unchecked Sendable {
                     } catch {
                         results.append(.failure(error))
                     }
-                case .failed(let place): results.append(.failure(errors[place]))
+                case .failed(let index): results.append(.failure(errors[index]))
                 }
             }
         }

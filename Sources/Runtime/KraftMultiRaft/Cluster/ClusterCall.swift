@@ -244,8 +244,8 @@ extension KraftCluster {
 
     /// Executes an order of the directory's leader. Throws `notFound` unless its groups are on this
     /// node.
-    package func carryOut(_ order: Action.Order, timeout: Duration) async throws(KraftError) {
-        try await kraft.carryOut(
+    package func perform(_ order: Action.Order, timeout: Duration) async throws(KraftError) {
+        try await kraft.perform(
             order, firstPart: { kraft.keyspaces.table(of: $0)?.firstPart(of: $0) }, timeout: timeout
         )
     }
@@ -279,7 +279,7 @@ extension KraftCluster {
         func encode(_ value: some Codable & Sendable) -> [UInt8] {
             ByteWriter.bytes(of: Carried(value: value)) ?? []
         }
-        let result = try await carryOut(call, deadline)
+        let result = try await perform(call, deadline)
         if let plan = result as? ClusterPlan.Begun {
             kraft.ownPlans.times.begun([plan.id], in: self)
         }
@@ -287,7 +287,7 @@ extension KraftCluster {
     }
 
     /// Executes a call on this node. A call that has no result returns true.
-    private func carryOut(
+    private func perform(
         _ call: ClusterCall, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> any Codable & Sendable {
         let directory = DirectoryCalls(cluster: self, deadline: deadline)
@@ -312,7 +312,7 @@ extension KraftCluster {
         case .cancelMigration(let group):
             return try await directory.cancelMigration(try name(group))
         case .policy: return Coded(try await directory.read().table.policy)
-        case .order(let order): try await carryOut(try order.get(), timeout: deadline.timeLeft)
+        case .order(let order): try await perform(try order.get(), timeout: deadline.timeLeft)
         case .split(let group, let key, let child):
             return try await groups.split(try name(group), at: key, into: try child.map(name))
         case .move(let part, let giver, let receiver):

@@ -130,20 +130,20 @@ extension [ClusterPlan.Status] {
     /// The lists may disagree. A node that lags may not know yet that a plan has ended. Only one
     /// node knows how much was moved, or that a change was cancelled.
     package var merged: Self {
-        var (plans, places) = (Self(), [ClusterPlan.ID: Int]())
+        var (plans, indexes) = (Self(), [ClusterPlan.ID: Int]())
         for plan in self {
-            guard let place = places[plan.id] else {
-                places[plan.id] = plans.count
+            guard let index = indexes[plan.id] else {
+                indexes[plan.id] = plans.count
                 plans.append(plan)
                 continue
             }
-            let known = plans[place]
+            let known = plans[index]
             let isNewer =
                 known.state == .running && (plan.state != .running || known.bytesMoved == nil)
-            if isNewer || known.state == .failed && plan.state == .cancelled { plans[place] = plan }
-            plans[place].begunUnixMilliseconds =
+            if isNewer || known.state == .failed && plan.state == .cancelled { plans[index] = plan }
+            plans[index].begunUnixMilliseconds =
                 known.begunUnixMilliseconds ?? plan.begunUnixMilliseconds
-            plans[place].endedUnixMilliseconds =
+            plans[index].endedUnixMilliseconds =
                 known.endedUnixMilliseconds ?? plan.endedUnixMilliseconds
         }
         // The directory's plans have numbers that rise.
@@ -176,10 +176,10 @@ extension KraftCluster {
         /// Nil if the group gets no new replica now.
         ///
         /// - `plans`: the running plans.
-        init?(_ report: GroupReport, _ plans: [Plan], _ office: Conductor.Office) {
+        init?(_ report: GroupReport, _ plans: [Plan], _ office: NodeAgent.Office) {
             group = report.name.string
             (bytesMoved, bytesTotal) = (report.arrival.count, report.arrival.total)
-            bytesPerSecond = office.steward.bytesPerSecond(to: report.name)
+            bytesPerSecond = office.scheduler.bytesPerSecond(to: report.name)
             for plan in plans {
                 guard case .migrate(report.name, let from, let to) = plan.goal else { continue }
                 let step = office.step(of: plan)

@@ -4,7 +4,7 @@ import Synchronization
 
 /// Runs this node's part of automatic placement.
 ///
-/// The node agent (`Conductor`) is a value that makes the decisions and does no I/O. This class
+/// The node agent (`NodeAgent`) is a value that makes the decisions and does no I/O. This class
 /// holds it under a lock, along with the keyspaces and groups that the program has given to
 /// placement. One task checks at every tick whether a round is due. A `DirectoryRound` then passes
 /// the node's status to the node agent and executes the resulting effects, such as a report to the
@@ -42,7 +42,7 @@ package final class DirectoryAgent: Sendable {
     private static let backoff: Backoff = Backoff(every: .milliseconds(20))
 
     struct State {
-        var conductor = Conductor()
+        var nodeAgent = NodeAgent()
         var placed: [GroupName: Placed] = [:]
         var courier: Courier?
         var task: Task<Void, Never>?
@@ -53,13 +53,13 @@ package final class DirectoryAgent: Sendable {
     let state = Mutex(State())
 
     /// The directory's table, as far as this node knows. Empty if the cluster has no directory.
-    package var table: DirectoryTable { state.withLock { $0.conductor.table } }
+    package var table: DirectoryTable { state.withLock { $0.nodeAgent.table } }
 
     /// The groups led here that have too few replicas.
-    package var shortages: [Shortage] { state.withLock { $0.conductor.shortages } }
+    package var shortages: [Shortage] { state.withLock { $0.nodeAgent.shortages } }
 
     /// What the directory's leader knows; nil on other nodes.
-    var office: Conductor.Office? { state.withLock { $0.conductor.office } }
+    var office: NodeAgent.Office? { state.withLock { $0.nodeAgent.office } }
 
     package func setCourier(_ courier: Courier?) { state.withLock { $0.courier = courier } }
 
@@ -67,12 +67,12 @@ package final class DirectoryAgent: Sendable {
     /// Throws `notFound` if this node doesn't lead the directory.
     package func answer(_ report: [UInt8]) throws(KraftError) -> [UInt8] {
         try state.withLock { state throws(KraftError) in
-            try state.conductor.answer(report: report, at: .loopClock)
+            try state.nodeAgent.answer(report: report, at: .loopClock)
         }
     }
 
     /// Keeps the scheduler from moving a group's replicas for a while.
-    func spare(_ group: GroupName) { state.withLock { $0.conductor.spare(group, at: .loopClock) } }
+    func spare(_ group: GroupName) { state.withLock { $0.nodeAgent.spare(group, at: .loopClock) } }
 
     /// Gives a keyspace or a group to placement. Does nothing if the name was given before.
     func place(_ name: GroupName, _ placed: Placed) {
@@ -119,12 +119,12 @@ package final class DirectoryAgent: Sendable {
             await kraft.openDirectory()
             await awaitProgram(kraft)
             while !Task.isCancelled, kraft.running != nil {
-                if state.withLock({ $0.conductor.needsGlances }) { await glance(at: kraft) }
+                if state.withLock({ $0.nodeAgent.needsSummaries }) { await glance(at: kraft) }
                 if await isDue(kraft) {
                     if await kraft.cluster.hasDirectory() { await DirectoryRound(kraft).run() }
                     state.withLock { $0.rounds.ended += 1 }
                 }
-                try? await Task.sleep(for: .nanoseconds(Conductor.tick.rawValue))
+                try? await Task.sleep(for: .nanoseconds(NodeAgent.tick.rawValue))
             }
         }
         state.withLock { $0.task = task }
@@ -145,7 +145,7 @@ package final class DirectoryAgent: Sendable {
         let version = try? await kraft.directory?.read((), .local).table.version
         return state.withLock {
             $0.rounds.ended < $0.rounds.wanted
-                || $0.conductor.isDue(at: .loopClock, replicaVersion: version)
+                || $0.nodeAgent.isDue(at: .loopClock, replicaVersion: version)
         }
     }
 
@@ -161,9 +161,9 @@ package final class DirectoryAgent: Sendable {
         }
         guard let loops, let peers = loops.first?.peers else { return }
         let living = peers.filter(\.isAlive).map(\.node)
-        var glance = Pace.Glance(living: living, missesPeer: living.count < peers.count)
+        var glance = Pace.NodeSummary(living: living, missesPeer: living.count < peers.count)
         for loop in loops { glance.add(groups: loop.groups, led: loop.led, entries: loop.entries) }
-        state.withLock { $0.conductor.take(glance, at: .loopClock) }
+        state.withLock { $0.nodeAgent.take(glance, at: .loopClock) }
     }
 }
 

@@ -37,7 +37,7 @@ struct DirectoryCalls {
     }
 
     func drain(_ id: NodeID) async throws(KraftError) -> ClusterPlan.Begun {
-        let reports = try await office().steward.reports
+        let reports = try await office().scheduler.reports
         let directory = try await read()
         try await checkListed([id], directory.table)
         guard let node = directory.table.node(id) else { throw .noMember(id) }
@@ -163,12 +163,12 @@ struct DirectoryCalls {
     func migrations() async throws(KraftError) -> [KraftCluster.Migration] {
         let office = try await office()
         let plans = office.directory.plans.filter(\.isRunning)
-        return office.steward.reports.groups.compactMap { .init($0, plans, office) }
+        return office.scheduler.reports.groups.compactMap { .init($0, plans, office) }
     }
 
     func cancelMigration(_ name: GroupName) async throws(KraftError) -> ClusterPlan.ID {
         let office = try await office()
-        let (directory, reports) = (office.directory, office.steward.reports)
+        let (directory, reports) = (office.directory, office.scheduler.reports)
         guard let report = reports.group(name),
             let migration = KraftCluster.Migration(
                 report, directory.plans.filter(\.isRunning), office), migration.plan == nil
@@ -256,17 +256,17 @@ struct DirectoryCalls {
     }
 
     func status(of id: PlanID) async throws(KraftError) -> ClusterPlan.Status? {
-        let steward = try await office().steward
+        let scheduler = try await office().scheduler
         let directory = try await read()
-        return directory.plan(id).map { .init($0, steward.step(of: $0, in: directory)) }
+        return directory.plan(id).map { .init($0, scheduler.step(of: $0, in: directory)) }
     }
 
     func cancel(_ id: PlanID) async throws(KraftError) {
-        let (steward, directory) = (try await office().steward, try await read())
+        let (scheduler, directory) = (try await office().scheduler, try await read())
         if case .deleteKeyspace? = directory.plan(id)?.goal {
             throw KraftError(.notImplemented, "the deletion of a keyspace can't be cancelled")
         }
-        for command in steward.cancellation(of: id, in: directory) { try await propose(command) }
+        for command in scheduler.cancellation(of: id, in: directory) { try await propose(command) }
         guard try await read().plan(id)?.outcome == .cancelled else {
             throw KraftError(.conflict, "plan \(id) has ended already")
         }
@@ -314,8 +314,8 @@ struct DirectoryCalls {
     }
 
     private func require(_ format: FormatVersion, for feature: String) async throws(KraftError) {
-        let objection = await kraft.onDriver { $0.objection(to: feature, of: format) }
-        if let objection = objection ?? nil { throw objection }
+        let rejection = await kraft.onDriver { $0.rejection(to: feature, of: format) }
+        if let rejection = rejection ?? nil { throw rejection }
     }
 
     private func group() async throws(KraftError) -> Group<Directory> {
@@ -323,7 +323,7 @@ struct DirectoryCalls {
         throw await elsewhere("this node has no replica of the directory")
     }
 
-    private func office() async throws(KraftError) -> Conductor.Office {
+    private func office() async throws(KraftError) -> NodeAgent.Office {
         if let office = kraft.agent.office { return office }
         throw await elsewhere("the directory has no leader that knows the cluster yet")
     }

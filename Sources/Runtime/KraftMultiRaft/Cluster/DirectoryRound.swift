@@ -1,7 +1,7 @@
 import KraftDirectory
 import Logging
 
-/// One round of the node agent (`Conductor`).
+/// One round of the node agent (`NodeAgent`).
 ///
 /// A round observes this node's groups, peers and free space, passes the observation to the node
 /// agent, and executes the effects that come back. An effect may produce further effects. A failed
@@ -23,7 +23,7 @@ struct DirectoryRound {
         var effects = conduct { $0.look(observation, at: .loopClock) }[...]
         while let effect = effects.popFirst(), !Task.isCancelled {
             do throws(KraftError) {
-                effects += try await carryOut(effect, after: observation)
+                effects += try await perform(effect, after: observation)
             } catch {
                 note("placement will try again", error)
             }
@@ -33,8 +33,8 @@ struct DirectoryRound {
         await enterPlaced(status)
     }
 
-    private func conduct(_ body: (inout Conductor) -> [Conductor.Effect]) -> [Conductor.Effect] {
-        kraft.agent.state.withLock { body(&$0.conductor) }
+    private func conduct(_ body: (inout NodeAgent) -> [NodeAgent.Effect]) -> [NodeAgent.Effect] {
+        kraft.agent.state.withLock { body(&$0.nodeAgent) }
     }
 
     private func note(_ message: Logger.Message, _ error: KraftError) {
@@ -44,8 +44,8 @@ struct DirectoryRound {
 
     // MARK: Looking
 
-    private func observe(_ status: NodeStatus) async -> Conductor.Observation {
-        var node = Conductor.Observation(
+    private func observe(_ status: NodeStatus) async -> NodeAgent.Observation {
+        var node = NodeAgent.Observation(
             node: status.node, address: kraft.address ?? "",
             datacenter: kraft.configuration.datacenter, format: status.format,
             hasRoom: status.disk == .sound && !status.isFenced,
@@ -77,9 +77,9 @@ struct DirectoryRound {
     // MARK: Acting
 
     /// Executes one effect. Returns the effects that the node agent derives from its result.
-    private func carryOut(
-        _ effect: Conductor.Effect, after observation: Conductor.Observation
-    ) async throws(KraftError) -> [Conductor.Effect] {
+    private func perform(
+        _ effect: NodeAgent.Effect, after observation: NodeAgent.Observation
+    ) async throws(KraftError) -> [NodeAgent.Effect] {
         let directory = DirectoryCalls(cluster: cluster, deadline: deadline)
         switch effect {
         case .report(let bytes):
@@ -94,9 +94,9 @@ struct DirectoryRound {
             try await directory.propose(command)
         case .readmit(let stranger):
             try await kraft.readmit(
-                stranger.node, Stranger(store: stranger.store, address: stranger.address))
+                stranger.node, UnknownPeer(store: stranger.store, address: stranger.address))
         case .order(let orders):
-            _ = await orders.mapAtOnce(limit: Conductor.ordersAtOnce) { await send(.order($0)) }
+            _ = await orders.mapAtOnce(limit: NodeAgent.ordersAtOnce) { await send(.order($0)) }
         case .found(let group, let keyspace, let voters):
             let open = kraft.agent.state.withLock { $0.placed[keyspace]?.open }
             if await !kraft.creatable(among: [group]).isEmpty { await open?(group, voters) }
@@ -162,7 +162,7 @@ struct DirectoryRound {
             case .group(let copies) where table.group(name) == nil:
                 guard let own = status.groups.first(where: { $0.name == name }), own.role == .leader
                 else { continue }
-                let shape = GroupShape(name, id: own.id, incarnation: own.incarnation)
+                let shape = GroupDescriptor(name, id: own.id, incarnation: own.incarnation)
                 command = .createGroup(shape, copies: copies)
             case .keyspace, .group:
                 kraft.agent.state.withLock { $0.placed[name]?.entry = nil }

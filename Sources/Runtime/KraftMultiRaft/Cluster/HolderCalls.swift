@@ -49,7 +49,7 @@ struct HolderCalls {
         _ parent: GroupName, at key: [UInt8]?, into wanted: GroupName?
     ) async throws(KraftError) -> ClusterPlan.Begun {
         let claim = try await claim(of: parent)
-        if let key, !claim.part.contains(key) { throw objection(to: key, claim) }
+        if let key, !claim.part.contains(key) { throw rejection(to: key, claim) }
         let part = try await kraft.part(of: claim.part, from: key, in: parent)
         // The parent's epoch rises with each split, so no other split produces this name.
         guard let child = wanted ?? GroupName("\(parent).\(claim.epoch.next)") else {
@@ -90,7 +90,7 @@ struct HolderCalls {
     }
 
     /// The error for a split at a key that the group doesn't own.
-    private func objection(to key: [UInt8], _ claim: Claim) -> KraftError {
+    private func rejection(to key: [UInt8], _ claim: Claim) -> KraftError {
         // Keys that are on their way have a route at epoch 0.
         let route = kraft.keyspaces.table(of: claim.group)?.router.route(key)
         let owner = route.flatMap { $0.epoch > Epoch(0) ? $0.group.string : nil }
@@ -165,7 +165,7 @@ struct HolderCalls {
     /// Whether the group would have no majority after the change.
     private func wouldStop(_ name: GroupName, _ change: MembershipChange) async -> Bool {
         let found = try? await kraft.runtime(of: name).run { driver in
-            driver.engine.slot(of: name).flatMap { driver.engine.objection(to: change, in: $0) }
+            driver.engine.slot(of: name).flatMap { driver.engine.rejection(to: change, in: $0) }
                 != nil
         }
         return found ?? false
@@ -190,7 +190,7 @@ struct HolderCalls {
         }
         let nodes = peers.filter { !$0.hasLeft }.map(\.node) + [kraft.node]
         throw KraftError(
-            .badRequest, change.objection(members: group.members, nodes: nodes), group: name)
+            .badRequest, change.rejection(members: group.members, nodes: nodes), group: name)
     }
 }
 
@@ -211,7 +211,7 @@ extension MembershipChange {
     }
 
     /// Why the change was refused, in a text that names the field.
-    func objection(members: [GroupStatus.Member], nodes: [NodeID]) -> String {
+    func rejection(members: [GroupStatus.Member], nodes: [NodeID]) -> String {
         for (position, addition) in add.enumerated() {
             let field = "add[\(position)]"
             guard nodes.contains(addition.node) else {

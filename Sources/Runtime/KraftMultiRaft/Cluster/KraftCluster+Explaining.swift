@@ -73,12 +73,12 @@ extension KraftCluster {
     public func explain(key: [UInt8], in keyspace: String) async throws(KraftError) -> Explanation {
         await kraft.learnClaims()
         guard let router = kraft.keyspaces.table(named: keyspace)?.router,
-            let place = key.withUnsafeBytes({ router.ownerIndex($0) })
+            let index = key.withUnsafeBytes({ router.ownerIndex($0) })
         else {
             throw KraftError(
                 .notFound, "keyspace: there is no '\(keyspace.prefix(128))' with this key")
         }
-        return try await explain(group: router.owners[place].group.string)
+        return try await explain(group: router.owners[index].group.string)
     }
 
     package func diagnosis(of scope: NodeBulletin.Scope) async throws(KraftError) -> Diagnosis {
@@ -169,19 +169,19 @@ extension NodeDriver {
         watch()
         let slots = slots(in: scope)
         var condition = watching.troubles.condition(of: meter.node, engine, slots: slots, now: now)
-        for (place, slot) in slots.enumerated() {
+        for (index, slot) in slots.enumerated() {
             let leader = engine.leader(of: slot).node
             if leader == meter.node {
-                condition.groups[place].commandCount = engine.metrics(of: slot).commandsApplied
+                condition.groups[index].commandCount = engine.metrics(of: slot).commandsApplied
             } else if isAlive(leader) {
                 continue
             }
             guard engine.holdsData(slot), let size = readyBox(of: slot)?.size else { continue }
-            condition.groups[place].size = .init(keyCount: size.keyCount, byteCount: size.byteCount)
+            condition.groups[index].size = .init(keyCount: size.keyCount, byteCount: size.byteCount)
         }
         let failures = dials.failures(at: now)
-        for (place, peer) in peers.enumerated() {
-            condition.peers[place].failure = failures.first { $0.address == peer.address }.map {
+        for (index, peer) in peers.enumerated() {
+            condition.peers[index].failure = failures.first { $0.address == peer.address }.map {
                 "\($0.address): \($0.reason)"
             }
         }

@@ -20,7 +20,7 @@ extension NodeDriver {
         for slot in engine.slots {
             // A group with an unfinished split can't change its keys, so the cheap first check
             // skips the groups that have none.
-            if engine.obstacleToReshaping(slot, into: nil) != nil,
+            if engine.errorBlockingRangeChange(slot, into: nil) != nil,
                 let id = engine.status(of: slot).splitOff, let child = engine.slot(of: id)
             {
                 work.splits.append((engine.name(of: slot), engine.name(of: child)))

@@ -32,7 +32,7 @@ extension NodeDriver: CallHost {
         _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, session: SessionTag?, route: Epoch,
         token: RequestToken, deadline: Instant
     ) {
-        noteNews()
+        noteUpdate()
         let token = token | NodeDriver.localBit
         if let session {
             engine.propose(
@@ -46,7 +46,7 @@ extension NodeDriver: CallHost {
     package func changeSessions(
         _ slot: GroupSlot, _ change: SessionChange, token: RequestToken, deadline: Instant
     ) {
-        noteNews()
+        noteUpdate()
         engine.changeSessions(
             slot, change, token: token | NodeDriver.localBit, deadline: deadline, now: now)
     }

@@ -3,15 +3,15 @@ import KraftLoop
 extension NodeDriver {
     /// Takes the engine's effects and executes them. Events that result immediately go straight
     /// back into the engine, and are part of the next round.
-    func carryOutEffects() {
+    func performEffects() {
         swap(&engine.effects, &effects)
-        carryOutConnections()
+        performConnectionEffects()
         // Send to the peers before starting the local write. Both take about as long to start, and
         // the peers' acknowledgements take longer to arrive.
         if !effects.logWrites.isEmpty, !effects.sends.isEmpty { transport.flush() }
-        carryOutLog()
-        if !effects.machineJobs.isEmpty { carryOutMachineJobs() }
-        carryOutSnapshots()
+        performLogEffects()
+        if !effects.machineJobs.isEmpty { performMachineJobs() }
+        performSnapshotEffects()
         complete()
         for ready in effects.readsReady { answer(ready.token, ready.slot) }
         if !effects.serverMessages.isEmpty { passServerMessages() }
@@ -22,7 +22,7 @@ extension NodeDriver {
 
     // MARK: The log
 
-    private func carryOutLog() {
+    private func performLogEffects() {
         for write in effects.logWrites {
             let start = now
             files.write(write) { [self] error in
@@ -65,7 +65,7 @@ extension NodeDriver {
 
     // MARK: Connections
 
-    private func carryOutConnections() {
+    private func performConnectionEffects() {
         for connect in effects.connects {
             dials.began(connect.connection, to: connect.address)
             transport.connect(connect.connection, to: connect.address)
@@ -78,7 +78,7 @@ extension NodeDriver {
 
     private func complete() {
         guard !effects.completions.isEmpty else { return }
-        hindrance = nil
+        blockingReason = nil
         effects.replyBytes.bytes.withUnsafeBytes { bytes in
             for completion in effects.completions {
                 complete(completion, bytes)
@@ -112,30 +112,32 @@ extension NodeDriver {
     private func explain(_ outcome: Completion.Outcome, to call: Call) {
         guard let group = call.group else { return }
         if let call = call as? SplitCall, case .refused(.conflict, _) = outcome {
-            call.hindrance = engine.slot(of: group).flatMap {
-                engine.obstacleToReshaping($0, into: call.child)
+            call.blockingReason = engine.slot(of: group).flatMap {
+                engine.errorBlockingRangeChange($0, into: call.child)
             }
             return
         }
         if call is ChangeCall {
-            call.hindrance = engine.slot(of: group).flatMap { engine.hindranceToChange(of: $0) }
+            call.blockingReason = engine.slot(of: group).flatMap {
+                engine.reasonBlockingChange(of: $0)
+            }
             return
         }
-        call.hindrance = cause(of: outcome, in: group)
+        call.blockingReason = cause(of: outcome, in: group)
     }
 
     package func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
         if case .refused(.malformed, _) = outcome { return refusalReason }
         var refusal: Completion.Refusal?
         if case .refused(let given, _) = outcome { refusal = given }
-        if hindrance?.group != group || hindrance?.refusal != refusal {
+        if blockingReason?.group != group || blockingReason?.refusal != refusal {
             let now = now
             let reason = engine.slot(of: group).flatMap {
                 engine.cause(of: outcome, in: $0, now: now)
             }
-            hindrance = (group, refusal, reason)
+            blockingReason = (group, refusal, reason)
         }
-        return hindrance?.reason
+        return blockingReason?.reason
     }
 
     /// The call that a token belongs to. A fenced node has already ended all calls.
@@ -163,8 +165,8 @@ extension NodeDriver {
         guard let box = groups[slot.rawValue]?.box else {
             return call.fail(KraftError(.notFound, "no such group here", group: call.group))
         }
-        if box.readiness != .ready, let obstacle = box.obstacle(group: call.group) {
-            return call.fail(obstacle)
+        if box.readiness != .ready, let blockingError = box.blockingError(group: call.group) {
+            return call.fail(blockingError)
         }
         if box.worker != nil, call.deadline != .never { watchDeadline(of: call) }
         call.answer(

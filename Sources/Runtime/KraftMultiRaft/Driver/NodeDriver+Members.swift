@@ -10,13 +10,13 @@ extension NodeDriver {
         guard isServing else { return call.fail(.notRunning(name)) }
         guard let slot = engine.slot(of: name) else { return call.fail(.noSuchGroup(name)) }
         guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
-        noteNews()
+        noteUpdate()
         call.whenBegun = { [self] change in
             begunChanges.append(change)
             if begunChanges.count > NodeDriver.begunLimit { begunChanges.removeFirst() }
         }
-        call.objection = { [self] in
-            engine.slot(of: name).flatMap { engine.objection(to: change, in: $0) }
+        call.rejection = { [self] in
+            engine.slot(of: name).flatMap { engine.rejection(to: change, in: $0) }
         }
         engine.changeMembers(slot, change, token: token, deadline: deadline, now: now)
     }
@@ -25,7 +25,7 @@ extension NodeDriver {
     func cancel(_ change: ChangeID) throws(KraftError) {
         guard isServing else { throw .notRunning(change.group) }
         guard let slot = engine.slot(of: change.group) else { throw .noSuchGroup(change.group) }
-        noteNews()
+        noteUpdate()
         guard engine.giveUp(change.position, in: slot, now: now) else {
             throw KraftError(
                 .conflict, "only a change whose new members are catching up can be cancelled",
@@ -72,7 +72,7 @@ extension NodeDriver {
         }
     }
 
-    func readmit(_ node: NodeID, _ stranger: Stranger, call: DoneCall) {
+    func readmit(_ node: NodeID, _ stranger: UnknownPeer, call: DoneCall) {
         roster(call) { token throws(KraftError) in
             try engine.readmit(
                 node, address: stranger.address, store: stranger.store, token: token, now: now)
@@ -86,7 +86,7 @@ extension NodeDriver {
     }
 
     func setInfo(_ info: String) throws(KraftError) {
-        noteNews()
+        noteUpdate()
         try engine.setInfo(info)
     }
 
@@ -95,7 +95,7 @@ extension NodeDriver {
         guard let token = calls.add(call) else {
             return call.fail(KraftError(.overloaded, "too many requests are under way"))
         }
-        noteNews()
+        noteUpdate()
         do throws(KraftError) { try body(token) } catch {
             _ = calls.take(token)
             call.fail(error)
@@ -139,7 +139,7 @@ final class ChangeCall: WaitingCall<Result<ChangeID, KraftError>>, @unchecked Se
     private let name: GroupName
     var whenBegun: (ChangeID) -> Void = { _ in }
     /// Returns why the change would leave the group unable to work; nil if it wouldn't.
-    var objection: () -> String? = { nil }
+    var rejection: () -> String? = { nil }
 
     init(group: GroupName) {
         name = group
@@ -151,8 +151,8 @@ final class ChangeCall: WaitingCall<Result<ChangeID, KraftError>>, @unchecked Se
     override func completed(
         _ position: Int, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
     ) {
-        if case .refused(.conflict, _) = outcome, let objection = objection() {
-            return fail(KraftError(.conflict, objection, group: name))
+        if case .refused(.conflict, _) = outcome, let rejection = rejection() {
+            return fail(KraftError(.conflict, rejection, group: name))
         }
         if let error = error(for: outcome) { return fail(error) }
         var reader = ByteReader(reply)

@@ -89,7 +89,7 @@ extension NodeDriver {
                     : "a node was founded with something else and is refused",
                 metadata: ["peer": "\(node)", "reason": "\(reason)"])
             publishOfNode(.foundingConflict(node: node, reason: reason))
-        case .groupDivided, .halted, .diverged: reportTrouble(notice)
+        case .groupDivided, .halted, .diverged: reportProblem(notice)
         case .contradicted(let slot): reportContradiction(slot)
         case .keysChanged(let slot, let change): reportKeys(slot, change)
         case .nameTaken(let name):

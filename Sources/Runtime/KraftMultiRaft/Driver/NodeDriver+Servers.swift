@@ -25,7 +25,7 @@ extension NodeDriver {
     package var acceptsRequests: Bool { isServing }
 
     /// Why the cluster can't use a feature of this format yet; nil if it can.
-    package func objection(to feature: String, of format: FormatVersion) -> KraftError? {
+    package func rejection(to feature: String, of format: FormatVersion) -> KraftError? {
         do throws(KraftError) { try engine.require(format, for: feature) } catch { return error }
         return nil
     }
@@ -46,7 +46,7 @@ extension NodeDriver {
     /// Sends a message to another node's server. False if there is no connection or no room.
     package func sendToServer(of node: NodeID, _ message: [UInt8]) -> Bool {
         guard shutdown != .done else { return false }
-        noteNews()
+        noteUpdate()
         return message.withUnsafeBytes { engine.sendToServer(of: node, $0) }
     }
 

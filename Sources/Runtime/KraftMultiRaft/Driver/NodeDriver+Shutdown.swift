@@ -18,11 +18,11 @@ extension NodeDriver {
             }
         }
 
-        static let handOverPatience = Nanoseconds.seconds(3)
+        static let handOverTimeLimit = Nanoseconds.seconds(3)
         /// Requests get only this much of the handover time, because there may be no quorum to
         /// complete them.
-        static let requestPatience = Nanoseconds.seconds(1)
-        static let flushPatience = Nanoseconds.seconds(2)
+        static let requestTimeLimit = Nanoseconds.seconds(1)
+        static let flushTimeout = Nanoseconds.seconds(2)
     }
 
     /// Refuses new requests, hands over leadership, flushes, closes everything and ends the loop.
@@ -32,10 +32,10 @@ extension NodeDriver {
         logger.info("shutting down", metadata: ["groups_led": "\(engine.groupsLed)"])
         queue.close()
         shutdown = .handingOver(
-            until: now + Shutdown.handOverPatience, requests: now + Shutdown.requestPatience)
+            until: now + Shutdown.handOverTimeLimit, requests: now + Shutdown.requestTimeLimit)
         snapshots.abandon()
         files.giveUp()
-        noteNews()
+        noteUpdate()
         engine.handOver(now: now)
     }
 
@@ -46,7 +46,7 @@ extension NodeDriver {
             guard isFenced || !(engine.isHandingOver || awaitsRequests) || now >= until else {
                 return
             }
-            shutdown = .flushing(until: now + Shutdown.flushPatience)
+            shutdown = .flushing(until: now + Shutdown.flushTimeout)
         }
         if case .flushing(let until) = shutdown {
             guard files.pendingCount + snapshots.pendingCount == 0 || now >= until else { return }

@@ -88,17 +88,17 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     var meter: NodeMeter
 
     /// The other half of a double buffer. Effects are executed from here, so that the engine can be
-    /// called meanwhile. Exclusive access isn't checked: only `carryOutEffects` writes this field.
+    /// called meanwhile. Exclusive access isn't checked: only `performEffects` writes this field.
     /// The completions that read it may make requests, but they end no turn, so they can't re-enter
-    /// `carryOutEffects`.
+    /// `performEffects`.
     @exclusivity(unchecked) var effects = Effects()
     /// Why a group whose requests just failed can't serve.
-    var hindrance: (group: GroupName, refusal: Completion.Refusal?, reason: String?)?
+    var blockingReason: (group: GroupName, refusal: Completion.Refusal?, reason: String?)?
     /// Why a state machine has refused the command that is being completed, if it has said so.
     var refusalReason: String?
     private var inbound = SubmissionQueue.Batch()
     /// Whether the engine has received any input since its last turn ended.
-    private var hasNews = false
+    private var hasUpdate = false
     /// The latest reading of the clock, in nanoseconds.
     private var latest: UInt64 = 0
     private var nextWallReport: UInt64 = 0
@@ -158,12 +158,12 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
 
     @inline(__always)
     func step(_ event: Event) {
-        hasNews = true
+        hasUpdate = true
         engine.step(event, now: now)
     }
 
     /// Call this after using the engine other than through `step`, so that the turn is ended.
-    func noteNews() { hasNews = true }
+    func noteUpdate() { hasUpdate = true }
 
     // MARK: Turns
 
@@ -183,18 +183,18 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         var rounds = 0
         repeat {
             repeat {
-                hasNews = false
+                hasUpdate = false
                 engine.endTurn(now: now) { work, replies in apply(work, &replies) }
                 takeCaptures()
                 reportDigests()
-                carryOutEffects()
+                performEffects()
                 rounds += 1
-            } while hasNews && rounds < NodeDriver.roundLimit
+            } while hasUpdate && rounds < NodeDriver.roundLimit
             // One write per peer for all rounds.
             transport.flush()
-        } while hasNews && rounds < NodeDriver.roundLimit
+        } while hasUpdate && rounds < NodeDriver.roundLimit
         for server in servers { server.turnEnds() }
-        if hasNews { loop.requestTurn() }
+        if hasUpdate { loop.requestTurn() }
         files.wake(isAwaited: engine.isWaitingForSegment)
         if !states.leftovers.isEmpty { removeLeftoverFolders() }
         advanceShutdown()

@@ -53,14 +53,14 @@ final class TrappedGroups {
     private func add(_ group: GroupID, _ index: LogIndex) {
         remove(group)
         if count == TrappedGroups.limit { remove(GroupID(note[Place.first])) }
-        let place = Place.first + 2 * count
-        (note[place], note[place + 1]) = (group.rawValue, index.rawValue)
+        let position = Place.first + 2 * count
+        (note[position], note[position + 1]) = (group.rawValue, index.rawValue)
         count += 1
     }
 
     private func remove(_ group: GroupID) {
-        guard let place = find(group) else { return }
-        for next in stride(from: place, to: Place.first + 2 * (count - 1), by: 2) {
+        guard let index = find(group) else { return }
+        for next in stride(from: index, to: Place.first + 2 * (count - 1), by: 2) {
             (note[next], note[next + 1]) = (note[next + 2], note[next + 3])
         }
         count -= 1

@@ -115,7 +115,7 @@ final class ServedClient: TCPConnectionDelegate {
     private static let requestLimitBytes = 8 << 20
     private static let outputLimitBytes = 8 << 20
     /// The cap on a request's timeout. A client that wants to wait longer sends the request again.
-    private static let patienceMilliseconds: UInt64 = 30_000
+    private static let timeLimitMilliseconds: UInt64 = 30_000
     /// While more bytes than this wait to be sent, long answers are replaced by `outcomeUnknown`.
     private static let backlogLimitBytes = 32 << 20
     /// A client that hasn't said which cluster it wants may send no more than this.
@@ -268,7 +268,7 @@ final class ServedClient: TCPConnectionDelegate {
             return send(number, NodeAnswer(.cannotServe))
         }
         request.timeoutMilliseconds = min(
-            request.timeoutMilliseconds, ServedClient.patienceMilliseconds)
+            request.timeoutMilliseconds, ServedClient.timeLimitMilliseconds)
         underWayCount += 1
         underWayBytes += content.count
         port.serve(request, identity) {

@@ -29,11 +29,11 @@ final class MemoryWatch: Sendable {
     /// Memory that isn't data has been freed.
     func noteFreed() { state.withLock { $0.releases.followUp() } }
 
-    /// - `dataBytes`: the size of the data on the adapter with the index `place`.
-    func measure(dataBytes: Int, at place: Int, now: Instant) -> MemoryStatus {
+    /// - `dataBytes`: the size of the data on the adapter with the index `index`.
+    func measure(dataBytes: Int, at index: Int, now: Instant) -> MemoryStatus {
         let resident = ProcessMemory.residentBytes
         let (status, need) = state.withLock { state in
-            state.dataBytes[place] = dataBytes
+            state.dataBytes[index] = dataBytes
             state.status.dataBytes = state.dataBytes.values.reduce(0, +)
             state.status.residentBytes = resident ?? state.status.residentBytes
             return (state.status, state.releases.begin(state.status, now: now))
@@ -43,7 +43,7 @@ final class MemoryWatch: Sendable {
         case .soon: _ = Workers.memory.run { [self] in release() }
         case .now:
             release()
-            return measure(dataBytes: dataBytes, at: place, now: now)
+            return measure(dataBytes: dataBytes, at: index, now: now)
         }
         return status
     }

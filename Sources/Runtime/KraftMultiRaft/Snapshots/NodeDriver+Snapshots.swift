@@ -36,7 +36,7 @@ extension NodeDriver {
         }
     }
 
-    func carryOutSnapshots() {
+    func performSnapshotEffects() {
         // Removals come first: a new snapshot may reuse the name of a removed one.
         for name in effects.snapshotRemovals {
             snapshots.remove(name) { [self] error in
@@ -115,7 +115,7 @@ extension NodeDriver {
             return call.fail(KraftError(.conflict, "a witness holds no data", group: name))
         }
         guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
-        noteNews()
+        noteUpdate()
         engine.snapshot(slot, token: token, deadline: deadline, now: now)
     }
 
@@ -177,7 +177,7 @@ extension NodeDriver {
         }
     }
 
-    func reportTrouble(_ notice: Notice) {
+    func reportProblem(_ notice: Notice) {
         switch notice {
         case .groupDivided(let slot, let node, let reason):
             tell(

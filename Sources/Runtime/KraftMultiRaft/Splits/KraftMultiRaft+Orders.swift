@@ -26,7 +26,7 @@ extension KraftMultiRaft {
     /// returned. Throws `notFound` unless this node has all of the order's groups.
     ///
     /// - `firstPart`: returns the original keys of a group that doesn't track its keys yet.
-    package func carryOut(
+    package func perform(
         _ order: Action.Order, firstPart: (GroupName) -> KeyPart?, timeout: Duration
     ) async throws(KraftError) {
         let (name, deadline) = (order.group, ContinuousClock.now + timeout)

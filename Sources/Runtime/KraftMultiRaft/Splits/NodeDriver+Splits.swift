@@ -138,7 +138,7 @@ extension NodeDriver {
                     group: name))
         }
         guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
-        noteNews()
+        noteUpdate()
         body(slot, token)
     }
 
@@ -151,7 +151,7 @@ extension NodeDriver {
         guard let entry = registry.find(name), engine.holdsData(entry.slot) else {
             throw .noSuchGroup(name)
         }
-        if let obstacle = entry.box.obstacle(group: name) { throw obstacle }
+        if let blockingError = entry.box.blockingError(group: name) { throw blockingError }
         return entry.box
     }
 
@@ -182,7 +182,7 @@ final class SplitCall: WaitingCall<Result<Void, KraftError>>, @unchecked Sendabl
             child == nil
                 ? "the group doesn't own all of these keys"
                 : "a split must take some of the group's own keys, and leave it others"
-        case .conflict: hindrance ?? "the group was busy with another change a moment ago"
+        case .conflict: blockingReason ?? "the group was busy with another change a moment ago"
         default: nil
         }
     }

@@ -105,8 +105,8 @@ extension KraftMultiRaft {
                     value: Double(counts.endings[$0]))
             }
         }
-        let lags = peers.indices.map { place in
-            ("\(peers[place])", Double(parts.map { $0.lags[place].rawValue }.max() ?? 0) / 1e9)
+        let lags = peers.indices.map { index in
+            ("\(peers[index])", Double(parts.map { $0.lags[index].rawValue }.max() ?? 0) / 1e9)
         }
         return [
             requests,

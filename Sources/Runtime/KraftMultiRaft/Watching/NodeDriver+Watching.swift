@@ -4,7 +4,7 @@ import Logging
 
 /// What a driver keeps for logs, metrics and explanations.
 struct Watching {
-    var troubles = TroubleWatch()
+    var troubles = ProblemWatch()
     var story = LeaderStory()
     var history = History()
     var syncs = Durations()

@@ -31,7 +31,7 @@ extension NodeDriver {
         states.leftovers = []
     }
 
-    func carryOutMachineJobs() {
+    func performMachineJobs() {
         for job in effects.machineJobs {
             switch job {
             case .apply(let work): apply(work)
@@ -54,7 +54,7 @@ extension NodeDriver {
     private func onLoop(_ body: @escaping @Sendable () -> Void) {
         loop.execute { [self] in
             guard shutdown != .done else { return }
-            noteNews()
+            noteUpdate()
             body()
         }
     }

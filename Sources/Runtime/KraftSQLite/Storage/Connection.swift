@@ -103,10 +103,10 @@ final class Connection {
     private func takeCached(_ sql: String) -> Statement? {
         var sql = sql
         let isOwn = restrictions.caller == .kraft
-        let place = sql.withUTF8 { text in
+        let index = sql.withUTF8 { text in
             statements.lastIndex { $0.isOwn == isOwn && $0.has(text) }
         }
-        return place.map { statements.remove(at: $0) }
+        return index.map { statements.remove(at: $0) }
     }
 
     private func bind(
@@ -116,8 +116,8 @@ final class Connection {
         guard arguments.count == count else {
             throw DatabaseError("\(arguments.count) arguments for \(count) parameters: \(sql)")
         }
-        for (place, argument) in zip(Int32(1)..., arguments) {
-            try check(statement.bind(argument.databaseValue, at: place))
+        for (index, argument) in zip(Int32(1)..., arguments) {
+            try check(statement.bind(argument.databaseValue, at: index))
         }
     }
 

@@ -101,7 +101,7 @@ final class Restrictions {
                     return SQLITE_OK
                 }
                 let name = (action == SQLITE_FUNCTION ? second : first).map { String(cString: $0) }
-                guard let reason = owner.objection(to: action, on: name?.lowercased() ?? "") else {
+                guard let reason = owner.rejection(to: action, on: name?.lowercased() ?? "") else {
                     return SQLITE_OK
                 }
                 owner.denial = reason
@@ -109,7 +109,7 @@ final class Restrictions {
             }, Unmanaged.passUnretained(self).toOpaque())
     }
 
-    private func objection(to action: Int32, on name: String) -> String? {
+    private func rejection(to action: Int32, on name: String) -> String? {
         let isHidden = Restrictions.hiddenPrefixes.contains { name.hasPrefix($0) }
         switch action {
         case SQLITE_SELECT, SQLITE_RECURSIVE: return nil
@@ -154,8 +154,8 @@ final class Restrictions {
         defer { sqlite3_finalize(statement) }
         let sql = "SELECT \(name)(\(arguments.map { _ in "?" }.joined(separator: ",")))"
         var code = sqlite3_prepare_v2(calendar, sql, -1, &statement, nil)
-        for (place, value) in zip(Int32(1)..., arguments) where code == SQLITE_OK {
-            code = sqlite3_bind_value(statement, place, value)
+        for (index, value) in zip(Int32(1)..., arguments) where code == SQLITE_OK {
+            code = sqlite3_bind_value(statement, index, value)
         }
         if code == SQLITE_OK { code = sqlite3_step(statement) }
         guard code == SQLITE_ROW else {

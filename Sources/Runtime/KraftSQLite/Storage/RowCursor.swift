@@ -20,8 +20,8 @@ struct RowRange {
             // A column may hold values of any type. SQLite sorts numbers before texts, and those before blobs.
             var ranges = [RowRange(table: number, condition: "\(key) < '' AND \(filter)")]
             for isText in [true, false] {
-                for place in stride(from: 0, to: part.borders.count, by: 2) {
-                    var bounds = part.borders[place...].prefix(2).map { ($0, isText) }
+                for index in stride(from: 0, to: part.borders.count, by: 2) {
+                    var bounds = part.borders[index...].prefix(2).map { ($0, isText) }
                     if bounds.count == 1, isText { bounds.append(([], false)) }
                     let condition = "\(key) >= ?" + (bounds.count == 2 ? " AND \(key) < ?" : "")
                     ranges.append(RowRange(table: number, condition: condition, bounds: bounds))
@@ -34,9 +34,9 @@ struct RowRange {
     /// Prepares a statement that ends with this range's `WHERE`.
     func statement(_ start: String, on connection: Connection) throws -> Statement {
         let statement = try connection.prepare("\(start) WHERE \(condition)")
-        for (place, bound) in zip(Int32(1)..., bounds) {
+        for (index, bound) in zip(Int32(1)..., bounds) {
             try connection.check(
-                bound.bytes.withUnsafeBytes { statement.bind($0, isText: bound.isText, at: place) })
+                bound.bytes.withUnsafeBytes { statement.bind($0, isText: bound.isText, at: index) })
         }
         return statement
     }
@@ -126,20 +126,20 @@ final class RowCursor {
     ) throws {
         var reader = ByteReader(row)
         _ = try reader.read(UInt16.self)
-        for place in 1...Int32(table.columns.count) {
+        for index in 1...Int32(table.columns.count) {
             let type = Int32(try reader.read(UInt8.self))
             let code =
                 switch type {
                 case SQLITE_INTEGER:
-                    statement.bind(.integer(try reader.read(Int64.self)), at: place)
+                    statement.bind(.integer(try reader.read(Int64.self)), at: index)
                 case SQLITE_FLOAT:
                     statement.bind(
-                        .real(Double(bitPattern: try reader.read(UInt64.self))), at: place)
-                case SQLITE_NULL: statement.bind(.null, at: place)
+                        .real(Double(bitPattern: try reader.read(UInt64.self))), at: index)
+                case SQLITE_NULL: statement.bind(.null, at: index)
                 case SQLITE_TEXT, SQLITE_BLOB:
                     statement.bind(
                         try reader.read(count: Int(try reader.read(UInt32.self))),
-                        isText: type == SQLITE_TEXT, at: place)
+                        isText: type == SQLITE_TEXT, at: index)
                 default: throw ByteReader.Malformed()
                 }
             try connection.check(code)

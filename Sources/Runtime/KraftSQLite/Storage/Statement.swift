@@ -32,25 +32,25 @@ final class Statement {
     }
 
     /// Places count from 1.
-    func bind(_ value: DatabaseValue, at place: Int32) -> Int32 {
+    func bind(_ value: DatabaseValue, at index: Int32) -> Int32 {
         switch value {
-        case .null: sqlite3_bind_null(handle, place)
-        case .integer(let value): sqlite3_bind_int64(handle, place, value)
-        case .real(let value): sqlite3_bind_double(handle, place, value)
-        case .text(var text): text.withUTF8 { bind(.init($0), isText: true, at: place) }
-        case .blob(let bytes): bytes.withUnsafeBytes { bind($0, isText: false, at: place) }
+        case .null: sqlite3_bind_null(handle, index)
+        case .integer(let value): sqlite3_bind_int64(handle, index, value)
+        case .real(let value): sqlite3_bind_double(handle, index, value)
+        case .text(var text): text.withUTF8 { bind(.init($0), isText: true, at: index) }
+        case .blob(let bytes): bytes.withUnsafeBytes { bind($0, isText: false, at: index) }
         }
     }
 
     /// Text needn't be valid UTF-8.
-    func bind(_ bytes: UnsafeRawBufferPointer, isText: Bool, at place: Int32) -> Int32 {
+    func bind(_ bytes: UnsafeRawBufferPointer, isText: Bool, at index: Int32) -> Int32 {
         // A null pointer would bind NULL.
         let start = bytes.baseAddress ?? UnsafeRawPointer(handle)
         guard isText else {
-            return sqlite3_bind_blob64(handle, place, start, UInt64(bytes.count), Self.transient)
+            return sqlite3_bind_blob64(handle, index, start, UInt64(bytes.count), Self.transient)
         }
         return sqlite3_bind_text64(
-            handle, place, start.assumingMemoryBound(to: CChar.self), UInt64(bytes.count),
+            handle, index, start.assumingMemoryBound(to: CChar.self), UInt64(bytes.count),
             Self.transient, UInt8(SQLITE_UTF8))
     }
 }

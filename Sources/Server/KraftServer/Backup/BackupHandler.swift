@@ -147,7 +147,7 @@ struct BackupHandler {
     private func fault(_ error: KraftError, _ name: GroupName) async -> HTTPFault {
         var fault = await HTTPFault.ofGroup(
             error, name, isRouted: manager.isRouted(name), book)
-        fault.elsewhere = nil
+        fault.forwardTarget = nil
         return fault
     }
 }

@@ -30,7 +30,7 @@ struct EarlierNodes: Sendable {
                 let order = try GiveBody(request.body).order(
                     giver, kraft.router(of: giver)?.placement)
                 do throws(KraftError) {
-                    try await kraft.cluster.carryOut(order, timeout: request.timeout)
+                    try await kraft.cluster.perform(order, timeout: request.timeout)
                 } catch { throw HTTPFault(tryingOthers: error) }
                 return .json(["group": .string(giver.string)], status: 202)
             },
@@ -72,7 +72,7 @@ struct EarlierNodes: Sendable {
             throw fault
         }
         var request = request
-        (request.isHandedOver, fault.elsewhere) = (true, .node(node))
+        (request.isHandedOver, fault.forwardTarget) = (true, .node(node))
         return try await relay.pass(request, group: nil, instead: fault, deadline: request.deadline)
     }
 
@@ -97,7 +97,7 @@ extension HTTPFault {
     fileprivate init(tryingOthers error: KraftError) {
         let isElsewhere = error.code == .notFound || error.code == .earlierRelease
         self.init(isElsewhere ? .unavailable : error.code, error.message)
-        (group, elsewhere) = (error.group?.string, isElsewhere ? .anyHolder : nil)
+        (group, forwardTarget) = (error.group?.string, isElsewhere ? .anyHolder : nil)
     }
 }
 

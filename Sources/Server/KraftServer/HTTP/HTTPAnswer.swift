@@ -46,8 +46,8 @@ public struct HTTPAnswer: Sendable, Equatable {
         if fault.status == 401 {
             answer.headers.append(Header(name: "WWW-Authenticate", value: "Bearer"))
         }
-        if fault.elsewhere != nil {
-            answer.headers.append(Header(name: ServerRequest.elsewhereHeader, value: "true"))
+        if fault.forwardTarget != nil {
+            answer.headers.append(Header(name: ServerRequest.forwardHeader, value: "true"))
         }
         return answer
     }

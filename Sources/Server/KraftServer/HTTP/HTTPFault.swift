@@ -14,7 +14,7 @@ public struct HTTPFault: Error, Equatable {
     /// Set for a `conflict` that says nothing about the key's value.
     public var reason: Reason?
     /// Set if nothing was done here and another node may be able to serve the request.
-    public var elsewhere: Elsewhere?
+    public var forwardTarget: ForwardTarget?
 
     /// What a client has to know that repeats its writes in a session.
     public enum Reason: String, Sendable {
@@ -26,7 +26,7 @@ public struct HTTPFault: Error, Equatable {
         case divided
     }
 
-    public enum Elsewhere: Equatable, Sendable {
+    public enum ForwardTarget: Equatable, Sendable {
         /// Any node that holds the group.
         case anyHolder
         case node(NodeID)

@@ -28,7 +28,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// Unchecked, because accesses can't overlap: it calls nobody.
     @exclusivity(unchecked) private var stream = HTTPServerStream()
     private var request: RequestHead?
-    @exclusivity(unchecked) private var visitor = Doorkeeper.Visitor()
+    @exclusivity(unchecked) private var visitor = Authorizer.Visitor()
     /// Headers that let a foreign page read the answer.
     @exclusivity(unchecked) private var originFields: [UInt8] = []
     /// The port needs tokens, and the client hasn't shown a valid one yet.
@@ -66,7 +66,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         (self.port, self.client, self.place) = (port, client, place)
         lastActive = port.loop.now
         receivingSince = lastActive
-        if case .socket(let socket) = client, port.doorkeeper.needsTokens {
+        if case .socket(let socket) = client, port.authorizer.needsTokens {
             (isStranger, socket.isStranger) = (true, true)
         }
     }
@@ -189,7 +189,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
                 return nil
             }
         }
-        switch try port.doorkeeper.admit(
+        switch try port.authorizer.admit(
             stream.head, port.routes, &visitor, pausedSince: pausedSince)
         {
         case .pass(let request):
@@ -255,14 +255,14 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             return parts.finish()
         }
         do {
-            try port.doorkeeper.check(visitor, request.route, whole)
+            try port.authorizer.check(visitor, request.route, whole)
             welcome()
             if let send = request.route.longAnswer {
                 Task { [port, whole] in await send(whole, self, port) }
             } else if try request.route.onLoop?(LoopRequest(connection: self)) != true {
                 runTask()
             }
-        } catch let wrong as Doorkeeper.WrongSignature {
+        } catch let wrong as Authorizer.WrongSignature {
             port.delays.add(AccessGate.pauseMilliseconds) { [self] in
                 guard !isClosed else { return }
                 refuse(wrong.fault)
@@ -304,7 +304,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     private func audit(status: Int) {
         guard visitor.address != nil, let request else { return }
-        port.doorkeeper.audit(visitor, request.route, whole, status: status)
+        port.authorizer.audit(visitor, request.route, whole, status: status)
     }
 
     private var commonFields: [UInt8] {
@@ -405,8 +405,8 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     }
 
     private func streamBody() throws(HTTPFault) {
-        do { try port.doorkeeper.check(visitor, current.route, whole) } catch {
-            throw (error as? Doorkeeper.WrongSignature)?.fault ?? HTTPFault(thrown: error)
+        do { try port.authorizer.check(visitor, current.route, whole) } catch {
+            throw (error as? Authorizer.WrongSignature)?.fault ?? HTTPFault(thrown: error)
         }
         stream.streamBody()
         parts = PartQueue { [port] in
@@ -463,7 +463,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         // The next request may come much later, or never.
         if reservedBytes > 4 << 10 { _ = stream.takeBody() }
         reservedBytes = 0
-        (request, visitor, originFields) = (nil, Doorkeeper.Visitor(), [])
+        (request, visitor, originFields) = (nil, Authorizer.Visitor(), [])
         if isClosed { port.remove(self) }
     }
 

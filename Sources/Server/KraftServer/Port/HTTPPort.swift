@@ -18,12 +18,12 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     private static let silenceLimitWhenFullNanoseconds: UInt64 = 90_000_000
     private static let sweepIntervalMilliseconds: UInt64 = 250
     /// How long sending the last answers may take when the node shuts down.
-    private static let endPatienceNanoseconds: UInt64 = 1_000_000_000
+    private static let endTimeoutNanoseconds: UInt64 = 1_000_000_000
 
     let driver: NodeDriver
     let loop: EventLoop
     let dispatcher: Dispatcher
-    let doorkeeper: Doorkeeper
+    let authorizer: Authorizer
     let browsers: BrowserPolicy
     let delays: Delays
     /// The port's number if it takes requests without a token.
@@ -61,7 +61,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         meters = table.services.map(driver.requestMeter)
         hasTLS = server.kraft.configuration.tls != nil
         fields = AnswerFields(node: server.kraft.node)
-        (doorkeeper, browsers) = (Doorkeeper(server.kraft), server.browsers)
+        (authorizer, browsers) = (Authorizer(server.kraft), server.browsers)
         (peers, delays) = (PeerRequests(driver), Delays(loop))
         var limits = TCPListener.Limits()
         limits.connections = KraftServer.connectionLimit
@@ -74,7 +74,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
             accept(socket)
         }
         listener?.whileWaiting = { [unowned self] in makeRoom(now: loop.now) }
-        openPort = doorkeeper.needsTokens ? nil : boundPort
+        openPort = authorizer.needsTokens ? nil : boundPort
         _ = driver.add(self)
     }
 
@@ -90,10 +90,10 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
 
     /// - `route`: nil if the request had none.
     func count(_ status: Int, _ route: HTTPRoute?, since start: UInt64) {
-        let place = route?.service.load(ordering: .relaxed) ?? 0
-        guard place < meters.count else { return }
+        let index = route?.service.load(ordering: .relaxed) ?? 0
+        guard index < meters.count else { return }
         let waits = route?.options.contains(.endsWithClient) == true
-        meters[place].count(
+        meters[index].count(
             RequestEnding(status: status),
             nanoseconds: waits ? nil : loop.now - min(loop.now, start))
     }
@@ -115,15 +115,15 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     }
 
     private func add(_ client: HTTPConnection.Client) -> HTTPConnection {
-        let place: Int
+        let index: Int
         if let free = freePlaces.popLast() {
-            place = free
+            index = free
         } else {
-            place = connections.count
+            index = connections.count
             connections.append(nil)
         }
-        let connection = HTTPConnection(self, client, place: place)
-        connections[place] = connection
+        let connection = HTTPConnection(self, client, place: index)
+        connections[index] = connection
         return connection
     }
 
@@ -220,7 +220,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         stop()
         turnEnds()
         whenEnded()
-        let limit = loop.now + HTTPPort.endPatienceNanoseconds
+        let limit = loop.now + HTTPPort.endTimeoutNanoseconds
         var isOver = false
         var timer: LoopTimer?
         func look() {

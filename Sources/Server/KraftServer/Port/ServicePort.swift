@@ -47,7 +47,7 @@ public struct PortSocket {
 /// A port that a service has opened with ``KraftServer/listen(on:named:_:)``. Use it only on the node's loop.
 public final class ServicePort {
     private static let sweepIntervalMilliseconds: UInt64 = 5_000
-    private static let endPatienceNanoseconds: UInt64 = 1_000_000_000
+    private static let endTimeoutNanoseconds: UInt64 = 1_000_000_000
 
     private let driver: NodeDriver
     private let loop: EventLoop
@@ -156,7 +156,7 @@ public final class ServicePort {
             stop()
             handler.turnEnds()
             guard handler.isOwing else { return then() }
-            let limit = port.now + endPatienceNanoseconds
+            let limit = port.now + endTimeoutNanoseconds
             port.sweeper = LoopTimer(port.loop, everyMilliseconds: 10) { [self] in
                 guard !handler.isOwing || EventLoop.clock >= limit, let timer = port.sweeper.take()
                 else { return }

@@ -69,9 +69,9 @@ final class Dispatcher: Sendable {
         } catch {
             fault = HTTPFault(thrown: error)
         }
-        guard fault.elsewhere != nil, !request.isForwarded else { throw fault }
+        guard fault.forwardTarget != nil, !request.isForwarded else { throw fault }
         let group = (fault.group.flatMap { GroupName($0) }).flatMap { name in
-            fault.elsewhere == .anyHolder && kraft.isRouted(name)
+            fault.forwardTarget == .anyHolder && kraft.isRouted(name)
                 ? name : nil
         }
         return try await relay.pass(

@@ -141,19 +141,19 @@ struct PathPattern: Sendable, CustomStringConvertible {
     /// - `visit`: gets the place of what stands for each name, even if the path turns out not to match.
     @inline(__always)
     func matches(_ path: UnsafeRawBufferPointer, visit: (Range<Int>) -> Void = { _ in }) -> Bool {
-        var place = 0
+        var index = 0
         for byte in bytes {
             if byte > PathPattern.rest {
-                guard place < path.count, path[place] == byte else { return false }
-                place += 1
+                guard index < path.count, path[index] == byte else { return false }
+                index += 1
                 continue
             }
-            let start = place
-            if byte == PathPattern.rest { place = path.count }
-            while place < path.count, path[place] != UInt8(ascii: "/") { place += 1 }
-            visit(start..<place)
+            let start = index
+            if byte == PathPattern.rest { index = path.count }
+            while index < path.count, path[index] != UInt8(ascii: "/") { index += 1 }
+            visit(start..<index)
         }
-        return place == path.count
+        return index == path.count
     }
 
     /// What stands for each name in a path that matches, still encoded.

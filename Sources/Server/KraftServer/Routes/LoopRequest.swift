@@ -32,8 +32,8 @@ public struct LoopRequest {
     public func address(of node: NodeID) -> String? { connection.port.address(of: node) }
 
     /// Why the cluster can't use a feature of this format yet; nil if it can.
-    public func objection(to feature: String, of format: FormatVersion) -> KraftError? {
-        connection.port.driver.objection(to: feature, of: format)
+    public func rejection(to feature: String, of format: FormatVersion) -> KraftError? {
+        connection.port.driver.rejection(to: feature, of: format)
     }
 
     public func answer(_ answer: HTTPAnswer) { connection.answer(answer) }

@@ -23,8 +23,8 @@ struct RequestHead: Sendable {
         parameters = try QueryParameters(parts.count > 1 ? parts[1] : "", known: route.parameters)
         timeout = try parameters.timeout()
         guard !route.options.contains(.conditions) else { return }
-        for place in 0..<head.fieldCount where head.isCondition(at: place) {
-            throw .badRequest("\(head.name(at: place).prefix(40)): not supported on this path")
+        for index in 0..<head.fieldCount where head.isCondition(at: index) {
+            throw .badRequest("\(head.name(at: index).prefix(40)): not supported on this path")
         }
     }
 

@@ -57,7 +57,7 @@ struct RouteTable: Sendable {
         }
         guard !isIncomplete else {
             var fault = RouteTable.starting
-            fault.elsewhere = .anyHolder
+            fault.forwardTarget = .anyHolder
             return .failure(fault)
         }
         let fitting = routes.filter { $0.pattern.matches(path) }

@@ -34,21 +34,21 @@ public struct ServerRequest: Sendable {
     /// forwarded it. In a response, it names the node that answered.
     static let forwardedHeader = "Kraft-Forwarded"
     /// In the answer to a forwarded request: nothing was done, so ask another node.
-    static let elsewhereHeader = "Kraft-Elsewhere"
+    static let forwardHeader = "Kraft-Elsewhere"
 
     init(_ head: HTTPHead, _ request: RequestHead, body: [UInt8]) {
         method = head.effectiveMethod
         path = String(head.target.prefix { $0 != "?" })
         (parameters, pattern) = (request.parameters, request.route.pattern)
         (self.head, self.body) = (head, body)
-        for place in 0..<head.fieldCount
-        where head.hasName(at: place, startingWith: "kraft-") || head.isCondition(at: place) {
-            let name = head.name(at: place)
+        for index in 0..<head.fieldCount
+        where head.hasName(at: index, startingWith: "kraft-") || head.isCondition(at: index) {
+            let name = head.name(at: index)
             if name.lowercased() == "kraft-forwarded" {
                 isForwarded = true
             } else {
                 forwardedHeaders.append(
-                    .init(name: name, value: head.value(at: place)))
+                    .init(name: name, value: head.value(at: index)))
             }
         }
     }

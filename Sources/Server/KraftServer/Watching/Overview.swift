@@ -8,7 +8,7 @@ import KraftMultiRaft
 /// Nodes are asked about themselves each time. Groups cost more, so they are looked at as rarely as there are many,
 /// and at once when something changes about the nodes.
 actor Overview {
-    private struct Look {
+    private struct Reading {
         var diagnosis: Diagnosis
         var verdict: Explanation
         var nodeStatuses: [NodeID: Explanation.Status]
@@ -43,7 +43,7 @@ actor Overview {
 
     private let kraft: KraftMultiRaft
     private let book: AddressBook
-    private var look: (value: Look, at: ContinuousClock.Instant)?
+    private var look: (value: Reading, at: ContinuousClock.Instant)?
     private var document: (json: JSON, at: ContinuousClock.Instant)?
     private var groupsDocument: JSON?
     private var history = ClusterHistory()
@@ -126,7 +126,7 @@ actor Overview {
         ]
     }
 
-    private func currentLook(_ signature: [String]) async throws -> Look {
+    private func currentLook(_ signature: [String]) async throws -> Reading {
         if let (last, at) = look, last.signature == signature,
             at + .milliseconds(last.lifeMilliseconds) > .now
         {
@@ -148,7 +148,7 @@ actor Overview {
             }
         }
         let nodes = await kraft.peers().map(\.node) + [kraft.node]
-        let new = Look(
+        let new = Reading(
             diagnosis: diagnosis, verdict: diagnosis.ofCluster,
             nodeStatuses: nodes.reduce(into: [:]) { $0[$1] = diagnosis.of(node: $1)?.status },
             tally: Tally(diagnosis.groups), rates: rates,
@@ -157,7 +157,8 @@ actor Overview {
         return new
     }
 
-    private func nodes(_ bulletins: [NodeBulletin], _ look: Look, _ now: UInt64) async -> [JSON] {
+    private func nodes(_ bulletins: [NodeBulletin], _ look: Reading, _ now: UInt64) async -> [JSON]
+    {
         let (peers, table) = (await kraft.peers(), kraft.agent.table)
         let ownInfo = await kraft.onDriver { $0.info } ?? ""
         let loads = look.tally.loads

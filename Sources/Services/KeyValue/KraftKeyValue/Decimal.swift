@@ -47,30 +47,30 @@ enum Decimal {
 extension UnsafeRawBufferPointer {
     /// Where the zeros end that begin at `start`.
     func endOfZeros(from start: Int) -> Int {
-        var place = start
-        while place + 8 <= count,
-            loadUnaligned(fromByteOffset: place, as: UInt64.self) == 0x3030_3030_3030_3030
+        var index = start
+        while index + 8 <= count,
+            loadUnaligned(fromByteOffset: index, as: UInt64.self) == 0x3030_3030_3030_3030
         {
-            place += 8
+            index += 8
         }
-        while place < count, self[place] == UInt8(ascii: "0") { place += 1 }
-        return place
+        while index < count, self[index] == UInt8(ascii: "0") { index += 1 }
+        return index
     }
 
     /// Where the digits end that begin at `start`.
     func endOfDigits(from start: Int) -> Int {
         let (upperHalves, zeros): (UInt64, UInt64) = (0xF0F0_F0F0_F0F0_F0F0, 0x3030_3030_3030_3030)
-        var place = start
-        while place + 8 <= count {
-            let word = loadUnaligned(fromByteOffset: place, as: UInt64.self)
+        var index = start
+        while index + 8 <= count {
+            let word = loadUnaligned(fromByteOffset: index, as: UInt64.self)
             // Behind the 9 there are six more bytes with the same upper half.
             guard word & upperHalves == zeros,
                 (word &+ 0x0606_0606_0606_0606) & upperHalves == zeros
             else { break }
-            place += 8
+            index += 8
         }
         let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
-        while place < count, digits.contains(self[place]) { place += 1 }
-        return place
+        while index < count, digits.contains(self[index]) { index += 1 }
+        return index
     }
 }

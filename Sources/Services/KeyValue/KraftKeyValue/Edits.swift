@@ -301,23 +301,23 @@ extension KeyValueStore {
     ) {
         let index = context.index
         let hash = table.hash(of: edit.key)
-        let place = findLiving(edit.key, hash: hash, at: context)
+        let position = findLiving(edit.key, hash: hash, at: context)
         let reply: EditReply
         switch edit.operation {
         case .set:
-            let isAllowed = holds(edit, place)
+            let isAllowed = holds(edit, position)
             let isTooLarge = edit.value.count > KeyValueStore.valueSizeLimitBytes
             if isTooLarge {
                 reply = .tooLarge
             } else {
                 // The old value must be written before it is replaced.
                 let hasReplied = edit.flags.contains(.returnsOld)
-                if hasReplied { writeValue(at: place, &replies) }
+                if hasReplied { writeValue(at: position, &replies) }
                 if isAllowed {
                     write(
-                        edit.key, edit.value, hash: hash, place: place, version: index,
+                        edit.key, edit.value, hash: hash, place: position, version: index,
                         expiry: expiry(
-                            edit.expiry, at: place, lock: edit.flags.lock,
+                            edit.expiry, at: position, lock: edit.flags.lock,
                             valueCount: edit.value.count,
                             keepsLock: !edit.flags.isDisjoint(with: [.ifPresent, .ifEqual])))
                 }
@@ -325,12 +325,12 @@ extension KeyValueStore {
                 reply = isAllowed ? .done : .none
             }
         case .delete:
-            let isAllowed = holds(edit, place)
+            let isAllowed = holds(edit, position)
             let hasReplied = edit.flags.contains(.returnsOld)
-            if hasReplied { writeValue(at: place, &replies) }
-            if isAllowed, let place { table.remove(at: place) }
+            if hasReplied { writeValue(at: position, &replies) }
+            if isAllowed, let position { table.remove(at: position) }
             if hasReplied { return }
-            reply = isAllowed && place != nil ? .done : .none
+            reply = isAllowed && position != nil ? .done : .none
         case .append:
             reply =
                 switch apply(
@@ -340,45 +340,45 @@ extension KeyValueStore {
                 case .appended(_, let length): .number(Int64(length))
                 default: .tooLarge
                 }
-        case .increment: reply = increment(edit, hash: hash, place: place, at: index)
-        case .overwrite: reply = overwrite(edit, hash: hash, place: place, at: index)
+        case .increment: reply = increment(edit, hash: hash, place: position, at: index)
+        case .overwrite: reply = overwrite(edit, hash: hash, place: position, at: index)
         case .expire:
             // The value must be written before the key may go.
             let hasReplied = edit.flags.contains(.returnsOld)
-            if hasReplied { writeValue(at: place, &replies) }
-            let isSet = setExpiry(edit.expiry, edit.condition, at: place)
+            if hasReplied { writeValue(at: position, &replies) }
+            let isSet = setExpiry(edit.expiry, edit.condition, at: position)
             if hasReplied { return }
             reply = isSet ? .done : .none
         case .addFraction:
-            return addFraction(edit, hash: hash, place: place, at: index, &replies)
+            return addFraction(edit, hash: hash, place: position, at: index, &replies)
         case .removeAll:
             if edit.number == 0 { removeAll() } else { removeAll(inDatabase: Int(edit.number) - 1) }
             reply = .done
-        case .read: return writeValue(at: place, &replies)
+        case .read: return writeValue(at: position, &replies)
         case .readExpiry:
             let start = edit.number == 0 ? time : .zero
-            reply = place.map { readExpiry(at: $0, since: start) } ?? EditReply.none
+            reply = position.map { readExpiry(at: $0, since: start) } ?? EditReply.none
         }
         reply.write(to: &replies)
     }
 
-    private func readExpiry(at place: RecordTable.Place, since start: GroupTime) -> EditReply {
-        guard let end = table.expiry(at: place).time else { return .done }
+    private func readExpiry(at index: RecordTable.Place, since start: GroupTime) -> EditReply {
+        guard let end = table.expiry(at: index).time else { return .done }
         // The key hasn't expired yet.
         return .number(Int64(clamping: end.milliseconds - start.milliseconds))
     }
 
-    private func holds(_ edit: EditView, _ place: RecordTable.Place?) -> Bool {
-        if edit.flags.contains(.ifPresent), place == nil { return false }
-        if edit.flags.contains(.ifMissing), place != nil { return false }
+    private func holds(_ edit: EditView, _ index: RecordTable.Place?) -> Bool {
+        if edit.flags.contains(.ifPresent), index == nil { return false }
+        if edit.flags.contains(.ifMissing), index != nil { return false }
         guard edit.flags.contains(.ifEqual) else { return true }
-        guard let place else { return false }
-        return table.withValue(at: place) { $0.elementsEqual(edit.expected) }
+        guard let index else { return false }
+        return table.withValue(at: index) { $0.elementsEqual(edit.expected) }
     }
 
-    private func writeValue(at place: RecordTable.Place?, _ replies: inout ByteWriter) {
-        guard let place else { return EditReply.none.write(to: &replies) }
-        table.withValue(at: place) { EditReply.value($0).write(to: &replies) }
+    private func writeValue(at index: RecordTable.Place?, _ replies: inout ByteWriter) {
+        guard let index else { return EditReply.none.write(to: &replies) }
+        table.withValue(at: index) { EditReply.value($0).write(to: &replies) }
     }
 
     private mutating func increment(
@@ -454,16 +454,16 @@ extension KeyValueStore {
     public func withValue<Result>(
         of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Result
     ) -> Result {
-        guard let place = table.find(key, hash: table.hash(of: key)),
-            !table.expiry(at: place).isOver(at: time)
+        guard let index = table.find(key, hash: table.hash(of: key)),
+            !table.expiry(at: index).isOver(at: time)
         else { return body(nil) }
-        return table.withValue(at: place) { body($0) }
+        return table.withValue(at: index) { body($0) }
     }
 
     /// When a key expires; `never` if it doesn't. Nil if it has no value.
     public func expiry(of key: UnsafeRawBufferPointer) -> GroupTime? {
-        guard let place = table.find(key, hash: table.hash(of: key)) else { return nil }
-        let expiry = table.expiry(at: place)
+        guard let index = table.find(key, hash: table.hash(of: key)) else { return nil }
+        let expiry = table.expiry(at: index)
         return expiry.isOver(at: time) ? nil : expiry.time ?? .never
     }
 }

@@ -142,9 +142,9 @@ public struct KeyValueStore: StateMachine, Sendable {
         _ key: UnsafeRawBufferPointer, hash: RecordTable.Hash, at context: ApplyContext
     ) -> RecordTable.Place? {
         time = max(time, context.time)
-        guard let place = table.find(key, hash: hash) else { return nil }
-        guard table.expiry(at: place).isOver(at: time) else { return place }
-        table.remove(at: place)
+        guard let index = table.find(key, hash: hash) else { return nil }
+        guard table.expiry(at: index).isOver(at: time) else { return index }
+        table.remove(at: index)
         return nil
     }
 
@@ -152,18 +152,18 @@ public struct KeyValueStore: StateMachine, Sendable {
         if hasLocks, lock(on: command.key) != nil { return .locked }
         let index = context.index
         let hash = table.hash(of: command.key)
-        let place = findLiving(command.key, hash: hash, at: context)
+        let position = findLiving(command.key, hash: hash, at: context)
         if let expected = command.ifVersion {
-            let actual = place.map { table.version(at: $0) } ?? .zero
+            let actual = position.map { table.version(at: $0) } ?? .zero
             guard actual == expected else { return .conflict(.version(actual: actual)) }
         }
         switch command.operation {
-        case .put: return put(command, hash: hash, place: place, at: index)
-        case .delete: return delete(place)
+        case .put: return put(command, hash: hash, place: position, at: index)
+        case .delete: return delete(position)
         case .expire:
-            return .expirySet(setExpiry(command.expiry, command.condition, at: place))
-        case .append: return append(command, hash: hash, place: place, at: index)
-        case .increment: return increment(command, hash: hash, place: place, at: index)
+            return .expirySet(setExpiry(command.expiry, command.condition, at: position))
+        case .append: return append(command, hash: hash, place: position, at: index)
+        case .increment: return increment(command, hash: hash, place: position, at: index)
         }
     }
 
@@ -183,35 +183,35 @@ public struct KeyValueStore: StateMachine, Sendable {
     /// - `valueCount`: of the value that replaces the key's.
     /// - `keepsLock`: a conditional lock stays one, as when its holder renews it.
     func expiry(
-        _ wish: Expiry, at place: RecordTable.Place?, lock: StoreRecord.Lock = .none,
+        _ wish: Expiry, at index: RecordTable.Place?, lock: StoreRecord.Lock = .none,
         valueCount: Int = 0, keepsLock: Bool
     ) -> RecordTable.Expiry {
-        let new = expiry(wish, at: place)
+        let new = expiry(wish, at: index)
         guard new != .never, new.lock != .conditional else { return new }
-        guard lock == .none, let place else { return new.locking(lock) }
-        let old = table.expiry(at: place).lock
+        guard lock == .none, let index else { return new.locking(lock) }
+        let old = table.expiry(at: index).lock
         let stays = old == .lasting ? valueCount <= StoreRecord.Lock.valueLimitBytes : keepsLock
         return new.locking(stays ? old : .none)
     }
 
-    func expiry(_ wish: Expiry, at place: RecordTable.Place?) -> RecordTable.Expiry {
+    func expiry(_ wish: Expiry, at index: RecordTable.Place?) -> RecordTable.Expiry {
         switch wish {
         case .never: .never
         case .after(let milliseconds):
             RecordTable.Expiry(time + .milliseconds(Int64(clamping: milliseconds)))
         case .at(let time): RecordTable.Expiry(time)
-        case .unchanged: place.map { table.expiry(at: $0) } ?? .never
+        case .unchanged: index.map { table.expiry(at: $0) } ?? .never
         }
     }
 
     /// Returns false if there is no key or the condition doesn't hold.
     mutating func setExpiry(
-        _ wish: Expiry, _ condition: ExpiryCondition, at place: RecordTable.Place?
+        _ wish: Expiry, _ condition: ExpiryCondition, at index: RecordTable.Place?
     ) -> Bool {
-        guard let place else { return false }
-        let (old, new) = (table.expiry(at: place), expiry(wish, at: place, keepsLock: true))
+        guard let index else { return false }
+        let (old, new) = (table.expiry(at: index), expiry(wish, at: index, keepsLock: true))
         guard condition.allows(new, insteadOf: old) else { return false }
-        if new.isOver(at: time) { table.remove(at: place) } else { table.setExpiry(new, at: place) }
+        if new.isOver(at: time) { table.remove(at: index) } else { table.setExpiry(new, at: index) }
         return true
     }
 
@@ -220,9 +220,9 @@ public struct KeyValueStore: StateMachine, Sendable {
         table = RecordTable(replacing: table)
     }
 
-    private mutating func delete(_ place: RecordTable.Place?) -> Reply {
-        guard let place else { return .deleted(existed: false) }
-        table.remove(at: place)
+    private mutating func delete(_ index: RecordTable.Place?) -> Reply {
+        guard let index else { return .deleted(existed: false) }
+        table.remove(at: index)
         return .deleted(existed: true)
     }
 
@@ -296,18 +296,18 @@ public struct KeyValueStore: StateMachine, Sendable {
         if hasLocks, let lock = key.bytes.withUnsafeBytes({ lock(on: $0, upTo: last) }) {
             return .locked(lock)
         }
-        return withPlace(of: key) { place in
-            let value = table.withValue(at: place) { [UInt8]($0) }
-            return .value(value, version: table.version(at: place))
+        return withPlace(of: key) { index in
+            let value = table.withValue(at: index) { [UInt8]($0) }
+            return .value(value, version: table.version(at: index))
         }
     }
 
     private func withPlace(of key: Key, _ body: (RecordTable.Place) -> Answer) -> Answer {
         key.bytes.withUnsafeBytes { bytes in
-            guard let place = table.find(bytes, hash: table.hash(of: bytes)),
-                !table.expiry(at: place).isOver(at: time)
+            guard let index = table.find(bytes, hash: table.hash(of: bytes)),
+                !table.expiry(at: index).isOver(at: time)
             else { return .missing }
-            return body(place)
+            return body(index)
         }
     }
 }

@@ -8,7 +8,7 @@ struct KeyRoutes: Sendable {
     let server: KraftServer
     let store: StoreKeyspace
     let loop: KeyLoop
-    var guests: [any TransactionGuest] = []
+    var participants: [any TransactionParticipant] = []
 
     private var manager: KraftMultiRaft { server.kraft }
     var sessions: SessionKeeper { loop.sessions }
@@ -23,7 +23,7 @@ struct KeyRoutes: Sendable {
 
     private var transaction: Permission {
         .write.requests(haveOwnRoles: false) {
-            try TransactionBody($0.body, $0.parameters, guests).accesses()
+            try TransactionBody($0.body, $0.parameters, participants).accesses()
         }
     }
 
@@ -32,7 +32,7 @@ struct KeyRoutes: Sendable {
             action.route {
                 try loop.take($0, action)
             } answer: {
-                try await passOn(KeyCall(action, $0))
+                try await forward(KeyCall(action, $0))
             }
         } + [
             KeyAction.strayRoute,
@@ -40,7 +40,7 @@ struct KeyRoutes: Sendable {
                 request in
                 let scan = try ScanRequest(request.parameters)
                 return try await request.reserving(scan.memoryBytes) {
-                    try await scan.carryOut(in: store.get(), until: request.deadline)
+                    try await scan.perform(in: store.get(), until: request.deadline)
                 }
             },
             // Text in JSON is longer than what it stands for.
@@ -51,8 +51,8 @@ struct KeyRoutes: Sendable {
                 try transact(onLoop: $0)
             } answer: {
                 let session = try SessionUse.read($0)
-                let body = try TransactionBody($0.body, $0.parameters, guests)
-                let outcome = try await body.carryOut(
+                let body = try TransactionBody($0.body, $0.parameters, participants)
+                let outcome = try await body.perform(
                     in: store.get(), session: session?.tag, timeout: $0.timeout)
                 return try answer(outcome, to: body, in: session)
             },
@@ -69,12 +69,12 @@ struct KeyRoutes: Sendable {
     }
 
     /// Asks another node over HTTP: while this one doesn't know the routing, or the cluster is in format 3.
-    private func passOn(_ call: KeyCall) async -> HTTPAnswer {
+    private func forward(_ call: KeyCall) async -> HTTPAnswer {
         var answer = await HTTPAnswer { () async throws(HTTPFault) in
             try await server.passingOn(call.request) {
                 let group = try store.get().router.route(call.work.key.bytes).group
                 var fault = HTTPFault.inGroup(group, .unavailable, "no such group on this node")
-                fault.elsewhere = .anyHolder
+                fault.forwardTarget = .anyHolder
                 throw fault
             }
         }
@@ -95,7 +95,7 @@ struct KeyRoutes: Sendable {
         } catch {
             guard error.code == .notFound else { throw error }
             var fault = HTTPFault.inGroup(name, .unavailable, error.message)
-            fault.elsewhere = .anyHolder
+            fault.forwardTarget = .anyHolder
             throw fault
         }
     }
@@ -106,9 +106,10 @@ struct KeyRoutes: Sendable {
         else { return false }
         let whole = request.isPlain ? nil : request.whole
         let session = try whole.flatMap { try SessionUse.read($0) }
-        let body = try TransactionBody(request.body, whole?.parameters ?? QueryParameters(), guests)
+        let body = try TransactionBody(
+            request.body, whole?.parameters ?? QueryParameters(), participants)
         guard body.isOfKeys else { return false }
-        keyspace.carryOut(
+        keyspace.perform(
             body.transaction, in: session?.tag, timeout: Nanoseconds(request.timeout)
         ) { outcome in
             do throws(HTTPFault) {

@@ -27,7 +27,7 @@ public final class KeyValueService: KraftService {
     private let kraft: KraftMultiRaft
     private let router: Router?
     private let redis: String?
-    private let guests: [any TransactionGuest]
+    private let participants: [any TransactionParticipant]
     private let store = StoreKeyspace()
     private let running = Mutex<(routes: KeyRoutes, redis: String?)?>(nil)
     private let started = AsyncStream<Never>.makeStream()
@@ -41,9 +41,11 @@ public final class KeyValueService: KraftService {
     /// - Parameter guests: Other services whose writes may take part in the store's transactions.
     public init(
         _ kraft: KraftMultiRaft, router: Router?, redis: String? = nil,
-        guests: [any TransactionGuest] = []
+        participants: [any TransactionParticipant] = []
     ) {
-        (self.kraft, self.router, self.redis, self.guests) = (kraft, router, redis, guests)
+        (self.kraft, self.router, self.redis, self.participants) = (
+            kraft, router, redis, participants
+        )
     }
 
     /// Whether a group holds keys of the store. The store's groups may have any name, except the
@@ -82,7 +84,7 @@ public final class KeyValueService: KraftService {
         if let router { try await settle(router) }
         let made = KeyRoutes(
             server: server, store: store, loop: KeyLoop(store, SessionKeeper(server, store)),
-            guests: guests)
+            participants: participants)
         var address: String?
         if let redis {
             address = try await server.listen(on: redis, named: "redis") {
@@ -97,7 +99,7 @@ public final class KeyValueService: KraftService {
 
     public func metrics() -> [ServiceMetric] { store.counts.metrics }
 
-    public func obstacle() -> String? {
+    public func reasonNotReady() -> String? {
         store.current == nil ? "this node has not joined the cluster yet" : nil
     }
 
@@ -128,7 +130,7 @@ public final class KeyValueService: KraftService {
                 deletions.add(.delete(key))
             }
             if !deletions.isEmpty {
-                let outcome = await keyspace.carryOut(deletions, in: nil, timeout: deadline - .now)
+                let outcome = await keyspace.perform(deletions, in: nil, timeout: deadline - .now)
                 if case .failed(let error) = outcome { throw error }
                 guard case .committed = outcome else {
                     throw KraftError(.conflict, "its keys can't be deleted", group: group)
@@ -144,6 +146,6 @@ public final class KeyValueService: KraftService {
     public var metricLabel: String { "kv" }
 
     public func drain() async {
-        await store.current?.drainTransactions(patience: .milliseconds(1_500))
+        await store.current?.drainTransactions(timeLimit: .milliseconds(1_500))
     }
 }

@@ -24,7 +24,7 @@ final class StoreKeyspace: Sendable {
     func get() throws(HTTPFault) -> LoopKeyspace {
         if let current { return current }
         var fault = HTTPFault(.unavailable, "this node has not learned the routing yet")
-        fault.elsewhere = .anyHolder
+        fault.forwardTarget = .anyHolder
         throw fault
     }
 }

@@ -21,7 +21,7 @@ struct RedisCallProgress: Sendable {
     /// The byte range of some of the commands.
     ///
     /// - `all`: the byte range of all commands.
-    func place(of commands: Range<Int>, in all: Range<Int>) -> Range<Int> {
+    func position(of commands: Range<Int>, in all: Range<Int>) -> Range<Int> {
         func start(of command: Int) -> Int {
             if command == 0 { return all.lowerBound }
             return command == count ? all.upperBound : starts[command]

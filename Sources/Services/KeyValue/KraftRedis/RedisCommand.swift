@@ -114,13 +114,13 @@ public enum RedisCommand: String, CaseIterable, Sendable {
 
         init?(_ bytes: some Collection<UInt8>) {
             guard bytes.count <= 16 else { return nil }
-            for (place, byte) in bytes.enumerated() {
+            for (index, byte) in bytes.enumerated() {
                 let isCapital = (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte)
                 let letter = UInt64(isCapital ? byte | 0x20 : byte)
-                if place < 8 {
-                    low |= letter << (place * 8)
+                if index < 8 {
+                    low |= letter << (index * 8)
                 } else {
-                    high |= letter << (place * 8 - 64)
+                    high |= letter << (index * 8 - 64)
                 }
             }
         }

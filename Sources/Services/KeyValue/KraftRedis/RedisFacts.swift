@@ -115,8 +115,8 @@ public struct RedisFacts: Sendable {
             "proto-max-bulk-len": "\(RedisReader.argumentSizeLimitBytes)", "save": "",
             "timeout": "0",
         ]
-        let patterns = (2..<min(reader.count, 1_000)).map { place in
-            Array(reader.word(place).utf8).withUnsafeBytes { RedisPattern($0) }
+        let patterns = (2..<min(reader.count, 1_000)).map { index in
+            Array(reader.word(index).utf8).withUnsafeBytes { RedisPattern($0) }
         }
         var effort = 0
         let found = settings.filter { name, _ in

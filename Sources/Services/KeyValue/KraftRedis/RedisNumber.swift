@@ -7,8 +7,8 @@ public enum RedisNumber {
         guard start < text.count else { return nil }
         if text[start] == UInt8(ascii: "0") { return text.count == 1 ? 0 : nil }
         var magnitude: UInt64 = 0
-        for place in start..<text.count {
-            let digit = text[place] &- UInt8(ascii: "0")
+        for index in start..<text.count {
+            let digit = text[index] &- UInt8(ascii: "0")
             guard digit <= 9 else { return nil }
             let (shifted, isOver) = magnitude.multipliedReportingOverflow(by: 10)
             let (sum, isOverToo) = shifted.addingReportingOverflow(UInt64(digit))

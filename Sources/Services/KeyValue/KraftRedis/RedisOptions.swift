@@ -24,16 +24,16 @@ struct RedisProblem: Error {
 }
 
 extension RedisReader {
-    func number(_ place: Int) throws(RedisProblem) -> Int64 {
-        guard let number = withArgument(place, RedisNumber.parse) else { throw .notANumber }
+    func number(_ index: Int) throws(RedisProblem) -> Int64 {
+        guard let number = withArgument(index, RedisNumber.parse) else { throw .notANumber }
         return number
     }
 
     /// A time in an argument, in milliseconds. The store must be able to keep it.
     private func milliseconds(
-        _ place: Int, isSeconds: Bool, isAbsolute: Bool, of command: RedisCommand
+        _ index: Int, isSeconds: Bool, isAbsolute: Bool, of command: RedisCommand
     ) throws(RedisProblem) -> Int64 {
-        let (time, isOver) = try number(place).multipliedReportingOverflow(
+        let (time, isOver) = try number(index).multipliedReportingOverflow(
             by: isSeconds ? 1_000 : 1)
         let limit =
             isAbsolute ? KeyValueStore.expiryLimitMilliseconds : KeyValueStore.lifeLimitMilliseconds
@@ -48,10 +48,10 @@ extension RedisReader {
 
     /// The expiry of a new value. It must be above zero.
     func expiry(
-        _ place: Int, isSeconds: Bool, isAbsolute: Bool, of command: RedisCommand
+        _ index: Int, isSeconds: Bool, isAbsolute: Bool, of command: RedisCommand
     ) throws(RedisProblem) -> KeyValueStore.Expiry {
         let time = try milliseconds(
-            place, isSeconds: isSeconds, isAbsolute: isAbsolute, of: command)
+            index, isSeconds: isSeconds, isAbsolute: isAbsolute, of: command)
         guard time > 0 else { throw .time(command) }
         return RedisReader.expiry(at: time, isAbsolute: isAbsolute)
     }
@@ -73,11 +73,11 @@ extension RedisReader {
 
     private func expiryCondition() throws(RedisProblem) -> KeyValueStore.ExpiryCondition {
         var words: [String] = []
-        for place in 3..<max(3, count) {
-            let word = word(place)
+        for index in 3..<max(3, count) {
+            let word = word(index)
             guard ["nx", "xx", "gt", "lt"].contains(word) else {
                 throw RedisProblem(
-                    "ERR Unsupported option \(String(decoding: self[place], as: UTF8.self))")
+                    "ERR Unsupported option \(String(decoding: self[index], as: UTF8.self))")
             }
             words.append(word)
         }
@@ -113,31 +113,31 @@ struct RedisValueOptions {
         var time: (word: String, place: Int)?
         /// KEEPTTL or PERSIST.
         var hasOther = false
-        var place = isSet ? 3 : 2
-        while place < reader.count {
-            let word = reader.word(place)
-            place += 1
+        var index = isSet ? 3 : 2
+        while index < reader.count {
+            let word = reader.word(index)
+            index += 1
             switch word {
             case "nx" where isSet && flags.isDisjoint(with: [.ifPresent, .ifEqual]):
                 flags.insert(.ifMissing)
             case "xx" where isSet && flags.isDisjoint(with: [.ifMissing, .ifEqual]):
                 flags.insert(.ifPresent)
-            case "ifeq" where isSet && place < reader.count:
+            case "ifeq" where isSet && index < reader.count:
                 guard flags.isDisjoint(with: [.ifMissing, .ifPresent]) else { throw .syntax }
                 flags.insert(.ifEqual)
-                expected = place
-                place += 1
+                expected = index
+                index += 1
             case "get" where isSet: flags.insert(.returnsOld)
             case "keepttl" where isSet && time == nil:
                 (hasOther, expiry) = (true, .unchanged)
             case "persist" where !isSet && time == nil:
                 (hasOther, expiry) = (true, .never)
             case "ex", "px", "exat", "pxat":
-                guard place < reader.count, !hasOther, time == nil || time?.word == word else {
+                guard index < reader.count, !hasOther, time == nil || time?.word == word else {
                     throw .syntax
                 }
-                time = (word, place)
-                place += 1
+                time = (word, index)
+                index += 1
             default: throw .syntax
             }
         }

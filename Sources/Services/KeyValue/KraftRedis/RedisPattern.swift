@@ -10,59 +10,59 @@ struct RedisPattern: Sendable {
 
     /// - `effort`: incremented by the number of steps taken.
     func matches(_ text: UnsafeRawBufferPointer, effort: inout Int) -> Bool {
-        var (place, next) = (0, 0)
+        var (index, next) = (0, 0)
         /// The position after the last star, and where in the text the rest was last tried.
         var star: (place: Int, next: Int)?
         while true {
             effort += 1
-            if place < bytes.count, bytes[place] == UInt8(ascii: "*") {
-                place += 1
-                star = (place, next)
+            if index < bytes.count, bytes[index] == UInt8(ascii: "*") {
+                index += 1
+                star = (index, next)
                 continue
             }
-            if next == text.count { return place == bytes.count }
-            if place < bytes.count, let end = match(place, text[next], &effort) {
-                (place, next) = (end, next + 1)
+            if next == text.count { return index == bytes.count }
+            if index < bytes.count, let end = match(index, text[next], &effort) {
+                (index, next) = (end, next + 1)
                 continue
             }
             guard let last = star else { return false }
             star = (last.place, last.next + 1)
-            (place, next) = (last.place, last.next + 1)
+            (index, next) = (last.place, last.next + 1)
         }
     }
 
-    /// The position at which the pattern continues if its part at `place`, which isn't a star,
+    /// The position at which the pattern continues if its part at `index`, which isn't a star,
     /// matches `byte`.
-    private func match(_ place: Int, _ byte: UInt8, _ effort: inout Int) -> Int? {
-        switch bytes[place] {
-        case UInt8(ascii: "?"): place + 1
-        case UInt8(ascii: "["): matchSet(place + 1, byte, &effort)
-        case UInt8(ascii: "\\") where place + 1 < bytes.count:
-            bytes[place + 1] == byte ? place + 2 : nil
-        default: bytes[place] == byte ? place + 1 : nil
+    private func match(_ index: Int, _ byte: UInt8, _ effort: inout Int) -> Int? {
+        switch bytes[index] {
+        case UInt8(ascii: "?"): index + 1
+        case UInt8(ascii: "["): matchSet(index + 1, byte, &effort)
+        case UInt8(ascii: "\\") where index + 1 < bytes.count:
+            bytes[index + 1] == byte ? index + 2 : nil
+        default: bytes[index] == byte ? index + 1 : nil
         }
     }
 
     /// A set without a closing bracket extends to the end of the pattern.
     private func matchSet(_ start: Int, _ byte: UInt8, _ effort: inout Int) -> Int? {
-        var place = start
-        defer { effort += place - start }
-        let isInverted = place < bytes.count && bytes[place] == UInt8(ascii: "^")
-        if isInverted { place += 1 }
+        var index = start
+        defer { effort += index - start }
+        let isInverted = index < bytes.count && bytes[index] == UInt8(ascii: "^")
+        if isInverted { index += 1 }
         var isFound = false
-        while place < bytes.count, bytes[place] != UInt8(ascii: "]") {
-            if bytes[place] == UInt8(ascii: "\\"), place + 1 < bytes.count {
-                isFound = isFound || bytes[place + 1] == byte
-                place += 2
-            } else if place + 2 < bytes.count, bytes[place + 1] == UInt8(ascii: "-") {
-                let (first, last) = (bytes[place], bytes[place + 2])
+        while index < bytes.count, bytes[index] != UInt8(ascii: "]") {
+            if bytes[index] == UInt8(ascii: "\\"), index + 1 < bytes.count {
+                isFound = isFound || bytes[index + 1] == byte
+                index += 2
+            } else if index + 2 < bytes.count, bytes[index + 1] == UInt8(ascii: "-") {
+                let (first, last) = (bytes[index], bytes[index + 2])
                 isFound = isFound || (min(first, last)...max(first, last)).contains(byte)
-                place += 3
+                index += 3
             } else {
-                isFound = isFound || bytes[place] == byte
-                place += 1
+                isFound = isFound || bytes[index] == byte
+                index += 1
             }
         }
-        return isFound != isInverted ? min(place + 1, bytes.count) : nil
+        return isFound != isInverted ? min(index + 1, bytes.count) : nil
     }
 }

@@ -76,7 +76,7 @@ struct RedisQueue: Sendable {
         count += 1
         keyCount += newKeyCount
         commands.array(reader.count)
-        for place in 0..<reader.count { reader.withArgument(place) { commands.bulk($0) } }
+        for index in 0..<reader.count { reader.withArgument(index) { commands.bulk($0) } }
         return true
     }
 

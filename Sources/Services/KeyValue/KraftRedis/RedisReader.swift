@@ -80,9 +80,9 @@ public struct RedisReader: ~Copyable {
     /// The bytes are valid only during the call.
     @inline(__always)
     public func withArgument<Result>(
-        _ place: Int, _ body: (UnsafeRawBufferPointer) -> Result
+        _ index: Int, _ body: (UnsafeRawBufferPointer) -> Result
     ) -> Result {
-        let argument = arguments[place]
+        let argument = arguments[index]
         guard argument.start >= 0 else {
             return qualified.withUnsafeBytes {
                 body(.init(rebasing: $0[(~argument.start)..<(~argument.start + argument.count)]))
@@ -102,9 +102,9 @@ public struct RedisReader: ~Copyable {
         let keys = command.keys
         guard keys.first > 0 else { return }
         let end = keys.last < 0 ? count : min(keys.last + 1, count)
-        for place in stride(from: keys.first, to: end, by: keys.step) {
-            let key = prefix + self[place]
-            arguments[place] = Argument(start: ~qualified.count, count: key.count)
+        for index in stride(from: keys.first, to: end, by: keys.step) {
+            let key = prefix + self[index]
+            arguments[index] = Argument(start: ~qualified.count, count: key.count)
             qualified += key
         }
     }
@@ -210,10 +210,10 @@ public struct RedisReader: ~Copyable {
     /// The next line without its line break, or nil if it isn't complete.
     private mutating func takeLine() -> Range<Int>? {
         let end = input.withUnsafeBufferPointer { input -> Int? in
-            var place = position
-            while place < input.count {
-                if input[place] == UInt8(ascii: "\n") { return place }
-                place += 1
+            var index = position
+            while index < input.count {
+                if input[index] == UInt8(ascii: "\n") { return index }
+                index += 1
             }
             return nil
         }
@@ -235,25 +235,25 @@ extension RedisReader {
     /// Splits a line as Redis does: into words separated by spaces, some of them in `"…"` or `'…'`.
     /// The words overwrite the line, because they are never longer.
     private mutating func splitWords(_ line: Range<Int>) -> Bool {
-        var place = line.lowerBound
-        var out = place
+        var index = line.lowerBound
+        var out = index
         func isSpace(_ byte: UInt8) -> Bool { byte == 32 || (9...13).contains(byte) || byte == 0 }
         while true {
-            while place < line.upperBound, isSpace(input[place]) { place += 1 }
-            guard place < line.upperBound else { return true }
+            while index < line.upperBound, isSpace(input[index]) { index += 1 }
+            guard index < line.upperBound else { return true }
             let start = out
             var quote: UInt8?
-            while place < line.upperBound {
-                let byte = input[place]
+            while index < line.upperBound {
+                let byte = input[index]
                 if let open = quote {
-                    if byte == UInt8(ascii: "\\"), place + 1 < line.upperBound,
-                        let (escaped, size) = escape(at: place, in: open, before: line.upperBound)
+                    if byte == UInt8(ascii: "\\"), index + 1 < line.upperBound,
+                        let (escaped, size) = escape(at: index, in: open, before: line.upperBound)
                     {
                         input[out] = escaped
-                        (out, place) = (out + 1, place + size)
+                        (out, index) = (out + 1, index + size)
                         continue
                     }
-                    place += 1
+                    index += 1
                     guard byte == open else {
                         input[out] = byte
                         out += 1
@@ -261,11 +261,11 @@ extension RedisReader {
                     }
                     // A closing quote ends its word.
                     quote = nil
-                    guard place == line.upperBound || isSpace(input[place]) else { return false }
+                    guard index == line.upperBound || isSpace(input[index]) else { return false }
                     break
                 }
                 if isSpace(byte) { break }
-                place += 1
+                index += 1
                 if byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "'") {
                     quote = byte
                 } else {
@@ -279,13 +279,13 @@ extension RedisReader {
     }
 
     private func escape(
-        at place: Int, in quote: UInt8, before end: Int
+        at index: Int, in quote: UInt8, before end: Int
     ) -> (byte: UInt8, size: Int)? {
-        let next = input[place + 1]
+        let next = input[index + 1]
         guard quote == UInt8(ascii: "\"") else { return next == quote ? (next, 2) : nil }
-        if next == UInt8(ascii: "x"), place + 3 < end,
-            let high = RedisNumber.nibble(input[place + 2]),
-            let low = RedisNumber.nibble(input[place + 3])
+        if next == UInt8(ascii: "x"), index + 3 < end,
+            let high = RedisNumber.nibble(input[index + 2]),
+            let low = RedisNumber.nibble(input[index + 3])
         {
             return (high << 4 | low, 4)
         }

@@ -21,7 +21,7 @@ extension RedisRun {
             add { $0.error("ERR not_implemented for more than \(RedisRun.groupLimit) groups") }
             return true
         }
-        let shape: Shape
+        let shape: ReplyKind
         switch command {
         case .dbsize: shape = .keyCount
         case .randomkey: shape = .someKey(random)
@@ -48,7 +48,7 @@ extension RedisRun {
     }
 
     private mutating func addToAll(
-        _ shape: Shape, _ kind: Kind, _ groups: RedisGroups, database: UInt8?
+        _ shape: ReplyKind, _ kind: Kind, _ groups: RedisGroups, database: UInt8?
     ) {
         let number = database.map { [$0] } ?? []
         let none = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -98,11 +98,11 @@ extension RedisRun {
         var counts = [Int64](repeating: 0, count: 2 * KeyDatabase.count)
         let isWhole = calls.indices.allSatisfy { call in
             calls[call].takeReplies { reader throws(ByteReader.Malformed) in
-                for place in counts.indices {
+                for index in counts.indices {
                     guard case .number(let count) = try EditReply(from: &reader) else {
                         throw .init()
                     }
-                    counts[place] &+= count
+                    counts[index] &+= count
                 }
             }
         }
@@ -116,16 +116,16 @@ extension RedisRun {
     }
 
     /// Writes an answer that combines one or two replies of each call.
-    mutating func writeOfAll(_ shape: Shape, _ out: inout RedisWriter) {
+    mutating func writeOfAll(_ shape: ReplyKind, _ out: inout RedisWriter) {
         var count: Int64 = 0
         var key: [UInt8]?
         var errors: [String] = []
-        for place in calls.indices {
-            if let error = calls[place].error {
+        for index in calls.indices {
+            if let error = calls[index].error {
                 errors.append(error)
                 continue
             }
-            let isRead = calls[place].takeReplies { reader throws(ByteReader.Malformed) in
+            let isRead = calls[index].takeReplies { reader throws(ByteReader.Malformed) in
                 let reply = try EditReply(from: &reader)
                 guard case .number(let ownCount) = reply else { return }
                 // Another node may say anything.
@@ -134,7 +134,7 @@ extension RedisRun {
                     case .value(let own) = try EditReply(from: &reader)
                 else { return }
                 // Each key has the same probability, whichever group is asked first.
-                let chance = StateEncoder.mix(random &+ UInt64(place)) % UInt64(max(1, count))
+                let chance = StateEncoder.mix(random &+ UInt64(index)) % UInt64(max(1, count))
                 if key == nil || chance < ownCount { key = Array(own) }
             }
             if !isRead { errors.append(RedisProblem.malformedReply.text) }

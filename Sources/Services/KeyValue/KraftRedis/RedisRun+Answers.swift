@@ -6,7 +6,7 @@ import KraftKeyValue
 extension RedisRun.Call {
     /// Writes a command's answer, which consists of the next replies.
     static func write(
-        _ shape: RedisRun.Shape, _ reader: inout ByteReader, _ out: inout RedisWriter
+        _ shape: RedisRun.ReplyKind, _ reader: inout ByteReader, _ out: inout RedisWriter
     ) throws(ByteReader.Malformed) {
         switch shape {
         case .text: preconditionFailure("a text has no call")

@@ -10,8 +10,8 @@ extension RedisRun.Call {
         let all = isRead ? reads.bytes : edits.bytes
         guard progress.open.count < progress.count else { return all }
         // Edits begin with a mark.
-        let place = progress.place(of: progress.open, in: (isRead ? 0 : 1)..<all.count)
-        return isRead ? Array(all[place]) : [all[0]] + all[place]
+        let index = progress.position(of: progress.open, in: (isRead ? 0 : 1)..<all.count)
+        return isRead ? Array(all[index]) : [all[0]] + all[index]
     }
 
     /// Whether only one command is under way.
@@ -20,7 +20,7 @@ extension RedisRun.Call {
     var sizeBytes: Int { reads.count > 0 ? reads.count : edits.bytes.count }
 
     /// Whether a value of the next command that wasn't written yet was omitted.
-    func isOmitted(_ shape: RedisRun.Shape) -> Bool {
+    func isOmitted(_ shape: RedisRun.ReplyKind) -> Bool {
         guard failures.first?.position != position else { return false }
         if position == replies.count { return isCut }
         return replies.bytes.withUnsafeBytes { bytes in
@@ -51,7 +51,7 @@ extension RedisRun.Call {
     mutating func takeUnwritten() -> [UInt8] {
         writtenCount += 1
         let command = (writtenCount - 1)..<writtenCount
-        return Array(reads.bytes[progress.place(of: command, in: 0..<reads.count)])
+        return Array(reads.bytes[progress.position(of: command, in: 0..<reads.count)])
     }
 
     /// See `RedisServerStream.group(ofCall:route:)`.
@@ -78,7 +78,7 @@ extension RedisRun.Call {
         reads.write(raw: key)
     }
 
-    mutating func write(_ shape: RedisRun.Shape, _ out: inout RedisWriter) {
+    mutating func write(_ shape: RedisRun.ReplyKind, _ out: inout RedisWriter) {
         writtenCount += 1
         if let failure = failures.first, failure.position == position {
             failures.removeFirst()

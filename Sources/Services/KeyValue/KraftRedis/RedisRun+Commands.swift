@@ -6,7 +6,7 @@ extension RedisRun {
     /// Adds what a command does to its call. Returns how the answer is made of the replies.
     static func add(
         _ command: RedisCommand, _ reader: borrowing RedisReader, to call: inout Call
-    ) throws(RedisProblem) -> Shape {
+    ) throws(RedisProblem) -> ReplyKind {
         func edit(
             _ operation: EditOperation, _ flags: EditFlags = [], value: Int? = nil,
             expected: Int? = nil, number: Int64 = 0, key: Int = 1,
@@ -136,9 +136,9 @@ extension RedisRun {
 
 extension RedisRun.Call {
     fileprivate mutating func read(
-        _ part: RedisRun.Part, _ reader: borrowing RedisReader, _ place: Int
+        _ part: RedisRun.Part, _ reader: borrowing RedisReader, _ index: Int
     ) {
-        guard transaction == nil else { return addStep(reading: part, of: reader[place]) }
-        reader.withArgument(place) { read(part, $0) }
+        guard transaction == nil else { return addStep(reading: part, of: reader[index]) }
+        reader.withArgument(index) { read(part, $0) }
     }
 }

@@ -32,9 +32,9 @@ extension RedisRun {
         begin(.transaction, .exec(queue.count))
         isClosed = true
         guard !queue.watched.isEmpty else { return }
-        let place = placeOfTransaction()
+        let index = placeOfTransaction()
         for condition in queue.watched {
-            calls[place].transaction?.require(condition.key, version: condition.version)
+            calls[index].transaction?.require(condition.key, version: condition.version)
         }
     }
 
@@ -72,8 +72,8 @@ extension RedisRun {
         route: (UnsafeRawBufferPointer) -> Int?
     ) -> [Int] {
         begin(.reads, nil)
-        var places: [Int] = []
-        places.reserveCapacity(reader.count)
+        var indexes: [Int] = []
+        indexes.reserveCapacity(reader.count)
         /// The place of each group's call, by the group's number. There may be many of both.
         var callOfGroup: [Int?] = []
         for key in 1..<reader.count {
@@ -90,24 +90,24 @@ extension RedisRun {
             reader.withArgument(key) { key in
                 for part in parts { calls[call].read(part, key) }
             }
-            places.append(call)
+            indexes.append(call)
         }
-        return places
+        return indexes
     }
 
     /// Writes the answer to `MGET`, or to a command that counts the keys that exist, and empties the
     /// run.
     ///
-    /// - `places`: what `add` returned for a stamp and one more part.
-    mutating func finish(_ command: RedisCommand, _ places: [Int], _ out: inout RedisWriter) {
+    /// - `indexes`: what `add` returned for a stamp and one more part.
+    mutating func finish(_ command: RedisCommand, _ indexes: [Int], _ out: inout RedisWriter) {
         defer { removeAll() }
         if let error = calls.lazy.compactMap(\.error).first { return out.error(error) }
         let start = out.bytes.count
-        if command == .mget { out.array(places.count) }
+        if command == .mget { out.array(indexes.count) }
         var count: Int64 = 0
         var isWhole = true
-        for place in places {
-            let isRead = calls[place].takeReplies { reader throws(ByteReader.Malformed) in
+        for index in indexes {
+            let isRead = calls[index].takeReplies { reader throws(ByteReader.Malformed) in
                 _ = try EditReply(from: &reader)
                 let reply = try EditReply(from: &reader)
                 if reply == .omitted { isWhole = false }
@@ -121,18 +121,18 @@ extension RedisRun {
         }
         guard command == .mget else { return out.number(count) }
         counts.hits += Int(count)
-        counts.misses += places.count - Int(count)
+        counts.misses += indexes.count - Int(count)
     }
 
     /// Returns the version of each watched key, and empties the run.
     ///
-    /// - `places`: what `add` returned for versions.
-    mutating func finishWatch(_ places: [Int]) throws(RedisProblem) -> [LogIndex] {
+    /// - `indexes`: what `add` returned for versions.
+    mutating func finishWatch(_ indexes: [Int]) throws(RedisProblem) -> [LogIndex] {
         defer { removeAll() }
         var versions: [LogIndex] = []
-        for place in places {
-            if let error = calls[place].error { throw RedisProblem(error) }
-            let isRead = calls[place].takeReplies { reader throws(ByteReader.Malformed) in
+        for index in indexes {
+            if let error = calls[index].error { throw RedisProblem(error) }
+            let isRead = calls[index].takeReplies { reader throws(ByteReader.Malformed) in
                 guard case .number(let version) = try EditReply(from: &reader) else {
                     throw ByteReader.Malformed()
                 }

@@ -73,7 +73,7 @@ public struct RedisRun: Sendable {
     }
 
     /// How the replies are combined into an answer.
-    enum Shape {
+    enum ReplyKind {
         /// Already written, in `texts`.
         case text
         case set, value, number, type
@@ -114,7 +114,7 @@ public struct RedisRun: Sendable {
     }
 
     private struct Item {
-        var shape: Shape
+        var shape: ReplyKind
         /// Where the command begins in the bytes of its call.
         var start: UInt32 = 0
         /// An index in `calls`, or the end of a text.
@@ -123,7 +123,7 @@ public struct RedisRun: Sendable {
 
     /// A text, or a command that only reads, encoded as in `Call.reads`.
     private struct Postponed {
-        var shape: Shape
+        var shape: ReplyKind
         var bytes: [UInt8]
     }
 
@@ -246,7 +246,7 @@ public struct RedisRun: Sendable {
         }
         self.kind = kind
         sizeBytes += weight
-        let call = if let group, !isLong { place(of: group) } else { placeOfTransaction() }
+        let call = if let group, !isLong { position(of: group) } else { placeOfTransaction() }
         append(command, reader, to: call)
         return true
     }
@@ -323,7 +323,7 @@ public struct RedisRun: Sendable {
         return .success(needsTransaction ? nil : group)
     }
 
-    mutating func place(of group: Int) -> Int {
+    mutating func position(of group: Int) -> Int {
         if let place = calls.indices.first(where: { calls[$0].group == group }) { return place }
         addCall(of: group) { _ in }
         return calls.count - 1
@@ -337,7 +337,7 @@ public struct RedisRun: Sendable {
     }
 
     /// Begins an empty run, whose first answer uses the replies of all calls.
-    mutating func begin(_ kind: Kind, _ shape: Shape?) {
+    mutating func begin(_ kind: Kind, _ shape: ReplyKind?) {
         self.kind = kind
         if let shape { items.append(Item(shape: shape, place: 0)) }
     }
@@ -351,84 +351,84 @@ public struct RedisRun: Sendable {
     /// - `now`: on the group's clock.
     @discardableResult
     public mutating func answer(
-        call place: Int, from store: borrowing KeyValueStore, at now: GroupTime
+        call index: Int, from store: borrowing KeyValueStore, at now: GroupTime
     ) -> Bool {
-        answer(call: place, from: store, at: now, roomBytes: .max) ?? false
+        answer(call: index, from: store, at: now, roomBytes: .max) ?? false
     }
 
     /// The same, but nil and without effect if the replies need more than `roomBytes`.
     mutating func answer(
-        call place: Int, from store: borrowing KeyValueStore, at now: GroupTime, roomBytes: Int
+        call index: Int, from store: borrowing KeyValueStore, at now: GroupTime, roomBytes: Int
     ) -> Bool? {
         let limit = answerLimitBytes - replySizeBytes
-        let replies = calls[place].payload.withUnsafeBytes {
+        let replies = calls[index].payload.withUnsafeBytes {
             Call.replies(to: $0, from: store, at: now, limit: min(limit, roomBytes))
         }
         guard replies.count < roomBytes else { return nil }
         if replies.count > limit { mayOmit = true }
         replySizeBytes += replies.count
-        if calls[place].replies.count == 0 {
-            calls[place].replies = replies
+        if calls[index].replies.count == 0 {
+            calls[index].replies = replies
         } else {
-            calls[place].replies.write(raw: replies.bytes)
+            calls[index].replies.write(raw: replies.bytes)
         }
-        return commandsEnded(call: place)
+        return commandsEnded(call: index)
     }
 
     /// Passes the replies to a call: the store's replies to its edits, or another node's to its
     /// reads.
     @discardableResult
-    public mutating func complete(call place: Int, reply: UnsafeRawBufferPointer) -> Bool {
+    public mutating func complete(call index: Int, reply: UnsafeRawBufferPointer) -> Bool {
         // What several nodes reply may be too much together.
         let isTooMuch =
             replySizeBytes > 0 && replySizeBytes + reply.count > answerLimitBytes
         if kind == .reads, isTooMuch, items.count != 1 {
             // Without items, this is a part of one command, which can't be postponed.
-            if items.isEmpty { calls[place].error = RedisProblem.tooLongValues.text }
-            (calls[place].isCut, mayOmit) = (true, true)
-            end(place)
+            if items.isEmpty { calls[index].error = RedisProblem.tooLongValues.text }
+            (calls[index].isCut, mayOmit) = (true, true)
+            end(index)
             return false
         }
         if reply.count > RedisRun.passedReplyLimitBytes { mayOmit = true }
         replySizeBytes += reply.count
-        calls[place].replies.write(raw: reply)
-        return commandsEnded(call: place)
+        calls[index].replies.write(raw: reply)
+        return commandsEnded(call: index)
     }
 
     /// Fails only the command that is under way.
     ///
     /// - `error`: begins with an error code in capitals.
     @discardableResult
-    public mutating func fail(commandOf place: Int, _ error: String) -> Bool {
-        precondition(calls[place].isSingle, "several commands are under way")
-        guard calls[place].progress.count > 1 else {
-            fail(call: place, error)
+    public mutating func fail(commandOf index: Int, _ error: String) -> Bool {
+        precondition(calls[index].isSingle, "several commands are under way")
+        guard calls[index].progress.count > 1 else {
+            fail(call: index, error)
             return false
         }
-        calls[place].failures.append((calls[place].replies.count, error))
-        return commandsEnded(call: place)
+        calls[index].failures.append((calls[index].replies.count, error))
+        return commandsEnded(call: index)
     }
 
-    private mutating func commandsEnded(call place: Int) -> Bool {
-        if calls[place].progress.advance() { return true }
-        end(place)
+    private mutating func commandsEnded(call index: Int) -> Bool {
+        if calls[index].progress.advance() { return true }
+        end(index)
         return false
     }
 
     /// Fails all commands of a call that have no replies.
     ///
     /// - `error`: begins with an error code in capitals.
-    public mutating func fail(call place: Int, _ error: String) {
-        calls[place].error = error
-        end(place)
+    public mutating func fail(call index: Int, _ error: String) {
+        calls[index].error = error
+        end(index)
     }
 
     /// Handles a call that a lock has blocked, so that none of its commands in flight had an
     /// effect. Defers half of them. Repeating this leaves each command waiting only for its own
     /// keys. Returns false if only one command is in flight.
-    public mutating func divide(call place: Int) -> Bool {
+    public mutating func divide(call index: Int) -> Bool {
         locateCommands()
-        return calls[place].progress.divide()
+        return calls[index].progress.divide()
     }
 
     /// Tells all calls where their commands begin.
@@ -452,9 +452,9 @@ public struct RedisRun: Sendable {
         end(0)
     }
 
-    private mutating func end(_ place: Int) {
-        precondition(!calls[place].hasEnded, "a call ends once")
-        calls[place].hasEnded = true
+    private mutating func end(_ index: Int) {
+        precondition(!calls[index].hasEnded, "a call ends once")
+        calls[index].hasEnded = true
         open -= 1
     }
 
@@ -543,7 +543,7 @@ public struct RedisRun: Sendable {
                 continue
             }
             kind = .reads
-            let call = place(of: group)
+            let call = position(of: group)
             let start = calls[call].reads.count
             if start > 0 { calls[call].progress.count += 1 }
             calls[call].reads.write(raw: command.bytes)

@@ -59,12 +59,12 @@ public struct RedisServerStream: ~Copyable {
     /// Whether a run is in progress.
     public private(set) var isRunning = false
 
-    private let door: (any RedisDoor)?
+    private let authorizer: (any RedisAuthorizer)?
 
-    /// - `door`: nil allows all commands.
-    public init(seed: UInt64 = 0, door: (any RedisDoor)? = nil) {
-        (random, self.door) = (seed, door)
-        session.checksTokens = door != nil
+    /// - `authorizer`: nil allows all commands.
+    public init(seed: UInt64 = 0, authorizer: (any RedisAuthorizer)? = nil) {
+        (random, self.authorizer) = (seed, authorizer)
+        session.checksTokens = authorizer != nil
     }
 
     /// Whether the cluster uses format 4 or a later one. Until then there are no scripts, databases or bulk calls.
@@ -150,7 +150,7 @@ public struct RedisServerStream: ~Copyable {
     ) -> Bool {
         precondition(!isRunning, "the last run isn't over")
         if computing != nil {
-            computing?.begin(&run, door: door, route: route)
+            computing?.begin(&run, authorizer: authorizer, route: route)
         } else if !run.resume(route) {
             while walk == nil, reading == nil, computing == nil, !run.isClosed, !run.isFull,
                 !session.isEnding,
@@ -207,7 +207,7 @@ public struct RedisServerStream: ~Copyable {
             session.end()
             return true
         }
-        if let door, let isDone = refuse(known, door) { return isDone }
+        if let authorizer, let isDone = refuse(known, authorizer) { return isDone }
         guard let command = known else {
             queue.spoil()
             run.add { $0.unknownCommand(reader) }
@@ -234,17 +234,19 @@ public struct RedisServerStream: ~Copyable {
 
     /// Authorizes the reader's command. Returns nil if it may be executed, true if it was answered
     /// with an error, and false if it must wait for its token to be looked up.
-    private mutating func refuse(_ command: RedisCommand?, _ door: any RedisDoor) -> Bool? {
+    private mutating func refuse(_ command: RedisCommand?, _ authorizer: any RedisAuthorizer)
+        -> Bool?
+    {
         var refusal: String?
         if command == .auth, queue.isOpen {
             refusal = "ERR not_implemented AUTH inside MULTI"
         } else if let command, !queue.isOpen, let token = reader.token(of: command) {
-            guard let isValid = door.signIn(token) else { return false }
+            guard let isValid = authorizer.signIn(token) else { return false }
             if !isValid { refusal = RedisSession.wrongPassword }
         } else if command == .exec, let key = queue.writtenKey {
-            refusal = door.refusal(ofKey: key, isWrite: true)
+            refusal = authorizer.refusal(ofKey: key, isWrite: true)
         }
-        guard let refusal = refusal ?? door.refusal(of: command, reader) else { return nil }
+        guard let refusal = refusal ?? authorizer.refusal(of: command, reader) else { return nil }
         if command == .exec { queue = RedisQueue() } else { queue.spoil() }
         run.add { $0.error(refusal) }
         return true
@@ -280,7 +282,7 @@ public struct RedisServerStream: ~Copyable {
         if command.waitsForOthers, !run.isEmpty { return false }
         if command == .reset {
             queue = RedisQueue()
-            door?.signOut()
+            authorizer?.signOut()
         }
         if command == .unwatch { queue.unwatch() }
         run.add { session.answer(command, reader, &$0, facts: facts) }
@@ -290,7 +292,7 @@ public struct RedisServerStream: ~Copyable {
 
     private mutating func inform(_ groups: () -> RedisGroups?, _ facts: () -> RedisFacts) -> Bool {
         guard run.isEmpty else { return false }
-        guard isUpgraded, door?.hidesKeys != true, reader.asksFor(section: "keyspace"),
+        guard isUpgraded, authorizer?.hidesKeys != true, reader.asksFor(section: "keyspace"),
             let groups = groups()
         else {
             return answer(.info, facts)
@@ -316,7 +318,7 @@ public struct RedisServerStream: ~Copyable {
             walk.answerLimitBytes = min(
                 RedisWalk.answerLimitBytes,
                 (answerLimitBytes < RedisRun.replyLimitBytes ? 2 : 4) * answerLimitBytes)
-            walk.isFiltered = door?.hidesKeys == true
+            walk.isFiltered = authorizer?.hidesKeys == true
             if walk.isOver { run.add { walk.write(to: &$0) } } else { self.walk = walk }
         } catch {
             run.add { $0.error(error.text) }
@@ -433,9 +435,9 @@ public struct RedisServerStream: ~Copyable {
         return true
     }
 
-    private mutating func endWatch(_ places: [Int]) {
+    private mutating func endWatch(_ indexes: [Int]) {
         do throws(RedisProblem) {
-            for (number, version) in try run.finishWatch(places).enumerated() {
+            for (number, version) in try run.finishWatch(indexes).enumerated() {
                 // The reader still has the command.
                 guard let key = KeyValueStore.Key(reader[number + 1]) else { continue }
                 queue.watch(key, version: version)
@@ -526,12 +528,12 @@ public struct RedisServerStream: ~Copyable {
         }
         guard run.isEmpty else { return false }
         let part: RedisRun.Part = command == .mget ? .value : .presence
-        let places = run.add(keysOf: reader, reading: [.stamp, part], route: route)
-        reading = (command, places)
+        let indexes = run.add(keysOf: reader, reading: [.stamp, part], route: route)
+        reading = (command, indexes)
         return true
     }
 
-    private mutating func endRound(_ command: RedisCommand, _ places: [Int]) {
+    private mutating func endRound(_ command: RedisCommand, _ indexes: [Int]) {
         let round = run.calls.map(\.replies.bytes)
         guard round == lastRound || run.calls.contains(where: { $0.error != nil }) else {
             (lastRound, roundCount) = (round, roundCount + 1)
@@ -541,15 +543,15 @@ public struct RedisServerStream: ~Copyable {
             return
         }
         (lastRound, roundCount) = ([], 0)
-        run.finish(command, places, &out)
+        run.finish(command, indexes, &out)
     }
 
     // MARK: Calls
 
     /// The group of all keys of a call by the current routing, if that has changed since the run began.
     /// Nil if they are in several groups now, or if the call isn't about single keys.
-    public func group(ofCall place: Int, route: (UnsafeRawBufferPointer) -> Int?) -> Int? {
-        run.calls[place].group(route)
+    public func group(ofCall index: Int, route: (UnsafeRawBufferPointer) -> Int?) -> Int? {
+        run.calls[index].group(route)
     }
 
     // These return true if the call has further commands. The owner carries them out, as the call's
@@ -560,40 +562,40 @@ public struct RedisServerStream: ~Copyable {
     /// - `now`: on the group's clock.
     @discardableResult
     public mutating func answer(
-        call place: Int, from store: borrowing KeyValueStore, at now: GroupTime
+        call index: Int, from store: borrowing KeyValueStore, at now: GroupTime
     ) -> Bool {
         defer { finish() }
-        return run.answer(call: place, from: store, at: now)
+        return run.answer(call: index, from: store, at: now)
     }
 
     /// Reads what a call asks for from the store, unless the replies need more than `roomBytes`. In
     /// that case it returns nil and has no effect.
     package mutating func answer(
-        call place: Int, from store: borrowing KeyValueStore, at now: GroupTime, roomBytes: Int
+        call index: Int, from store: borrowing KeyValueStore, at now: GroupTime, roomBytes: Int
     ) -> Bool? {
         defer { finish() }
-        return run.answer(call: place, from: store, at: now, roomBytes: roomBytes)
+        return run.answer(call: index, from: store, at: now, roomBytes: roomBytes)
     }
 
     /// Passes the store's reply to the edits of a call.
     @discardableResult
-    public mutating func complete(call place: Int, reply: UnsafeRawBufferPointer) -> Bool {
+    public mutating func complete(call index: Int, reply: UnsafeRawBufferPointer) -> Bool {
         defer { finish() }
-        return run.complete(call: place, reply: reply)
+        return run.complete(call: index, reply: reply)
     }
 
     /// Fails only the command that is under way.
     ///
     /// - `error`: begins with an error code in capitals.
     @discardableResult
-    public mutating func fail(commandOf place: Int, _ error: String) -> Bool {
+    public mutating func fail(commandOf index: Int, _ error: String) -> Bool {
         defer { finish() }
-        return run.fail(commandOf: place, error)
+        return run.fail(commandOf: index, error)
     }
 
     /// Defers half of a call's commands in flight, after a lock has blocked the call. Returns false
     /// if only one command is in flight.
-    public mutating func divide(call place: Int) -> Bool { run.divide(call: place) }
+    public mutating func divide(call index: Int) -> Bool { run.divide(call: index) }
 
     /// Passes the replies to the steps of the transaction.
     public mutating func complete(transaction replies: [[UInt8]]) {
@@ -610,8 +612,8 @@ public struct RedisServerStream: ~Copyable {
     /// Fails all commands of a call that have no replies.
     ///
     /// - `error`: begins with an error code in capitals.
-    public mutating func fail(call place: Int, _ error: String) {
-        run.fail(call: place, error)
+    public mutating func fail(call index: Int, _ error: String) {
+        run.fail(call: index, error)
         finish()
     }
 
@@ -624,9 +626,9 @@ public struct RedisServerStream: ~Copyable {
             computing = nil
         }
         if walk != nil { return endStep() }
-        guard let (command, places) = reading else { return writeAnswers() }
+        guard let (command, indexes) = reading else { return writeAnswers() }
         reading = nil
-        if command == .watch { endWatch(places) } else { endRound(command, places) }
+        if command == .watch { endWatch(indexes) } else { endRound(command, indexes) }
     }
 
     private mutating func writeAnswers() {
@@ -642,7 +644,7 @@ public struct RedisServerStream: ~Copyable {
         guard var walk else { return }
         // Avoid a second reference to the result, which would be copied.
         self.walk = nil
-        run.finish(&walk) { [door] in door?.shows($0) ?? true }
+        run.finish(&walk) { [authorizer] in authorizer?.shows($0) ?? true }
         if walk.isOver { walk.write(to: &out) } else { self.walk = walk }
     }
 

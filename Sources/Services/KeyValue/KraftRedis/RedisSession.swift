@@ -8,7 +8,7 @@ public struct RedisSession: Sendable {
 
     static let wrongPassword = "WRONGPASS invalid username-password pair or user is disabled."
 
-    /// A `RedisDoor` has seen the passwords of `AUTH` and `HELLO`.
+    /// A `RedisAuthorizer` has seen the passwords of `AUTH` and `HELLO`.
     var checksTokens = false
     /// The cluster uses format 4 or a later one.
     var isUpgraded = true
@@ -77,9 +77,9 @@ public struct RedisSession: Sendable {
 
     /// The number of a database, in an argument.
     static func database(
-        _ reader: borrowing RedisReader, _ place: Int, isUpgraded: Bool
+        _ reader: borrowing RedisReader, _ index: Int, isUpgraded: Bool
     ) throws(RedisProblem) -> Int {
-        guard let number = Int32(exactly: try reader.number(place)).map(Int.init) else {
+        guard let number = Int32(exactly: try reader.number(index)).map(Int.init) else {
             throw RedisProblem(
                 "ERR value is out of range, value must between \(Int32.min) and \(Int32.max)")
         }
@@ -104,20 +104,20 @@ public struct RedisSession: Sendable {
             }
             version = Int(wanted)
         }
-        var place = 2
-        while place < reader.count {
-            let option = reader.word(place)
-            let rest = reader.count - place - 1
+        var index = 2
+        while index < reader.count {
+            let option = reader.word(index)
+            let rest = reader.count - index - 1
             if option == "auth", rest >= 2 {
-                guard isRightUser(reader, place + 1) else { return out.wrongPassword() }
-                place += 3
+                guard isRightUser(reader, index + 1) else { return out.wrongPassword() }
+                index += 3
             } else if option == "setname", rest >= 1 {
-                let wanted = String(decoding: reader[place + 1], as: UTF8.self)
+                let wanted = String(decoding: reader[index + 1], as: UTF8.self)
                 guard RedisSession.isName(wanted) else { return out.wrongName() }
                 name = wanted
-                place += 2
+                index += 2
             } else {
-                let text = String(decoding: reader[place], as: UTF8.self)
+                let text = String(decoding: reader[index], as: UTF8.self)
                 return out.error("ERR Syntax error in HELLO option '\(text)'")
             }
         }
@@ -142,18 +142,18 @@ public struct RedisSession: Sendable {
 
     /// Without tokens, it answers as Redis does if no password is set.
     private func authenticate(
-        _ reader: borrowing RedisReader, _ place: Int, hasUser: Bool, _ out: inout RedisWriter
+        _ reader: borrowing RedisReader, _ index: Int, hasUser: Bool, _ out: inout RedisWriter
     ) {
         guard hasUser || checksTokens else {
             return out.error(
                 "ERR AUTH <password> called without any password configured for the default "
                     + "user. Are you sure your configuration is correct?")
         }
-        if isRightUser(reader, place) { out.simple("OK") } else { out.wrongPassword() }
+        if isRightUser(reader, index) { out.simple("OK") } else { out.wrongPassword() }
     }
 
-    private func isRightUser(_ reader: borrowing RedisReader, _ place: Int) -> Bool {
-        checksTokens || reader[place] == Array("default".utf8)
+    private func isRightUser(_ reader: borrowing RedisReader, _ index: Int) -> Bool {
+        checksTokens || reader[index] == Array("default".utf8)
     }
 
     /// Thousands of idle clients may have one each.
@@ -189,8 +189,8 @@ public struct RedisSession: Sendable {
 
 extension RedisReader {
     /// A short argument in lower case, for options.
-    package func word(_ place: Int) -> String {
-        withArgument(place) { String(decoding: $0.prefix(64), as: UTF8.self).lowercased() }
+    package func word(_ index: Int) -> String {
+        withArgument(index) { String(decoding: $0.prefix(64), as: UTF8.self).lowercased() }
     }
 }
 
@@ -206,9 +206,9 @@ extension RedisWriter {
             return error("ERR not_implemented \(name.uppercased())")
         }
         var arguments = ""
-        for place in 1..<max(1, reader.count) where arguments.utf8.count < 128 {
+        for index in 1..<max(1, reader.count) where arguments.utf8.count < 128 {
             let rest = 128 - arguments.utf8.count
-            arguments += "'\(String(decoding: reader[place].prefix(rest), as: UTF8.self))' "
+            arguments += "'\(String(decoding: reader[index].prefix(rest), as: UTF8.self))' "
         }
         error("ERR unknown command '\(name)', with args beginning with: \(arguments)")
     }

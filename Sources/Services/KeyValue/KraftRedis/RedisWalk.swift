@@ -54,7 +54,7 @@ struct RedisWalk: Sendable {
     private var earlier = (bytes: 0, count: 0)
     private var restartCount = 0
     /// Why the last step has failed, although the next one may not.
-    private var trouble: String?
+    private var lastFailure: String?
     private var error: String?
 
     init(
@@ -146,7 +146,7 @@ struct RedisWalk: Sendable {
     /// moved.
     mutating func look(at newGroups: RedisGroups) {
         guard newGroups.mark != groups.mark else {
-            if let trouble { fail(trouble) }
+            if let lastFailure { fail(lastFailure) }
             return
         }
         groups = newGroups
@@ -154,7 +154,7 @@ struct RedisWalk: Sendable {
         (steps, seen, foundCount) = (0, 0, 0)
         earlier = (0, 0)
         found.bytes.removeAll()
-        trouble = nil
+        lastFailure = nil
         restartCount += 1
         if restartCount > RedisWalk.restartLimit {
             fail("TRYAGAIN keys are moving to other groups")
@@ -265,7 +265,7 @@ struct RedisWalk: Sendable {
     /// The step has had no answer.
     mutating func failStep(_ error: String) {
         // The group has other keys now than when the step began.
-        if error.hasPrefix("TRYAGAIN") { trouble = error } else { fail(error) }
+        if error.hasPrefix("TRYAGAIN") { lastFailure = error } else { fail(error) }
     }
 
     func write(to out: inout RedisWriter) {

@@ -11,8 +11,8 @@ extension RedisWriter {
         case "info" where reader.count > 1_000: error("ERR too_large COMMAND INFO takes 998 names")
         case "info":
             array(reader.count - 2)
-            for place in 2..<reader.count {
-                if let command = reader.withArgument(place, RedisCommand.init(name:)) {
+            for index in 2..<reader.count {
+                if let command = reader.withArgument(index, RedisCommand.init(name:)) {
                     describe(command)
                 } else {
                     null()
@@ -29,7 +29,7 @@ extension RedisWriter {
         bulk(command.rawValue)
         number(Int64(command.arity))
         words(command.isWrite ? ["write"] : isRead ? ["readonly"] : isScript ? ["movablekeys"] : [])
-        for place in [keys.first, keys.last, keys.step] { number(Int64(place)) }
+        for index in [keys.first, keys.last, keys.step] { number(Int64(index)) }
         words(
             command.isWrite
                 ? ["@write"]

@@ -22,7 +22,7 @@ extension KeyspaceQueues {
                 let turn = await waiters.wait(for: queue, count: request.count, until: end)
                 (isWatching, maySkipLook) = (turn == .watch, turn == .lease)
             }
-            var glance: QueueGlance?
+            var glance: QueueSummary?
             do throws(KraftError) {
                 if !maySkipLook {
                     glance = try await look(at: queue, until: end, mustExist: mustExist, timeout)
@@ -55,7 +55,7 @@ extension KeyspaceQueues {
     /// Nil if there is no such queue.
     private func look(
         at queue: String, until end: ContinuousClock.Instant, mustExist: Bool, _ timeout: Duration
-    ) async throws(KraftError) -> QueueGlance? {
+    ) async throws(KraftError) -> QueueSummary? {
         let wait = min(end.timeLeft, KeyspaceQueues.watchTime)
         // Rounded up, or the last millisecond would be spent asking again and again.
         let milliseconds = UInt32((wait / .milliseconds(1)).rounded(.up))
@@ -69,7 +69,7 @@ extension KeyspaceQueues {
 
     private func take(
         _ request: LeaseRequest, from queue: String, _ timeout: Duration
-    ) async throws(KraftError) -> ([Delivery], QueueGlance) {
+    ) async throws(KraftError) -> ([Delivery], QueueSummary) {
         // Not cancelled with the caller, who must learn which jobs it has got.
         let leasing = Environment.spawn { [self] () async -> Result<QueueReply, KraftError> in
             var request = request

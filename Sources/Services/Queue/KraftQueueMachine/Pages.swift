@@ -35,54 +35,54 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
     }
 
     subscript(key: Key) -> Value? {
-        let (page, place, isThere) = spot(of: key)
-        return isThere ? pages[page][place].value : nil
+        let (page, index, isThere) = spot(of: key)
+        return isThere ? pages[page][index].value : nil
     }
 
     /// The first entry from this key on.
     func first(from key: Key) -> Entry? {
-        let (page, place, _) = spot(of: key)
-        return page < pages.count ? pages[page][place] : nil
+        let (page, index, _) = spot(of: key)
+        return page < pages.count ? pages[page][index] : nil
     }
 
     /// The entries from a key on; all for nil.
     func entries(from key: Key? = nil) -> some Sequence<Entry> {
-        let (page, place, _) = key.map(spot) ?? (0, 0, false)
-        return pages[page...].joined().dropFirst(place)
+        let (page, index, _) = key.map(spot) ?? (0, 0, false)
+        return pages[page...].joined().dropFirst(index)
     }
 
     /// Changes a value in place. Nil if there is none.
     mutating func change<Result>(_ key: Key, _ body: (inout Value) -> Result) -> Result? {
-        let (page, place, isThere) = spot(of: key)
-        return isThere ? body(&pages[page][place].value) : nil
+        let (page, index, isThere) = spot(of: key)
+        return isThere ? body(&pages[page][index].value) : nil
     }
 
     /// The key must not be there.
     mutating func insert(_ value: Value, for key: Key) {
-        let (page, place, isThere) = spot(of: key)
+        let (page, index, isThere) = spot(of: key)
         precondition(!isThere, "a key is inserted twice")
         count += 1
         // Most entries come behind the last one of their kind. They fill their pages.
-        if place == 0, page > 0, pages[page - 1].count < Self.limit {
+        if index == 0, page > 0, pages[page - 1].count < Self.limit {
             return pages[page - 1].append((key, value))
         }
-        if page == pages.count || place == 0 && pages[page].count == Self.limit {
+        if page == pages.count || index == 0 && pages[page].count == Self.limit {
             return pages.insert([(key, value)], at: page)
         }
         if pages[page].count == Self.limit {
-            pages.insert(Array(pages[page][place...]), at: page + 1)
-            pages[page].removeSubrange(place...)
+            pages.insert(Array(pages[page][index...]), at: page + 1)
+            pages[page].removeSubrange(index...)
             join(at: page + 2)
         }
-        pages[page].insert((key, value), at: place)
+        pages[page].insert((key, value), at: index)
     }
 
     @discardableResult
     mutating func remove(_ key: Key) -> Value? {
-        let (page, place, isThere) = spot(of: key)
+        let (page, index, isThere) = spot(of: key)
         guard isThere else { return nil }
         count -= 1
-        let value = pages[page].remove(at: place).value
+        let value = pages[page].remove(at: index).value
         if pages[page].isEmpty { pages.remove(at: page) } else { join(at: page + 1) }
         join(at: page)
         return value

@@ -216,8 +216,8 @@ struct Queue: Sendable {
         return .leased(leased, glance)
     }
 
-    var glance: QueueGlance {
-        QueueGlance(
+    var glance: QueueSummary {
+        QueueSummary(
             readyCount: table.counts[.ready], leavingCount: table.counts[.leaving],
             waitMilliseconds: head.settings.waitMilliseconds)
     }

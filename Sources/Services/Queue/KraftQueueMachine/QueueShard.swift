@@ -203,7 +203,7 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         return answer ?? .refusal(.noQueue)
     }
 
-    public func patience(for query: QueueQuery) -> Duration? {
+    public func longPollTimeout(for query: QueueQuery) -> Duration? {
         guard case .glance(let name, let wait, let mustExist) = query, wait > 0,
             queues[name].map({ $0.table.counts[.ready] == 0 }) ?? !mustExist
         else { return nil }

@@ -12,7 +12,7 @@ import Synchronization
 /// - Kraft's own HTTP routes under `/v1/queues`, which `TaskQueues` uses from other programs.
 /// - The protocol of Amazon SQS, for existing clients.
 /// - The write `enqueue` in the key-value store's transactions. The service takes part in them as a
-///   `TransactionGuest`, so the job exists exactly if the transaction commits.
+///   `TransactionParticipant`, so the job exists exactly if the transaction commits.
 ///
 /// All queues are in one keyspace of `QueueShard` groups. The keyspace is created on demand, so the
 /// service has no groups until its first request. The jobs and their leases are in those groups, so
@@ -92,7 +92,7 @@ public final class QueueService: KraftService {
 }
 
 /// The write `{"enqueue": {"queue", "payload", …}}`.
-extension QueueService: TransactionGuest {
+extension QueueService: TransactionParticipant {
     public var writeName: String { "enqueue" }
     public var verbatimFields: [String] { JobRequest.verbatim }
 

@@ -83,23 +83,23 @@ package struct Catalog: RecordStateMachine {
 
     private static func apply(_ command: Command, to state: inout State, at index: UInt64) -> Reply
     {
-        func place(of name: String) -> Int? {
+        func position(of name: String) -> Int? {
             state.collections.firstIndex { $0.name.utf8.elementsEqual(name.utf8) }
         }
         switch command {
         case .create(var spec):
-            guard place(of: spec.name) == nil else { return .exists }
+            guard position(of: spec.name) == nil else { return .exists }
             guard state.collections.count < collectionLimit, spec.isSound else { return .full }
             spec.number = state.issueNumber(at: index)
             state.collections.append(spec)
             return .done(spec)
         case .delete(let name):
-            return place(of: name).map { .done(state.collections.remove(at: $0)) } ?? .missing
+            return position(of: name).map { .done(state.collections.remove(at: $0)) } ?? .missing
         case .index(let name, let path, let type):
-            guard let place = place(of: name) else { return .missing }
-            state.collections[place].indexes.removeAll { $0.path.utf8.elementsEqual(path.utf8) }
-            if let type { state.collections[place].indexes.append(IndexedField(path, type: type)) }
-            let spec = state.collections[place]
+            guard let offset = position(of: name) else { return .missing }
+            state.collections[offset].indexes.removeAll { $0.path.utf8.elementsEqual(path.utf8) }
+            if let type { state.collections[offset].indexes.append(IndexedField(path, type: type)) }
+            let spec = state.collections[offset]
             return spec.indexes.count <= CollectionSpec.indexLimit ? .done(spec) : .full
         }
     }
@@ -112,7 +112,7 @@ package struct Catalog: RecordStateMachine {
         return state
     }
 
-    package func patience(for query: Query) -> Duration? {
+    package func longPollTimeout(for query: Query) -> Duration? {
         if case .all(unless: state.version) = query { .seconds(5) } else { nil }
     }
 }

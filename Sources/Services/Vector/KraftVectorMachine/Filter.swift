@@ -49,8 +49,8 @@ package indirect enum Filter: Sendable {
     private func matches(_ key: [UInt8], _ payload: () -> JSON) -> Bool {
         switch self {
         case .atLeast(var missing, let parts):
-            for (place, part) in parts.enumerated()
-            where missing > 0 && missing <= parts.count - place {
+            for (index, part) in parts.enumerated()
+            where missing > 0 && missing <= parts.count - index {
                 if part.matches(key, payload) { missing -= 1 }
             }
             return missing <= 0

@@ -49,8 +49,8 @@ package struct PayloadPath: Hashable, Sendable {
             found.flatMap { value -> [JSON] in
                 switch (step, value) {
                 case (.field(let name), _): value[name].map { [$0] } ?? []
-                case (.item(let place?), .array(let items)):
-                    items.indices.contains(place) ? [items[place]] : []
+                case (.item(let index?), .array(let items)):
+                    items.indices.contains(index) ? [items[index]] : []
                 case (.item(nil), .array(let items)): items
                 default: []
                 }

@@ -44,7 +44,7 @@ public struct PointID: Hashable, Comparable, Sendable, ExpressibleByIntegerLiter
         guard isUUID else { return "\(value)" }
         let digits = String(value, radix: 16)
         var text = Array(repeatElement("0", count: 32 - digits.count) + digits)
-        for place in [8, 13, 18, 23] { text.insert("-", at: place) }
+        for index in [8, 13, 18, 23] { text.insert("-", at: index) }
         return String(text)
     }
 
@@ -70,10 +70,10 @@ package struct StoredPoint: Equatable, Sendable {
     package var sizeBytes: Int { 4 * floats.count + payload.count }
 
     /// Nil if it lacks that one.
-    package func vector(_ place: Int, of specs: [VectorSpec]) -> ArraySlice<Float>? {
-        guard mask >> place & 1 == 1 else { return nil }
-        let start = (0..<place).reduce(0) { $0 + (mask >> $1 & 1 == 1 ? specs[$1].size : 0) }
-        let end = start + specs[place].size
+    package func vector(_ index: Int, of specs: [VectorSpec]) -> ArraySlice<Float>? {
+        guard mask >> index & 1 == 1 else { return nil }
+        let start = (0..<index).reduce(0) { $0 + (mask >> $1 & 1 == 1 ? specs[$1].size : 0) }
+        let end = start + specs[index].size
         return end <= floats.count ? floats[start..<end] : nil
     }
 

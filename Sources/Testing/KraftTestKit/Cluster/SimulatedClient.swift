@@ -10,7 +10,7 @@ package final class SimulatedClient: CallNetwork, @unchecked Sendable {
     private static let grace = Duration.milliseconds(200)
 
     package let requestTimeout = Duration.seconds(5)
-    package var obstacleToCalls: KraftError?
+    package var errorBlockingCalls: KraftError?
     /// Of 1,000 requests, how many lose their connection. The node may still carry them out.
     package var lossPermille = 0
     /// Stands between the client and the nodes. It may answer by itself, or pass the request on with `send`.

@@ -45,7 +45,7 @@ extension SimulatedCluster {
         self.injector = injector
         (simulation.options, simulation.bootCrashPermille) = (plan.options, plan.bootCrashPermille)
         client.lossPermille = plan.faults.isEmpty ? 0 : 50
-        conductors?.killLeaders(atMost: plan.faults.isEmpty ? 0 : 8)
+        nodeAgents?.killLeaders(atMost: plan.faults.isEmpty ? 0 : 8)
         injector.start()
         restartsNodes = true
         keepAlive()
@@ -67,7 +67,7 @@ extension SimulatedCluster {
         guard let injector = injector.take() else { return }
         simulation.note("the faults end")
         client.lossPermille = 0
-        conductors?.killLeaders(atMost: 0)
+        nodeAgents?.killLeaders(atMost: 0)
         injector.endFaults()
         // Groups can be started only when they are open.
         simulation.after(.seconds(1), injector.startGroups)

@@ -106,7 +106,7 @@ extension SimulatedCluster {
         until deadline: Duration, where holds: (Directory) -> Bool
     ) async throws(KraftError) -> Directory {
         while now < deadline, !Task.isCancelled {
-            if let directory = conductors?.table, holds(directory) { return directory }
+            if let directory = nodeAgents?.table, holds(directory) { return directory }
             await sleep(for: .milliseconds(20))
         }
         let dead = nodes.filter { !simulation.isRunning($0) }
@@ -120,9 +120,9 @@ extension SimulatedCluster {
         while true {
             _ = try await directory(until: deadline) { _ in true }
             let leader = simulation.leader(of: GroupName.directory.string) ?? anyNode
-            if let conductors, simulation.format(on: leader) ?? .oldest >= command.format {
+            if let nodeAgents, simulation.format(on: leader) ?? .oldest >= command.format {
                 let reply: DirectoryReply? = await withUnsafeContinuation { continuation in
-                    conductors.propose(command, on: leader) { continuation.resume(returning: $0) }
+                    nodeAgents.propose(command, on: leader) { continuation.resume(returning: $0) }
                 }
                 if case .refused(let refusal)? = reply { throw KraftError(refusal) }
                 if reply != nil { return }

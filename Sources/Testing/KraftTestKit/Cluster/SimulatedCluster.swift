@@ -19,7 +19,7 @@ public final class SimulatedCluster: @unchecked Sendable {
     package let simulation: Simulation<AnyMachine>
     package let plan: Plan
     /// Nil if placement is manual.
-    package private(set) var conductors: SimulatedConductors<AnyMachine>?
+    package private(set) var nodeAgents: SimulatedNodeAgents<AnyMachine>?
     package private(set) lazy var client = SimulatedClient(self)
     /// Called for each process that has opened its keyspaces.
     private var didStart: (SimulatedProcess) -> Void = { _ in }
@@ -112,14 +112,14 @@ public final class SimulatedCluster: @unchecked Sendable {
     }
 
     private func startPlacement() {
-        let conductors = SimulatedConductors(
+        let nodeAgents = SimulatedNodeAgents(
             simulation, nil, outsiders: [], random: SeededRandom(seed: seed, stream: 6_003)
         ) { [program] _ in program.keyspaces.compactMap { GroupName($0.name) } }
-        conductors.firstPart = { [program] in program.keyspace(of: $0)?.first.part(of: $0) }
-        conductors.inform = { [unowned self] in process(of: $0).learn($1) }
-        conductors.killLeaders(atMost: 0)
-        conductors.start()
-        self.conductors = conductors
+        nodeAgents.firstPart = { [program] in program.keyspace(of: $0)?.first.part(of: $0) }
+        nodeAgents.inform = { [unowned self] in process(of: $0).learn($1) }
+        nodeAgents.killLeaders(atMost: 0)
+        nodeAgents.start()
+        self.nodeAgents = nodeAgents
     }
 
     /// Opens a keyspace on all nodes, now and after each restart.

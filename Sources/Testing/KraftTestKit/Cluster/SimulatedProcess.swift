@@ -90,7 +90,7 @@ package final class SimulatedProcess: @unchecked Sendable {
     package func setMemory(_ level: MemoryLevel) { host.change { $0.setMemory(level, now: $1) } }
 
     /// Takes over what the directory has told this node.
-    func learn(_ effect: Conductor.Effect) {
+    func learn(_ effect: NodeAgent.Effect) {
         switch effect {
         case .learn(let table): keyspaces.learn(table)
         case .leaders(let leaders): keyspaces.learn(leaders)

@@ -34,19 +34,19 @@ public struct ByteMutator: Sendable {
             bytes = noise(upTo: 64)
             return
         }
-        let place = random.below(bytes.count)
+        let index = random.below(bytes.count)
         switch random.below(10) {
-        case 0: bytes[place] ^= 1 << UInt8(random.below(8))
-        case 1: bytes[place] = random.pick(0, 1, 0x7F, 0x80, 0xFF, byte())
-        case 2, 3: putNumber(into: &bytes, at: place)
-        case 4: bytes.removeLast(bytes.count - place)
+        case 0: bytes[index] ^= 1 << UInt8(random.below(8))
+        case 1: bytes[index] = random.pick(0, 1, 0x7F, 0x80, 0xFF, byte())
+        case 2, 3: putNumber(into: &bytes, at: index)
+        case 4: bytes.removeLast(bytes.count - index)
         case 5: bytes += noise(upTo: 32)
-        case 6: bytes.removeSubrange(part(of: bytes, from: place))
-        case 7: bytes.insert(contentsOf: bytes[part(of: bytes, from: place)], at: place)
-        case 8: bytes.insert(contentsOf: noise(upTo: 16), at: place)
+        case 6: bytes.removeSubrange(part(of: bytes, from: index))
+        case 7: bytes.insert(contentsOf: bytes[part(of: bytes, from: index)], at: index)
+        case 8: bytes.insert(contentsOf: noise(upTo: 16), at: index)
         default:
             guard let other = random.element(others), !other.isEmpty else { return }
-            bytes = Array(bytes[..<place]) + other[random.below(other.count)...]
+            bytes = Array(bytes[..<index]) + other[random.below(other.count)...]
         }
     }
 
@@ -62,18 +62,18 @@ public struct ByteMutator: Sendable {
 
     /// Overwrites 1 to 8 bytes with a little-endian number: one of `edges`, or the old number with
     /// a small change.
-    private mutating func putNumber(into bytes: inout [UInt8], at place: Int) {
-        let width = min(random.pick(1, 2, 4, 8), bytes.count - place)
+    private mutating func putNumber(into bytes: inout [UInt8], at index: Int) {
+        let width = min(random.pick(1, 2, 4, 8), bytes.count - index)
         var number = random.pick(ByteMutator.edges)
         if random.chance(400) {
             number = 0
-            for (shift, byte) in bytes[place..<(place + width)].enumerated() {
+            for (shift, byte) in bytes[index..<(index + width)].enumerated() {
                 number |= UInt64(byte) << UInt64(8 * shift)
             }
             number &+= random.pick(1, 2, 8, .max, .max - 1, .max - 7)
         }
         for offset in 0..<width {
-            bytes[place + offset] = UInt8(truncatingIfNeeded: number >> UInt64(8 * offset))
+            bytes[index + offset] = UInt8(truncatingIfNeeded: number >> UInt64(8 * offset))
         }
     }
 }

@@ -27,11 +27,11 @@ struct Counterexample<Model: SequentialModel> {
     /// - `entries`: the object's entries, by invocation.
     /// - `stuckAt`: the answered operation whose end no order gets past.
     mutating func explain(
-        _ object: String, _ entries: [Entry], stuckAt place: Int
+        _ object: String, _ entries: [Entry], stuckAt index: Int
     ) -> LinearizabilityViolation {
         let answered = entries.filter { $0.answer != nil }
-        let stuck = answered[place]
-        let before = Counterexample.cut(answered, before: place)
+        let stuck = answered[index]
+        let before = Counterexample.cut(answered, before: index)
         let starts = states(entries, after: before)
         // Nothing that was invoked after the stuck operation ended can help it.
         let window = answered[before...].filter { $0.invoked <= stuck.returned }
@@ -69,10 +69,10 @@ struct Counterexample<Model: SequentialModel> {
 
     /// How many operations had ended at the last moment before this one at which none was in
     /// flight.
-    private static func cut(_ answered: [Entry], before place: Int) -> Int {
+    private static func cut(_ answered: [Entry], before index: Int) -> Int {
         var cut = 0
         var end: UInt64 = 0
-        for (count, entry) in answered[...place].enumerated() {
+        for (count, entry) in answered[...index].enumerated() {
             if count > 0, end < entry.invoked { cut = count }
             end = max(end, entry.returned)
         }

@@ -110,13 +110,13 @@ public struct History<Model: SequentialModel>: Sendable {
 
     /// The entries of each object: objects sorted by name, entries by invocation.
     var byObject: [(object: String, entries: [Entry])] {
-        var places: [String: Int] = [:]
+        var indexes: [String: Int] = [:]
         var parts: [(object: String, entries: [Entry])] = []
         for entry in entries {
-            if let place = places[entry.object] {
+            if let place = indexes[entry.object] {
                 parts[place].entries.append(entry)
             } else {
-                places[entry.object] = parts.count
+                indexes[entry.object] = parts.count
                 parts.append((entry.object, [entry]))
             }
         }

@@ -37,8 +37,8 @@ struct JSONLine: Equatable {
 
     var text: String {
         var text = "{"
-        for (place, member) in members.enumerated() {
-            if place > 0 { text += "," }
+        for (index, member) in members.enumerated() {
+            if index > 0 { text += "," }
             JSONLine.quote(member.name, into: &text)
             text += ":"
             switch member.value {

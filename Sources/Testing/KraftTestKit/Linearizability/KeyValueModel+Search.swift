@@ -239,9 +239,9 @@ extension KeyValueModel {
             if case .value(let value, _) = answer { value } else { nil }
         }
         values.sort { $0.lexicographicallyPrecedes($1) }
-        return values.indices.compactMap { place in
-            place + 1 < values.count && values[place + 1].starts(with: values[place])
-                ? nil : values[place]
+        return values.indices.compactMap { index in
+            index + 1 < values.count && values[index + 1].starts(with: values[index])
+                ? nil : values[index]
         }
     }
 

@@ -42,10 +42,10 @@ public struct LinearizabilityChecker<Model: SequentialModel>: Sendable {
             switch outcome {
             case .linearizable: break
             case .undecided: report.undecided.append(object)
-            case .stuck(let place):
+            case .stuck(let index):
                 var counterexample = Counterexample(model: model, budget: budget)
                 report.violations.append(
-                    counterexample.explain(object, entries, stuckAt: place))
+                    counterexample.explain(object, entries, stuckAt: index))
                 budget = counterexample.budget
             }
         }

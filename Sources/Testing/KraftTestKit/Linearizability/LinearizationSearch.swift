@@ -232,13 +232,13 @@ struct LinearizationSearch<Model: SequentialModel> {
         var classes: [Class] = []
         var numbers: [Model.Operation: Int] = [:]
         func add(where isWanted: (Int) -> Bool) {
-            for place in unheard.indices where isWanted(place) {
-                if let number = numbers[simplified[place]] {
-                    classes[number].invoked.append(unheard[place].invoked)
+            for index in unheard.indices where isWanted(index) {
+                if let number = numbers[simplified[index]] {
+                    classes[number].invoked.append(unheard[index].invoked)
                 } else {
-                    numbers[simplified[place]] = classes.count
+                    numbers[simplified[index]] = classes.count
                     classes.append(
-                        Class(operation: simplified[place], invoked: [unheard[place].invoked]))
+                        Class(operation: simplified[index], invoked: [unheard[index].invoked]))
                 }
             }
         }
@@ -275,19 +275,19 @@ struct LinearizationSearch<Model: SequentialModel> {
     }
 
     private mutating func nextCandidate() -> Candidate? {
-        let place = frames.count - 1
-        if candidates.count == frames[place].candidatesStart, !frames[place].hasTriedUnheard {
-            frames[place].hasTriedUnheard = true
+        let index = frames.count - 1
+        if candidates.count == frames[index].candidatesStart, !frames[index].hasTriedUnheard {
+            frames[index].hasTriedUnheard = true
             collectUnheard()
         }
-        return candidates.count > frames[place].candidatesStart ? candidates.removeLast() : nil
+        return candidates.count > frames[index].candidatesStart ? candidates.removeLast() : nil
     }
 
     private mutating func advance(_ candidate: Candidate) {
         let newEssence = number(of: candidate.state)
         var newPlaced = placed
         switch candidate.move {
-        case .heard(let place): newPlaced.toggle(place)
+        case .heard(let index): newPlaced.toggle(index)
         case .unheard(let number): used[number] += 1
         }
         if let failure = failures[Point(placed: newPlaced, essence: newEssence)]?
@@ -309,16 +309,16 @@ struct LinearizationSearch<Model: SequentialModel> {
         state = candidate.state
         essence = newEssence
         placed = newPlaced
-        if case .heard(let place) = candidate.move { put(place) }
+        if case .heard(let index) = candidate.move { put(index) }
         collectHeard()
     }
 
-    private mutating func put(_ place: Int) {
-        isPlaced[place] = true
-        reached = max(reached, positions[place] ?? 0)
+    private mutating func put(_ index: Int) {
+        isPlaced[index] = true
+        reached = max(reached, positions[index] ?? 0)
         placedCount += 1
-        next[previous[place]] = next[place]
-        previous[next[place]] = previous[place]
+        next[previous[index]] = next[index]
+        previous[next[index]] = previous[index]
         while due < byReturn.count, isPlaced[byReturn[due]] { due += 1 }
         while lowest < byPosition.count, isPlaced[byPosition[lowest]] { lowest += 1 }
         furthest = max(furthest, min(due, byReturn.count - 1))
@@ -343,12 +343,12 @@ struct LinearizationSearch<Model: SequentialModel> {
         reached = frame.reachedBefore
         switch move {
         case .unheard(let number): used[number] -= 1
-        case .heard(let place):
-            isPlaced[place] = false
+        case .heard(let index):
+            isPlaced[index] = false
             placedCount -= 1
-            next[previous[place]] = place
-            previous[next[place]] = place
-            placed.toggle(place)
+            next[previous[index]] = index
+            previous[next[index]] = index
+            placed.toggle(index)
         }
     }
 
@@ -391,23 +391,23 @@ struct LinearizationSearch<Model: SequentialModel> {
         {
             return
         }
-        var place = next[heard.count]
-        while place < heard.count, heard[place].invoked <= limit {
-            if positions[place] ?? 0 <= position { ready.append(place) }
-            place = next[place]
+        var index = next[heard.count]
+        while index < heard.count, heard[index].invoked <= limit {
+            if positions[index] ?? 0 <= position { ready.append(index) }
+            index = next[index]
         }
     }
 
     private mutating func collectHeard() {
         collectReady()
         let start = candidates.count
-        for place in ready {
-            let (operation, answer) = (heard[place].operation, heard[place].answer)
+        for index in ready {
+            let (operation, answer) = (heard[index].operation, heard[index].answer)
             steps += 1
             guard let result = model.step(state, operation, answer) else { continue }
-            candidates.append(Candidate(move: .heard(place), state: result))
-            if isRead[place],
-                result == state || positions[place] == reached
+            candidates.append(Candidate(move: .heard(index), state: result))
+            if isRead[index],
+                result == state || positions[index] == reached
             {
                 // If this read fits later, it also fits here, so nothing else needs to be tried.
                 candidates.removeSubrange(start..<(candidates.count - 1))
@@ -474,13 +474,13 @@ struct LinearizationSearch<Model: SequentialModel> {
         var isBeginning = false
         // If a position is mentioned, a read may have to leave it to the unheard operation.
         let isNamed = model.isPositionNamed(after: state, before: lowestPosition ?? .max)
-        for (place, direct) in zip(ready, direct) {
+        for (index, direct) in zip(ready, direct) {
             // A read that fits here doesn't need to wait for an unheard operation.
-            if isRead[place], !isNamed, let direct {
+            if isRead[index], !isNamed, let direct {
                 steps += 1
                 if model.step(direct, unheard, nil) != nil { continue }
             }
-            let (operation, answer) = (heard[place].operation, heard[place].answer)
+            let (operation, answer) = (heard[index].operation, heard[index].answer)
             steps += 1
             if let following = model.step(result, operation, answer), following != direct {
                 return (result, .enough)
@@ -506,8 +506,8 @@ private struct PlacedSet: Hashable {
     private var high: UInt64 = 0
     private var low: UInt64 = 0
 
-    mutating func toggle(_ place: Int) {
-        var random = SeededRandom(seed: UInt64(place))
+    mutating func toggle(_ index: Int) {
+        var random = SeededRandom(seed: UInt64(index))
         high ^= random.next()
         low ^= random.next()
     }

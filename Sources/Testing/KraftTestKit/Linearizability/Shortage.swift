@@ -15,12 +15,12 @@ struct Shortage {
     /// Records that one more operation of a class would help while `uses` of them are used.
     mutating func add(_ number: Int, uses count: Int) {
         guard count > 0 else { return }
-        var place = uses.endIndex
-        while place > 0, uses[place - 1].number >= number { place -= 1 }
-        if place < uses.count, uses[place].number == number {
-            uses[place].count = max(uses[place].count, count)
+        var index = uses.endIndex
+        while index > 0, uses[index - 1].number >= number { index -= 1 }
+        if index < uses.count, uses[index].number == number {
+            uses[index].count = max(uses[index].count, count)
         } else {
-            uses.insert((number, count), at: place)
+            uses.insert((number, count), at: index)
         }
     }
 

@@ -15,9 +15,9 @@ struct TakenIndexes: Sendable {
     init(named: [UInt64]) {
         self.named = named
         runEnds = named
-        for place in named.indices.dropLast().reversed() where named[place + 1] == named[place] + 1
+        for index in named.indices.dropLast().reversed() where named[index + 1] == named[index] + 1
         {
-            runEnds[place] = runEnds[place + 1]
+            runEnds[index] = runEnds[index + 1]
         }
     }
 
@@ -29,8 +29,8 @@ struct TakenIndexes: Sendable {
     }
 
     func contains(_ index: UInt64) -> Bool {
-        let place = named.firstPlace(from: index)
-        guard place < named.count, named[place] == index else { return false }
+        let position = named.firstPlace(from: index)
+        guard position < named.count, named[position] == index else { return false }
         let ownPlace = own.firstPlace(from: index)
         return ownPlace == own.count || own[ownPlace] != index
     }
@@ -39,8 +39,10 @@ struct TakenIndexes: Sendable {
     func free(after index: UInt64) -> UInt64 {
         guard index < .max else { return .max }
         var free = index + 1
-        let place = named.firstPlace(from: free)
-        if place < named.count, named[place] == free { free = max(free, runEnds[place] &+ 1) }
+        let position = named.firstPlace(from: free)
+        if position < named.count, named[position] == free {
+            free = max(free, runEnds[position] &+ 1)
+        }
         let ownPlace = own.firstPlace(from: index + 1)
         return ownPlace < own.count ? min(free, own[ownPlace]) : free
     }

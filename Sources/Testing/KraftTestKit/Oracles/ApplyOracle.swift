@@ -31,9 +31,9 @@ struct ApplyOracle {
     /// The index of the last command at or before `index`.
     func lastCommand(_ track: Int, upTo index: LogIndex) -> LogIndex {
         let commands = tracks[track].commands
-        var place = min(Int(index.rawValue), commands.count - 1)
-        while place > 0, commands[place] == nil { place -= 1 }
-        return LogIndex(UInt64(place))
+        var position = min(Int(index.rawValue), commands.count - 1)
+        while position > 0, commands[position] == nil { position -= 1 }
+        return LogIndex(UInt64(position))
     }
 
     func highest(_ track: Int) -> LogIndex { tracks[track].highest }
@@ -48,13 +48,13 @@ struct ApplyOracle {
                 false, (.stateMachineSafety, "node \(node) applies \(index) after \(previous)")
             )
         }
-        let place = Int(index.rawValue)
-        while tracks[track].commands.count <= place { tracks[track].commands.append(nil) }
-        for skipped in Int(previous.rawValue) + 1..<place
+        let position = Int(index.rawValue)
+        while tracks[track].commands.count <= position { tracks[track].commands.append(nil) }
+        for skipped in Int(previous.rawValue) + 1..<position
         where tracks[track].commands[skipped] != nil {
             return (false, (.stateMachineSafety, "node \(node) skips the command at \(skipped)"))
         }
-        if let before = tracks[track].commands[place] {
+        if let before = tracks[track].commands[position] {
             guard before != command else { return (false, nil) }
             return (
                 false,
@@ -66,7 +66,7 @@ struct ApplyOracle {
                 false, (.stateMachineSafety, "node \(node) applies \(index), which others skipped")
             )
         }
-        tracks[track].commands[place] = command
+        tracks[track].commands[position] = command
         tracks[track].highest = index
         return (true, nil)
     }
@@ -76,10 +76,10 @@ struct ApplyOracle {
     mutating func digest(
         _ track: Int, node: NodeID, index: LogIndex, digest: UInt64
     ) -> (wasCompared: Bool, Finding?) {
-        let place = Int(index.rawValue)
-        while tracks[track].digests.count <= place { tracks[track].digests.append(nil) }
-        guard let before = tracks[track].digests[place] else {
-            tracks[track].digests[place] = digest
+        let position = Int(index.rawValue)
+        while tracks[track].digests.count <= position { tracks[track].digests.append(nil) }
+        guard let before = tracks[track].digests[position] else {
+            tracks[track].digests[position] = digest
             return (false, nil)
         }
         guard before == digest else {

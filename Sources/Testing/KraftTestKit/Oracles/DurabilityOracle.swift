@@ -215,10 +215,10 @@ struct DurabilityOracle {
         guard start >= 0, start <= replica.entries.count else {
             return (.durability, "disk of node \(node + 1): a gap before \(first)")
         }
-        for place in start..<replica.entries.count {
-            let isKept = place - start < hashes.count && replica.entries[place].term == term
-            let index = LogIndex(UInt64(place + 1))
-            guard !isKept, committed(index) == replica.entries[place].term else { continue }
+        for position in start..<replica.entries.count {
+            let isKept = position - start < hashes.count && replica.entries[position].term == term
+            let index = LogIndex(UInt64(position + 1))
+            guard !isKept, committed(index) == replica.entries[position].term else { continue }
             return (.durability, "disk of node \(node + 1) drops \(index), which is committed")
         }
         replica.entries.removeSubrange(start...)
@@ -238,30 +238,30 @@ struct DurabilityOracle {
     /// I3: all disks that hold an entry with this index and term hold the same one, after the same
     /// previous term.
     private mutating func match(
-        _ track: Int, _ node: Int, _ place: Int, _ entry: Entry, _ previous: Term?
+        _ track: Int, _ node: Int, _ index: Int, _ entry: Entry, _ previous: Term?
     ) -> Finding? {
         let new = Known(entry: entry, previous: previous ?? .zero)
-        while tracks[track].known.count <= place { tracks[track].known.append([]) }
-        for (number, known) in tracks[track].known[place].enumerated()
+        while tracks[track].known.count <= index { tracks[track].known.append([]) }
+        for (number, known) in tracks[track].known[index].enumerated()
         where known.entry.term == entry.term {
-            if known.entry.hash == 0 { tracks[track].known[place][number].entry = entry }
+            if known.entry.hash == 0 { tracks[track].known[index][number].entry = entry }
             guard known.entry.hash == entry.hash || known.entry.hash == 0 || entry.hash == 0 else {
                 return (
-                    .logMatching, "disks hold different entries \(place + 1) of term \(entry.term)"
+                    .logMatching, "disks hold different entries \(index + 1) of term \(entry.term)"
                 )
             }
             guard known.previous == new.previous else {
                 return (
                     .logMatching,
                     """
-                    disk of node \(node + 1): \(place + 1) of term \(entry.term) stands behind an \
+                    disk of node \(node + 1): \(index + 1) of term \(entry.term) stands behind an \
                     entry of term \(new.previous), elsewhere behind one of \(known.previous)
                     """
                 )
             }
             return nil
         }
-        tracks[track].known[place].append(new)
+        tracks[track].known[index].append(new)
         return nil
     }
 
@@ -328,8 +328,8 @@ struct DurabilityOracle {
             )
         }
         if isReset {
-            for (place, entry) in replica.entries.enumerated().dropFirst(count) {
-                let index = LogIndex(UInt64(place + 1))
+            for (position, entry) in replica.entries.enumerated().dropFirst(count) {
+                let index = LogIndex(UInt64(position + 1))
                 guard !isAgain, entry != .gap, committed(index) == entry.term else { continue }
                 return (.durability, "\(disk) drops \(index), which is committed")
             }
@@ -338,13 +338,13 @@ struct DurabilityOracle {
         } else if replica.entries.count < count, !replica.isPartial {
             return (.durability, "\(disk): more is compacted than there was")
         }
-        for place in 0..<count {
-            let held = Entry(term: committed(LogIndex(UInt64(place + 1))) ?? .zero, hash: 0)
-            if place >= replica.entries.count {
+        for position in 0..<count {
+            let held = Entry(term: committed(LogIndex(UInt64(position + 1))) ?? .zero, hash: 0)
+            if position >= replica.entries.count {
                 replica.entries.append(held)
-            } else if replica.entries[place] == .gap {
-                replica.entries[place] = held
-            } else if replica.entries[place].term != held.term {
+            } else if replica.entries[position] == .gap {
+                replica.entries[position] = held
+            } else if replica.entries[position].term != held.term {
                 return (.durability, "\(disk): what it compacts isn't what is committed")
             }
         }
@@ -377,10 +377,10 @@ struct DurabilityOracle {
             if let finding = DurabilityOracle.compare(node, before.hardState, now.hardState) {
                 return finding
             }
-            for (place, entry) in before.entries.enumerated() {
-                let index = LogIndex(UInt64(place + 1))
+            for (position, entry) in before.entries.enumerated() {
+                let index = LogIndex(UInt64(position + 1))
                 guard committed(track, index) == entry.term else { continue }
-                guard place < now.entries.count, now.entries[place].isSame(as: entry) else {
+                guard position < now.entries.count, now.entries[position].isSame(as: entry) else {
                     return (
                         .durability, "disk of node \(node + 1) lost \(index), which is committed"
                     )
@@ -431,11 +431,11 @@ struct DurabilityOracle {
         }
         guard !memberships.contains(where: { $0.isQuorum(set(track, of: $0, where: votes)) })
         else { return nil }
-        let held = tracks[track].replicas.enumerated().map { place, replica in
-            guard let replica else { return "node \(place + 1): none" }
+        let held = tracks[track].replicas.enumerated().map { index, replica in
+            guard let replica else { return "node \(index + 1): none" }
             let state = replica.hardState
             return """
-                node \(place + 1), added at \(replica.id.added.index): term \(state.term), vote \
+                node \(index + 1), added at \(replica.id.added.index): term \(state.term), vote \
                 \(state.vote)
                 """
         }
@@ -454,9 +454,9 @@ struct DurabilityOracle {
     ) -> MemberSet {
         var set = MemberSet()
         for (position, member) in membership.members.enumerated() {
-            let place = Int(member.node.rawValue) - 1
-            guard tracks[track].replicas.indices.contains(place),
-                let replica = held(track, place, member.id), condition(replica)
+            let index = Int(member.node.rawValue) - 1
+            guard tracks[track].replicas.indices.contains(index),
+                let replica = held(track, index, member.id), condition(replica)
             else { continue }
             set.insert(position)
         }

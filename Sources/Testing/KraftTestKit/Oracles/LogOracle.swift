@@ -35,7 +35,7 @@ struct LogOracle {
     /// A node's view of a group changed from `before` to `now`. Returns how many entries are newly
     /// known to be committed.
     mutating func look(
-        _ track: Int, node: NodeID, before: GroupLook?, now: GroupLook, terms: Terms
+        _ track: Int, node: NodeID, before: GroupSample?, now: GroupSample, terms: Terms
     ) -> (committed: Int, Finding?) {
         if let before {
             if let finding = LogOracle.compare(node, before, now, terms) { return (0, finding) }
@@ -61,7 +61,7 @@ struct LogOracle {
 
     /// Checks I2, that a leader commits only what it may, and that nothing goes back within a life.
     private static func compare(
-        _ node: NodeID, _ before: GroupLook, _ now: GroupLook, _ terms: Terms
+        _ node: NodeID, _ before: GroupSample, _ now: GroupSample, _ terms: Terms
     ) -> Finding? {
         if now.term < before.term {
             return (.durability, "node \(node): term \(before.term) went back to \(now.term)")

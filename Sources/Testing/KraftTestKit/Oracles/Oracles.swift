@@ -6,7 +6,7 @@ import RaftCore
 package typealias Finding = (invariant: Violation.Invariant, message: String)
 
 /// A group on one node, as the oracles see it after each turn.
-struct GroupLook {
+struct GroupSample {
     var id: GroupID
     var role: GroupStatus.Role
     var term: Term

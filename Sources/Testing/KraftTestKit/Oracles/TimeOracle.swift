@@ -42,18 +42,18 @@ struct TimeOracle {
         _ track: Int, node: NodeID, _ context: ApplyContext, command: UInt64?, previous: GroupTime,
         now: GroupTime?, elapsed: Nanoseconds
     ) -> Finding? {
-        let place = Int(context.index.rawValue)
-        while tracks[track].count <= place { tracks[track].append(.zero) }
+        let index = Int(context.index.rawValue)
+        while tracks[track].count <= index { tracks[track].append(.zero) }
         guard context.time >= previous else {
             return (.time, "on node \(node) it falls from \(previous) to \(context.time)")
         }
-        let known = tracks[track][place]
+        let known = tracks[track][index]
         guard known == .zero else {
             return known == context.time
                 ? nil
                 : (.time, "at \(context.index) it shows \(known), on node \(node) \(context.time)")
         }
-        tracks[track][place] = context.time
+        tracks[track][index] = context.time
         guard let now else {
             excused.insert(track)
             return nil

@@ -53,22 +53,22 @@ struct DependencyGraph {
     private mutating func addDependencies() {
         /// The last write, and the reads since.
         var (writer, readers) = (Int?.none, [Int]())
-        for (place, access) in accesses.enumerated() {
-            if place > 0, accesses[place - 1].version.key != access.version.key {
+        for (index, access) in accesses.enumerated() {
+            if index > 0, accesses[index - 1].version.key != access.version.key {
                 (writer, readers) = (nil, [])
             }
-            if let writer { connect(writer, place) }
+            if let writer { connect(writer, index) }
             guard access.isWrite else {
-                readers.append(place)
+                readers.append(index)
                 continue
             }
             if let writer, accesses[writer].version == access.version {
                 // One of two updates is lost, so each is in the other's way.
-                connect(place, writer)
+                connect(index, writer)
                 continue
             }
-            for reader in readers { connect(reader, place) }
-            (writer, readers) = (place, [])
+            for reader in readers { connect(reader, index) }
+            (writer, readers) = (index, [])
         }
     }
 
@@ -86,10 +86,10 @@ struct DependencyGraph {
         let begun = transactions.indices.sorted { transactions[$0].begun < transactions[$1].begun }
         let firstMoment = nodeCount
         nodeCount += ended.count
-        for (place, transaction) in ended.enumerated() {
-            edges.append(Edge(from: transaction, to: firstMoment + place))
-            if place > 0 {
-                edges.append(Edge(from: firstMoment + place - 1, to: firstMoment + place))
+        for (index, transaction) in ended.enumerated() {
+            edges.append(Edge(from: transaction, to: firstMoment + index))
+            if index > 0 {
+                edges.append(Edge(from: firstMoment + index - 1, to: firstMoment + index))
             }
         }
         var passed = 0
@@ -147,8 +147,8 @@ struct DependencyGraph {
                 if edge < starts[node + 1] {
                     visits[visits.count - 1].edge += 1
                     let next = edges[edge].to
-                    if let place = order[next] {
-                        if isOpen[next] { low[node] = min(low[node], place) }
+                    if let index = order[next] {
+                        if isOpen[next] { low[node] = min(low[node], index) }
                     } else {
                         visit(next)
                     }
@@ -225,8 +225,8 @@ struct DependencyGraph {
         return lines.joined(separator: "\n")
     }
 
-    private func words(_ place: Int) -> String {
-        let access = accesses[place]
+    private func words(_ index: Int) -> String {
+        let access = accesses[index]
         return "\(transactions[access.transaction].name) \(access.isWrite ? "wrote" : "read") "
             + "version \(access.version.number) of \(access.version.key)"
     }

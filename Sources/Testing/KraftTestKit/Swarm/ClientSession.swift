@@ -47,10 +47,10 @@ final class ClientSession {
     }
 
     func noteAcknowledged(_ sequence: UInt64) -> Bool {
-        guard let place = commands.firstIndex(where: { $0.sequence == sequence }),
-            !commands[place].isAcknowledged
+        guard let index = commands.firstIndex(where: { $0.sequence == sequence }),
+            !commands[index].isAcknowledged
         else { return false }
-        commands[place].isAcknowledged = true
+        commands[index].isAcknowledged = true
         return true
     }
 }

@@ -11,8 +11,8 @@ package struct Counts: Sendable {
     package subscript(name: String) -> Int { all.first { $0.name == name }?.count ?? 0 }
 
     package mutating func count(_ name: String, _ number: Int = 1) {
-        if let place = all.firstIndex(where: { $0.name == name }) {
-            all[place].count += number
+        if let index = all.firstIndex(where: { $0.name == name }) {
+            all[index].count += number
         } else {
             all.append((name, number))
         }

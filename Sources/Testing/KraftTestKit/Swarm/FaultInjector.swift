@@ -178,7 +178,8 @@ package final class FaultInjector<Machine: StateMachine> {
         case .split: cut { $0.split() }
         case .movingRing: moveRing(left: 6)
         case .deposedLeaderReturns: deposeLeaderAndReturn()
-        case .stranger: simulation.meetStranger(random.pick(StrangerConduct.allCases), at: someNode)
+        case .stranger:
+            simulation.meetStranger(random.pick(UnknownPeerConduct.allCases), at: someNode)
         default:
             guard let (a, b) = somePair() else { return }
             injectIntoLink(fault, a, b)
@@ -331,8 +332,8 @@ package final class FaultInjector<Machine: StateMachine> {
     private func moveRing(left: Int) {
         simulation.heal()
         guard left > 0, nodes.count > 1 else { return }
-        let place = left % nodes.count
-        simulation.partition(nodes[place], nodes[(place + 1) % nodes.count])
+        let index = left % nodes.count
+        simulation.partition(nodes[index], nodes[(index + 1) % nodes.count])
         after(50_000_000...800_000_000) { $0.moveRing(left: left - 1) }
     }
 

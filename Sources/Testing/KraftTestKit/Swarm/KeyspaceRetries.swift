@@ -28,10 +28,10 @@ struct KeyspaceRetries {
     /// - `id`: for a new command.
     mutating func next(id: UInt64, _ random: inout SeededRandom) -> Attempt? {
         guard isOpen else { return nil }
-        if random.chance(600), let place = random.element(Array(commands.indices)) {
-            commands[place].triesLeft -= 1
-            let attempt = commands[place].attempt
-            if commands[place].triesLeft == 0 { commands.remove(at: place) }
+        if random.chance(600), let index = random.element(Array(commands.indices)) {
+            commands[index].triesLeft -= 1
+            let attempt = commands[index].attempt
+            if commands[index].triesLeft == 0 { commands.remove(at: index) }
             return attempt
         }
         lastSequence += 1
@@ -48,13 +48,13 @@ struct KeyspaceRetries {
             // A wall clock has jumped.
             isOpen = false
         case .done(let index, let reply):
-            guard let place = commands.firstIndex(where: { $0.attempt.id == attempt.id }) else {
+            guard let position = commands.firstIndex(where: { $0.attempt.id == attempt.id }) else {
                 return nil
             }
-            if let before = commands[place].answer, before != (index, reply) {
+            if let before = commands[position].answer, before != (index, reply) {
                 return "\(attempt.id) was answered at \(before.index), now otherwise at \(index)"
             }
-            commands[place].answer = (index, reply)
+            commands[position].answer = (index, reply)
         default: break
         }
         return nil

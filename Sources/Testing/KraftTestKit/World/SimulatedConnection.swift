@@ -112,14 +112,14 @@ struct SimulatedConnection {
         /// Drops what is in flight after the next `keep` bytes. Returns how many bytes were lost.
         mutating func truncate(keepBytes keep: Int) -> Int {
             var left = keep
-            for place in head..<portions.count {
-                let count = portions[place].count
+            for index in head..<portions.count {
+                let count = portions[index].count
                 if count <= left {
                     left -= count
                     continue
                 }
-                let later: Int = truncate(keep: place - head + 1)
-                portions[place].count = left
+                let later: Int = truncate(keep: index - head + 1)
+                portions[index].count = left
                 bytes.removeLast(count - left)
                 return count - left + later
             }

@@ -200,23 +200,23 @@ final class SimulatedDisk: LogDirectory {
         if let old = segment.recycles {
             remove(old)
             // The recycled file was overwritten with zeros, up to an unknown point.
-            if let place = ghosts.firstIndex(where: { $0.number == old }) {
-                let size = ghosts[place].durable.count
+            if let index = ghosts.firstIndex(where: { $0.number == old }) {
+                let size = ghosts[index].durable.count
                 let end = random.below(size + 1)
-                ghosts[place].durable.replaceSubrange(
+                ghosts[index].durable.replaceSubrange(
                     0..<end, with: repeatElement(0, count: end))
-                ghosts[place].cached = ghosts[place].durable
+                ghosts[index].cached = ghosts[index].durable
             }
         }
         var bytes = [UInt8](repeating: 0, count: max(segment.sizeBytes, segment.header.count))
         SimulatedDisk.copy(segment.header[...], to: &bytes, at: 0)
-        let place = segments.firstIndex { $0.number > segment.number } ?? segments.count
+        let index = segments.firstIndex { $0.number > segment.number } ?? segments.count
         segments.insert(
             Segment(
                 number: segment.number, cached: bytes, durable: bytes,
                 usedEnd: segment.header.count,
                 isEntryDurable: isEntryDurable),
-            at: place)
+            at: index)
         return true
     }
 
@@ -244,23 +244,23 @@ final class SimulatedDisk: LogDirectory {
             unfinished.removeAll { $0.name == name }
             unfinished.append(Snapshot(name: name, bytes: []))
         }
-        guard let place = unfinished.firstIndex(where: { $0.name == name }),
-            unfinished[place].bytes.count == offset
+        guard let index = unfinished.firstIndex(where: { $0.name == name }),
+            unfinished[index].bytes.count == offset
         else { return false }
-        unfinished[place].bytes += bytes
+        unfinished[index].bytes += bytes
         return true
     }
 
     /// Gives an unfinished, synced snapshot its name.
     func nameSnapshot(_ name: SnapshotName) {
-        guard let place = unfinished.firstIndex(where: { $0.name == name }) else { return }
+        guard let index = unfinished.firstIndex(where: { $0.name == name }) else { return }
         snapshots.removeAll { $0.name == name }
-        snapshots.append(unfinished.remove(at: place))
+        snapshots.append(unfinished.remove(at: index))
     }
 
     /// The folder of the snapshots was synced.
     func syncSnapshotEntries() {
-        for place in snapshots.indices { snapshots[place].isEntryDurable = true }
+        for index in snapshots.indices { snapshots[index].isEntryDurable = true }
     }
 
     func snapshot(_ name: SnapshotName) -> Snapshot? { snapshots.first { $0.name == name } }
@@ -272,12 +272,12 @@ final class SimulatedDisk: LogDirectory {
 
     /// Flips a bit of a snapshot. Returns whether the snapshot exists.
     func rot(_ name: SnapshotName, bit: Int) -> Bool {
-        guard let place = snapshots.firstIndex(where: { $0.name == name }),
-            !snapshots[place].bytes.isEmpty
+        guard let index = snapshots.firstIndex(where: { $0.name == name }),
+            !snapshots[index].bytes.isEmpty
         else { return false }
-        let bit = bit % (snapshots[place].bytes.count * 8)
-        snapshots[place].bytes[bit / 8] ^= 1 << UInt8(bit % 8)
-        snapshots[place].isRotten = true
+        let bit = bit % (snapshots[index].bytes.count * 8)
+        snapshots[index].bytes[bit / 8] ^= 1 << UInt8(bit % 8)
+        snapshots[index].isRotten = true
         return true
     }
 
@@ -346,54 +346,54 @@ final class SimulatedDisk: LogDirectory {
     /// torn by a power cut: the last write is never zeroed. Returns whether there was anything to
     /// damage.
     func decay(_ kind: Decay) -> Bool {
-        let used = segments.indices.filter { place in
-            segments[place].number >= firstNeeded && usedSectors(place).contains { $0 >= 8 }
+        let used = segments.indices.filter { index in
+            segments[index].number >= firstNeeded && usedSectors(index).contains { $0 >= 8 }
         }
         guard let last = used.last else { return false }
-        let place = used[random.below(used.count)]
+        let index = used[random.below(used.count)]
         // Each segment's header holds the folder's identity. At least one of them stays intact.
         let isAlone = !segments.indices.contains {
-            $0 != place && segments[$0].number >= firstNeeded && segments[$0].isHeaderSound
+            $0 != index && segments[$0].number >= firstNeeded && segments[$0].isHeaderSound
         }
         let first = isAlone ? 8 : 0
-        segments[place].usedEnd = .max
+        segments[index].usedEnd = .max
         switch kind {
         case .flippedBit:
-            let sectors = usedSectors(place).filter { $0 >= first }
+            let sectors = usedSectors(index).filter { $0 >= first }
             guard let sector = random.element(sectors) else { return false }
-            if sector < 8 { segments[place].isHeaderSound = false }
+            if sector < 8 { segments[index].isHeaderSound = false }
             let bit = random.below(SimulatedDisk.sectorSize * 8)
-            segments[place].durable[sector * SimulatedDisk.sectorSize + bit / 8] ^=
+            segments[index].durable[sector * SimulatedDisk.sectorSize + bit / 8] ^=
                 1 << UInt8(bit % 8)
-            segments[place].cached = segments[place].durable
+            segments[index].cached = segments[index].durable
         case .zeroedSectors:
-            var sectors = usedSectors(place).filter { $0 >= first }
-            if place == last {
-                guard lastSync.segment == segments[place].number else { return false }
+            var sectors = usedSectors(index).filter { $0 >= first }
+            if index == last {
+                guard lastSync.segment == segments[index].number else { return false }
                 sectors.removeAll { ($0 + 8) * SimulatedDisk.sectorSize > lastSync.offset }
             }
             guard let sector = random.element(sectors) else { return false }
-            if sector < 8 { segments[place].isHeaderSound = false }
+            if sector < 8 { segments[index].isHeaderSound = false }
             let start = sector * SimulatedDisk.sectorSize
             let count = SimulatedDisk.sectorSize * (1 + random.below(8))
-            let end = min(start + count, segments[place].durable.count)
-            segments[place].durable.replaceSubrange(
+            let end = min(start + count, segments[index].durable.count)
+            segments[index].durable.replaceSubrange(
                 start..<end, with: repeatElement(0, count: end - start))
-            segments[place].cached = segments[place].durable
+            segments[index].cached = segments[index].durable
         case .cutSegment:
-            let sectors = segments[place].durable.count / SimulatedDisk.sectorSize
+            let sectors = segments[index].durable.count / SimulatedDisk.sectorSize
             let count = first + random.below(sectors - first)
-            if count < 8 { segments[place].isHeaderSound = false }
-            segments[place].durable.removeSubrange((count * SimulatedDisk.sectorSize)...)
-            segments[place].cached = segments[place].durable
+            if count < 8 { segments[index].isHeaderSound = false }
+            segments[index].durable.removeSubrange((count * SimulatedDisk.sectorSize)...)
+            segments[index].cached = segments[index].durable
         case .blankSegment:
             guard !isAlone else { return false }
-            segments[place].isHeaderSound = false
-            segments[place].durable = [UInt8](repeating: 0, count: segments[place].durable.count)
-            segments[place].cached = segments[place].durable
+            segments[index].isHeaderSound = false
+            segments[index].durable = [UInt8](repeating: 0, count: segments[index].durable.count)
+            segments[index].cached = segments[index].durable
         case .lostSegment:
-            guard !isAlone, place != last else { return false }
-            segments.remove(at: place)
+            guard !isAlone, index != last else { return false }
+            segments.remove(at: index)
         }
         isDecayed = true
         return true
@@ -401,19 +401,19 @@ final class SimulatedDisk: LogDirectory {
 
     /// Flips a bit where the log first has these bytes. Returns whether it has them.
     func decay(within bytes: [UInt8]) -> Bool {
-        for place in segments.indices {
-            guard let found = segments[place].durable.firstRange(of: bytes) else { continue }
-            segments[place].durable[found.lowerBound + random.below(bytes.count)] ^= 1
-            segments[place].usedEnd = .max
-            segments[place].cached = segments[place].durable
+        for index in segments.indices {
+            guard let found = segments[index].durable.firstRange(of: bytes) else { continue }
+            segments[index].durable[found.lowerBound + random.below(bytes.count)] ^= 1
+            segments[index].usedEnd = .max
+            segments[index].cached = segments[index].durable
             isDecayed = true
             return true
         }
         return false
     }
 
-    private func usedSectors(_ place: Int) -> [Int] {
-        let bytes = segments[place].durable
+    private func usedSectors(_ index: Int) -> [Int] {
+        let bytes = segments[index].durable
         return (0..<bytes.count / SimulatedDisk.sectorSize).filter { sector in
             let start = sector * SimulatedDisk.sectorSize
             return bytes[start..<start + SimulatedDisk.sectorSize].contains { $0 != 0 }
@@ -461,8 +461,8 @@ final class SimulatedDisk: LogDirectory {
             losePower(segment: position, cut)
         }
         for ghost in ghosts where losesName(cut) {
-            let place = segments.firstIndex { $0.number > ghost.number } ?? segments.count
-            segments.insert(ghost, at: place)
+            let index = segments.firstIndex { $0.number > ghost.number } ?? segments.count
+            segments.insert(ghost, at: index)
         }
         ghosts = []
     }

@@ -18,7 +18,7 @@ enum NodeEvent {
     case connected(connection: Int)
     case sent(connection: Int, side: Int, byteCount: Int)
     case closed(connection: Int, side: Int)
-    indirect case stranger(StrangerStep, ConnectionID)
+    indirect case stranger(UnknownPeerStep, ConnectionID)
     case logWritten(LogWrite.ID)
     case logWriteFailed(LogWrite.ID, isOutOfSpace: Bool = false)
     case segmentPrepared(UInt64)
@@ -55,7 +55,7 @@ final class Replica<Machine: StateMachine> {
     /// The disk of its machine has failed, or will at its next use.
     var isFailing = false
     /// The replica's state when the oracles last saw it in this life of the node.
-    @exclusivity(unchecked) var lastLook: GroupLook?
+    @exclusivity(unchecked) var lastLook: GroupSample?
     @exclusivity(unchecked) var lastMark: Engine.GroupMark?
     /// The last command that was applied in this life of the node.
     @exclusivity(unchecked) var appliedIndex = LogIndex.zero
@@ -188,14 +188,14 @@ final class SimulatedNode<Machine: StateMachine> {
 
     func replica(at slot: GroupSlot) -> Replica<Machine>? {
         guard replicaBySlot.indices.contains(slot.rawValue) else { return nil }
-        let place = replicaBySlot[slot.rawValue]
-        return place < 0 ? nil : replicas[place]
+        let index = replicaBySlot[slot.rawValue]
+        return index < 0 ? nil : replicas[index]
     }
 
     func replica(of group: Int) -> Replica<Machine>? {
         guard replicaByGroup.indices.contains(group) else { return nil }
-        let place = replicaByGroup[group]
-        return place < 0 ? nil : replicas[place]
+        let index = replicaByGroup[group]
+        return index < 0 ? nil : replicas[index]
     }
 
     func add(_ replica: Replica<Machine>) {

@@ -121,7 +121,7 @@ extension Simulation {
     }
 
     private func observe(
-        _ look: GroupLook, _ replica: Replica<Machine>, _ node: SimulatedNode<Machine>,
+        _ look: GroupSample, _ replica: Replica<Machine>, _ node: SimulatedNode<Machine>,
         _ box: EngineBox
     ) {
         // Ignore damaged replicas.
@@ -175,7 +175,7 @@ extension Simulation {
     }
 
     /// Remembers the newest configuration that any node knows to be committed.
-    private func noteMembership(of replica: Replica<Machine>, _ look: GroupLook) {
+    private func noteMembership(of replica: Replica<Machine>, _ look: GroupSample) {
         guard let newest = look.configurations.last(where: { $0.index <= look.commit }) else {
             return
         }
@@ -189,7 +189,7 @@ extension Simulation {
 
     /// A leader was elected: no other node may hold a lease on the group now.
     private func checkLeases(
-        against leader: SimulatedNode<Machine>, _ replica: Replica<Machine>, _ look: GroupLook
+        against leader: SimulatedNode<Machine>, _ replica: Replica<Machine>, _ look: GroupSample
     ) {
         guard options.timing.leaseDuration > .zero else { return }
         for node in nodes where node !== leader {
@@ -319,9 +319,9 @@ extension Simulation {
 
 /// Everything that the simulation reads from an engine beyond its public interface.
 enum EngineView {
-    static func look(_ engine: borrowing Engine, _ slot: GroupSlot) -> GroupLook {
+    static func look(_ engine: borrowing Engine, _ slot: GroupSlot) -> GroupSample {
         let glance = engine.glance(at: slot)
-        return GroupLook(
+        return GroupSample(
             id: glance.id, role: glance.role, term: glance.term, leader: glance.leader,
             commit: glance.commitIndex, applied: glance.appliedIndex, last: glance.lastIndex,
             lastTerm: glance.role == .leader

@@ -52,10 +52,10 @@ extension Simulation {
 
     /// Whether a group is healed: none of its replicas is damaged or waits to get its vote back.
     public func isHealed(_ group: String) -> Bool {
-        let place = position(of: group)
-        guard membership(of: place)?.returning.isEmpty ?? true else { return false }
+        let index = position(of: group)
+        guard membership(of: index)?.returning.isEmpty ?? true else { return false }
         return nodes.allSatisfy { node in
-            guard let box = node.box, let slot = box.engine.slot(of: groupNames[place]) else {
+            guard let box = node.box, let slot = box.engine.slot(of: groupNames[index]) else {
                 return true
             }
             return !EngineView.look(box.engine, slot).isDamaged && rolledBack != node.position

@@ -71,7 +71,7 @@ extension Simulation {
         dropConnections(of: node, isSudden: isSudden)
         let requests = openRequests(of: node)
         node.dropProcess()
-        for place in requests { end(place, .unknown) }
+        for index in requests { end(index, .unknown) }
     }
 
     /// A node whose disk failed stops by itself.
@@ -268,7 +268,7 @@ extension Simulation {
         guard links.contains(where: \.isFaulty) else { return }
         pastCoverage.count(.heals)
         note("links heal")
-        for place in links.indices { links[place] = SimulatedLink() }
+        for index in links.indices { links[index] = SimulatedLink() }
         trace.mix(time)
     }
 
@@ -277,7 +277,7 @@ extension Simulation {
         guard links.contains(where: \.isCut) else { return }
         pastCoverage.count(.heals)
         note("links are whole again")
-        for place in links.indices { links[place].isCut = false }
+        for index in links.indices { links[index].isCut = false }
         trace.mix(time)
     }
 
@@ -297,14 +297,14 @@ extension Simulation {
     public func delayMoreAndMore(from: NodeID, to: NodeID, steps: Int) {
         guard from != to else { return }
         let step = options.timing.electionTimeout.rawValue / 3
-        let place = position(of: from) * nodes.count + position(of: to)
+        let index = position(of: from) * nodes.count + position(of: to)
         pastCoverage.count(.growingDelays)
         note("link from \(from) to \(to) gets slower and slower")
         for number in 0..<UInt64(max(0, steps)) {
             let era = faultEra
             after(Nanoseconds(number * step * 3 / 2)) { [self] in
                 guard faultEra == era else { return }
-                links[place].extraDelay = step * (number + 1)
+                links[index].extraDelay = step * (number + 1)
             }
         }
     }
@@ -320,9 +320,9 @@ extension Simulation {
 
     private func openConnections(_ a: NodeID, _ b: NodeID) -> [Int] {
         let (a, b) = (position(of: a), position(of: b))
-        return connections.indices.filter { place in
-            let ends = connections[place].ends
-            return connections[place].state == .open
+        return connections.indices.filter { index in
+            let ends = connections[index].ends
+            return connections[index].state == .open
                 && ((ends[0].node, ends[1].node) == (a, b)
                     || (ends[0].node, ends[1].node) == (b, a))
         }
@@ -332,30 +332,30 @@ extension Simulation {
     ///
     /// - `half`: one end learns of it only when it next sends something.
     public func resetConnections(between a: NodeID, and b: NodeID, half: Bool = false) {
-        for place in openConnections(a, b) {
+        for index in openConnections(a, b) {
             pastCoverage.count(half ? .halfOpenConnections : .connectionResets)
             note("a connection of nodes \(a) and \(b) is reset\(half ? " at one end" : "")")
-            die(place, untold: half ? networkRandom.below(2) : nil)
+            die(index, untold: half ? networkRandom.below(2) : nil)
         }
     }
 
     /// Resets all connections between two nodes at some byte in flight. The bytes before it still
     /// arrive.
     public func resetConnectionsAtSomeByte(between a: NodeID, and b: NodeID) {
-        for place in openConnections(a, b) {
+        for index in openConnections(a, b) {
             pastCoverage.count(.resetsAtSomeByte)
             note("a connection of nodes \(a) and \(b) is reset in the middle of its bytes")
-            dieAtSomeByte(place)
+            dieAtSomeByte(index)
         }
     }
 
     /// Flips a bit in flight from one node to another. Returns whether anything was in flight.
     @discardableResult
     public func corruptBytes(from: NodeID, to: NodeID) -> Bool {
-        for place in openConnections(from, to) {
-            let side = connections[place].ends[0].node == position(of: from) ? 0 : 1
+        for index in openConnections(from, to) {
+            let side = connections[index].ends[0].node == position(of: from) ? 0 : 1
             let bit = Int(truncatingIfNeeded: networkRandom.next() >> 1)
-            guard connections[place].streams[side].flip(bit: bit) else { continue }
+            guard connections[index].streams[side].flip(bit: bit) else { continue }
             pastCoverage.count(.bitsFlippedInFlight)
             badStreams += 1
             note("a bit of what node \(from) sends to node \(to) flips")
@@ -376,24 +376,24 @@ extension Simulation {
     /// nothing to a group whose members were changed: a node that had left it wouldn't learn of its
     /// removal, and would create the next incarnation under this one's number.
     public func removeGroup(_ group: String) {
-        let place = position(of: group)
-        guard wishes[place].isWanted, !wishes[place].isChanged else { return }
+        let index = position(of: group)
+        guard wishes[index].isWanted, !wishes[index].isChanged else { return }
         pastCoverage.count(.groupRemovals)
         note("\(group) is to go")
-        wishes[place].isWanted = false
-        for node in nodes { reconcile(place, on: node) }
+        wishes[index].isWanted = false
+        for node in nodes { reconcile(index, on: node) }
     }
 
     /// Creates a removed group again, as a new incarnation without the old one's data.
     public func createGroup(_ group: String) {
-        let place = position(of: group)
-        guard !wishes[place].isWanted else { return }
+        let index = position(of: group)
+        guard !wishes[index].isWanted else { return }
         pastCoverage.count(.groupsCreatedAnew)
         note("\(group) is to come again")
-        wishes[place].isWanted = true
-        wishes[place].incarnation += 1
-        wishes[place].track = nil
-        for node in nodes { reconcile(place, on: node) }
+        wishes[index].isWanted = true
+        wishes[index].incarnation += 1
+        wishes[index].track = nil
+        for node in nodes { reconcile(index, on: node) }
     }
 
     public func stopGroup(_ group: String, on node: NodeID) {

@@ -15,7 +15,7 @@ extension Simulation {
         return best?.node
     }
 
-    func look(_ group: Int, _ node: SimulatedNode<Machine>) -> GroupLook? {
+    func look(_ group: Int, _ node: SimulatedNode<Machine>) -> GroupSample? {
         guard let box = node.box, let replica = node.replica(of: group), replica.isOpen else {
             return nil
         }
@@ -56,13 +56,13 @@ extension Simulation {
 
     /// The same for all members but these.
     func isInStep(_ group: String, without absent: [NodeID]) -> Bool {
-        let place = position(of: group)
+        let index = position(of: group)
         var first: (index: LogIndex, digest: UInt64, sessions: UInt64)?
         for id in members(of: group) where !absent.contains(id) {
             let node = nodes[position(of: id)]
-            guard let look = look(place, node), look.last == look.commit else { return false }
+            guard let look = look(index, node), look.last == look.commit else { return false }
             if look.role == .witness { continue }
-            guard look.applied == look.commit, let replica = node.replica(of: place),
+            guard look.applied == look.commit, let replica = node.replica(of: index),
                 let sessions = node.box?.engine.sessionDigest(of: replica.slot)
             else { return false }
             let here = (look.applied, replica.machine.digest(), sessions)
@@ -112,23 +112,23 @@ extension Simulation {
 
     /// The nodes that hold a group, according to its newest known committed members.
     public func members(of group: String) -> [NodeID] {
-        let place = position(of: group)
-        return membership(of: place)?.members.map(\.node) ?? wishes[place].voters
+        let index = position(of: group)
+        return membership(of: index)?.members.map(\.node) ?? wishes[index].voters
     }
 
     /// The members that hold the group's state: all but witnesses.
     public func holders(of group: String) -> [NodeID] {
-        let place = position(of: group)
-        guard let membership = membership(of: place) else { return wishes[place].voters }
+        let index = position(of: group)
+        guard let membership = membership(of: index) else { return wishes[index].voters }
         return membership.members.indices.filter { membership.kind(of: $0) != .witness }
             .map { membership.members[$0].node }
     }
 
     /// The members of a group and their kinds, as far as they are known to be committed.
     public func kinds(of group: String) -> [(node: NodeID, kind: MemberKind)] {
-        let place = position(of: group)
-        guard let membership = membership(of: place) else {
-            return wishes[place].voters.map { ($0, .voter) }
+        let index = position(of: group)
+        guard let membership = membership(of: index) else {
+            return wishes[index].voters.map { ($0, .voter) }
         }
         return membership.members.indices.map {
             (membership.members[$0].node, membership.kind(of: $0))
@@ -137,9 +137,9 @@ extension Simulation {
 
     /// Whether a membership change is under way, according to any running member.
     public func isChanging(_ group: String) -> Bool {
-        let place = position(of: group)
+        let index = position(of: group)
         return members(of: group).contains { node in
-            guard let look = look(place, nodes[position(of: node)]) else { return false }
+            guard let look = look(index, nodes[position(of: node)]) else { return false }
             return look.configurations.count > 1
                 || look.configurations.contains { $0.membership.goal != nil }
         }
@@ -147,11 +147,11 @@ extension Simulation {
 
     /// Nodes that hold a group although they aren't members of it.
     public func strays(of group: String) -> [NodeID] {
-        let (place, members) = (position(of: group), members(of: group))
-        return nodes.filter { !members.contains($0.id) && glance(place, $0) != nil }.map(\.id)
+        let (index, members) = (position(of: group), members(of: group))
+        return nodes.filter { !members.contains($0.id) && glance(index, $0) != nil }.map(\.id)
     }
 
-    private func glance(_ group: Int, _ node: SimulatedNode<Machine>) -> Engine.GroupGlance? {
+    private func glance(_ group: Int, _ node: SimulatedNode<Machine>) -> Engine.GroupSummary? {
         guard let box = node.box, let slot = box.engine.slot(of: groupNames[group]) else {
             return nil
         }

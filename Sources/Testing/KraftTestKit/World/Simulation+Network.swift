@@ -37,53 +37,53 @@ extension Simulation {
         connections.append(
             SimulatedConnection(
                 ends: ends, dialDeadline: time + options.network.connectTimeout.rawValue))
-        let place = connections.count - 1
-        connections[place].ends[0].isKnown = true
-        node.connections.append((id, place, 0))
-        schedule(.dial(connection: place), after: delay(from: node.position, to: other.position))
+        let index = connections.count - 1
+        connections[index].ends[0].isKnown = true
+        node.connections.append((id, index, 0))
+        schedule(.dial(connection: index), after: delay(from: node.position, to: other.position))
     }
 
-    func dial(_ place: Int) {
-        let (dialler, target) = (connections[place].ends[0], nodes[connections[place].ends[1].node])
-        guard dialler.isKnown, connections[place].state == .dialling else { return }
+    func dial(_ index: Int) {
+        let (dialler, target) = (connections[index].ends[0], nodes[connections[index].ends[1].node])
+        guard dialler.isKnown, connections[index].state == .dialling else { return }
         guard !isCut(between: dialler.node, and: target.position), target.hasPower else {
-            if time >= connections[place].dialDeadline {
-                die(place)
+            if time >= connections[index].dialDeadline {
+                die(index)
             } else {
-                schedule(.dial(connection: place), after: pollDelay)
+                schedule(.dial(connection: index), after: pollDelay)
             }
             return
         }
         guard target.isUp, !networkRandom.chance(options.network.refusePermille) else {
             pastCoverage.count(.connectionsRefused)
-            die(place)
+            die(index)
             return
         }
-        guard !answerWithOldBytes(place) else { return }
-        let isOverOld = connections[..<place].contains { old in
+        guard !answerWithOldBytes(index) else { return }
+        let isOverOld = connections[..<index].contains { old in
             (old.state == .open || old.state == .dying)
                 && old.ends.allSatisfy { $0.node == dialler.node || $0.node == target.position }
                 && old.streams.contains { $0.bytesInFlight > 0 }
         }
         if isOverOld { pastCoverage.count(.redialsOverOldBytes) }
-        connections[place].state = .open
-        connections[place].wasOpen = true
-        connections[place].ends[1] = SimulatedConnection.End(
+        connections[index].state = .open
+        connections[index].wasOpen = true
+        connections[index].ends[1] = SimulatedConnection.End(
             node: target.position, life: target.life,
             id: ConnectionID(rawValue: target.nextInboundID), isKnown: true)
-        target.connections.append((connections[place].ends[1].id, place, 1))
+        target.connections.append((connections[index].ends[1].id, index, 1))
         target.nextInboundID += 2
-        deliver(.accepted(connection: place), to: target, life: target.life)
+        deliver(.accepted(connection: index), to: target, life: target.life)
         let delay = delay(from: target.position, to: dialler.node)
-        connections[place].streams[1].lastArrival = time + delay
+        connections[index].streams[1].lastArrival = time + delay
         schedule(
-            .node(.connected(connection: place), node: dialler.node, life: dialler.life),
+            .node(.connected(connection: index), node: dialler.node, life: dialler.life),
             after: delay)
     }
 
-    func accept(_ place: Int, _ node: SimulatedNode<Machine>) {
-        guard connections[place].ends[1].isKnown, let box = node.box else { return }
-        box.engine.step(.accepted(connections[place].ends[1].id), now: instant(node))
+    func accept(_ index: Int, _ node: SimulatedNode<Machine>) {
+        guard connections[index].ends[1].isKnown, let box = node.box else { return }
+        box.engine.step(.accepted(connections[index].ends[1].id), now: instant(node))
     }
 
     // MARK: Sending
@@ -92,7 +92,7 @@ extension Simulation {
         let hash = TraceHash.of(block.bytes)
         trace(node, 21, hash)
         pastCoverage.count(.messagesSent)
-        guard let (_, place, side) = node.connections.first(where: { $0.id == id }) else {
+        guard let (_, index, side) = node.connections.first(where: { $0.id == id }) else {
             guard !node.closedInTurn.contains(id) else { return }
             report((.interface, "node \(node.id) sends to connection \(id.rawValue): not its own"))
             return
@@ -100,63 +100,63 @@ extension Simulation {
         detail(
             """
             node \(node.id) sends \(block.count) bytes to node \
-            \(connections[place].ends[1 - side].node + 1)
+            \(connections[index].ends[1 - side].node + 1)
             """)
-        if connections[place].state == .open, connections[place].ends[side].queue.isEmpty,
-            hasRoom(place, side: side)
+        if connections[index].state == .open, connections[index].ends[side].queue.isEmpty,
+            hasRoom(index, side: side)
         {
-            transmit(block, from: node, place, side: side)
+            transmit(block, from: node, index, side: side)
         } else {
-            connections[place].ends[side].queue.append((block, hash))
-            pump(place, side: side)
+            connections[index].ends[side].queue.append((block, hash))
+            pump(index, side: side)
         }
     }
 
-    private func hasRoom(_ place: Int, side: Int) -> Bool {
-        connections[place].streams[side].bytesInFlight < options.network.socketBufferBytes
+    private func hasRoom(_ index: Int, side: Int) -> Bool {
+        connections[index].streams[side].bytesInFlight < options.network.socketBufferBytes
     }
 
     /// The operating system takes a block, and soon tells the sender.
     private func transmit(
-        _ block: Block, from node: SimulatedNode<Machine>, _ place: Int, side: Int
+        _ block: Block, from node: SimulatedNode<Machine>, _ index: Int, side: Int
     ) {
-        launch(block.bytes, place, side: side)
-        let event = NodeEvent.sent(connection: place, side: side, byteCount: block.count)
+        launch(block.bytes, index, side: side)
+        let event = NodeEvent.sent(connection: index, side: side, byteCount: block.count)
         schedule(
             .node(event, node: node.position, life: node.life),
             after: networkRandom.number(in: 1_000...50_000))
     }
 
-    private func pump(_ place: Int, side: Int) {
-        if connections[place].state == .dead || connections[place].state == .dying {
+    private func pump(_ index: Int, side: Int) {
+        if connections[index].state == .dead || connections[index].state == .dying {
             // The connection was reset, and this end learns of it because it sends.
-            connections[place].ends[side].queue.removeAll()
-            if connections[place].ends[side].isKnown {
-                schedule(.closeNotice(connection: place, side: side), after: pollDelay)
+            connections[index].ends[side].queue.removeAll()
+            if connections[index].ends[side].isKnown {
+                schedule(.closeNotice(connection: index, side: side), after: pollDelay)
             }
             return
         }
-        guard connections[place].state == .open else { return }
-        while !connections[place].ends[side].queue.isEmpty, hasRoom(place, side: side) {
-            let node = nodes[connections[place].ends[side].node]
-            let (block, hash) = connections[place].ends[side].queue.removeFirst()
+        guard connections[index].state == .open else { return }
+        while !connections[index].ends[side].queue.isEmpty, hasRoom(index, side: side) {
+            let node = nodes[connections[index].ends[side].node]
+            let (block, hash) = connections[index].ends[side].queue.removeFirst()
             guard TraceHash.of(block.bytes) == hash else {
                 report((.interface, "node \(node.id) changed a block that it had sent"))
                 return
             }
-            transmit(block, from: node, place, side: side)
+            transmit(block, from: node, index, side: side)
         }
-        if connections[place].ends[side].isClosing, connections[place].ends[side].queue.isEmpty {
-            connections[place].ends[side].isClosing = false
-            launchEnd(place, side: side)
+        if connections[index].ends[side].isClosing, connections[index].ends[side].queue.isEmpty {
+            connections[index].ends[side].isClosing = false
+            launchEnd(index, side: side)
         }
     }
 
     /// Sends bytes in portions, as a network would split them.
-    func launch(_ bytes: UnsafeRawBufferPointer, _ place: Int, side: Int) {
-        let room = options.network.keptBytes - connections[place].kept[side].count
+    func launch(_ bytes: UnsafeRawBufferPointer, _ index: Int, side: Int) {
+        let room = options.network.keptBytes - connections[index].kept[side].count
         if room > 0 {
-            connections[place].kept[side] += UnsafeRawBufferPointer(rebasing: bytes.prefix(room))
+            connections[index].kept[side] += UnsafeRawBufferPointer(rebasing: bytes.prefix(room))
         }
         var start = 0
         while start < bytes.count {
@@ -167,79 +167,79 @@ extension Simulation {
                 case .mixed: networkRandom.chance(600) ? rest : 1 + networkRandom.below(rest)
                 case .tiny: max(rest / 16, 1 + networkRandom.below(min(rest, 64)))
                 }
-            launch(portion: .init(rebasing: bytes[start..<start + size]), place, side)
+            launch(portion: .init(rebasing: bytes[start..<start + size]), index, side)
             start += size
         }
     }
 
     /// Ends a stream behind all that was sent.
-    func launchEnd(_ place: Int, side: Int) {
-        launch(portion: UnsafeRawBufferPointer(start: nil, count: 0), place, side)
+    func launchEnd(_ index: Int, side: Int) {
+        launch(portion: UnsafeRawBufferPointer(start: nil, count: 0), index, side)
     }
 
-    private func launch(portion: UnsafeRawBufferPointer, _ place: Int, _ side: Int) {
-        let (from, to): (Int, Int) = connections[place].nodes(ofStream: side)
+    private func launch(portion: UnsafeRawBufferPointer, _ index: Int, _ side: Int) {
+        let (from, to): (Int, Int) = connections[index].nodes(ofStream: side)
         let earliest: UInt64 = time + delay(from: from, to: to)
-        let arrival: UInt64 = connections[place].streams[side].append(
+        let arrival: UInt64 = connections[index].streams[side].append(
             portion, sent: time, earliest: earliest)
-        queue.add(.readable(connection: place, stream: side, isPoll: false), at: arrival)
+        queue.add(.readable(connection: index, stream: side, isPoll: false), at: arrival)
     }
 
     // MARK: Receiving
 
-    func readable(_ place: Int, stream side: Int, isPoll: Bool) {
-        if isPoll { connections[place].streams[side].isPolling = false }
-        guard connections[place].state != .dead, !connections[place].streams[side].isEmpty else {
+    func readable(_ index: Int, stream side: Int, isPoll: Bool) {
+        if isPoll { connections[index].streams[side].isPolling = false }
+        guard connections[index].state != .dead, !connections[index].streams[side].isEmpty else {
             return
         }
         // Bytes that arrive while a slow reader waits are read with the rest.
-        guard isPoll || !connections[place].streams[side].isPolling else { return }
-        let (sender, receiver) = (connections[place].ends[side], connections[place].ends[1 - side])
+        guard isPoll || !connections[index].streams[side].isPolling else { return }
+        let (sender, receiver) = (connections[index].ends[side], connections[index].ends[1 - side])
         let node = nodes[receiver.node]
         let mustWait =
             link(from: sender.node, to: receiver.node).isCut || !node.hasPower || node.isPaused
         guard !mustWait else {
-            poll(place, side)
+            poll(index, side)
             return
         }
         let limit = link(from: sender.node, to: receiver.node).readLimitBytes
-        let (bytes, isEnd) = take(from: place, side, limit: limit)
+        let (bytes, isEnd) = take(from: index, side, limit: limit)
         guard !bytes.isEmpty || isEnd else { return }
-        if bytes.count >= limit { poll(place, side) }
+        if bytes.count >= limit { poll(index, side) }
         guard receiver.isKnown else {
             // Nobody reads there any more, so the sender gets a reset.
-            if connections[place].isAnsweredWithOldBytes { return }
+            if connections[index].isAnsweredWithOldBytes { return }
             if !bytes.isEmpty { pastCoverage.count(.bytesForNobody) }
-            if !isEnd { die(place) }
+            if !isEnd { die(index) }
             return
         }
-        if !bytes.isEmpty { receive(bytes, place, side: 1 - side) }
+        if !bytes.isEmpty { receive(bytes, index, side: 1 - side) }
         if isEnd {
-            deliver(.closed(connection: place, side: 1 - side), to: node, life: receiver.life)
+            deliver(.closed(connection: index, side: 1 - side), to: node, life: receiver.life)
         }
-        if sender.isKnown || sender.isClosing { pump(place, side: side) }
+        if sender.isKnown || sender.isClosing { pump(index, side: side) }
     }
 
     /// Checks a stream again after a while.
-    private func poll(_ place: Int, _ side: Int) {
-        guard !connections[place].streams[side].isPolling else { return }
-        connections[place].streams[side].isPolling = true
-        schedule(.readable(connection: place, stream: side, isPoll: true), after: pollDelay)
+    private func poll(_ index: Int, _ side: Int) {
+        guard !connections[index].streams[side].isPolling else { return }
+        connections[index].streams[side].isPolling = true
+        schedule(.readable(connection: index, stream: side, isPoll: true), after: pollDelay)
     }
 
     /// Takes the bytes of a stream that have arrived, up to a limit.
     private func take(
-        from place: Int, _ side: Int, limit: Int
+        from index: Int, _ side: Int, limit: Int
     ) -> (bytes: ArraySlice<UInt8>, isEnd: Bool) {
-        let (bytes, isEnd, lateCount) = connections[place].streams[side].take(
+        let (bytes, isEnd, lateCount) = connections[index].streams[side].take(
             arrivedBy: time, limit: limit, lateAfter: 2 * options.timing.electionTimeout.rawValue)
         if lateCount > 0 { pastCoverage.count(.bytesVeryLate, lateCount) }
         return (bytes, isEnd)
     }
 
-    private func receive(_ bytes: ArraySlice<UInt8>, _ place: Int, side: Int) {
-        let id: ConnectionID = connections[place].ends[side].id
-        let node = nodes[connections[place].ends[side].node]
+    private func receive(_ bytes: ArraySlice<UInt8>, _ index: Int, side: Int) {
+        let id: ConnectionID = connections[index].ends[side].id
+        let node = nodes[connections[index].ends[side].node]
         guard let box = node.box else { return }
         trace(node, 22, UInt64(bytes.count))
         bytes.withUnsafeBytes { box.engine.step(.received(id, $0), now: instant(node)) }
@@ -251,34 +251,34 @@ extension Simulation {
     /// Closes a connection for the engine, after everything that it has sent.
     func close(_ node: SimulatedNode<Machine>, id: ConnectionID) {
         trace(node, 23, id.rawValue)
-        guard let (_, place, side) = node.connections.first(where: { $0.id == id }) else { return }
-        forget(place, side: side)
-        guard connections[place].state == .open else {
-            connections[place].state = .dead
+        guard let (_, index, side) = node.connections.first(where: { $0.id == id }) else { return }
+        forget(index, side: side)
+        guard connections[index].state == .open else {
+            connections[index].state = .dead
             return
         }
-        connections[place].ends[side].isClosing = true
-        pump(place, side: side)
+        connections[index].ends[side].isClosing = true
+        pump(index, side: side)
     }
 
     /// This end doesn't use the connection any more.
-    func forget(_ place: Int, side: Int) {
-        connections[place].ends[side].isKnown = false
-        nodes[connections[place].ends[side].node].connections.removeAll { $0.connection == place }
+    func forget(_ index: Int, side: Int) {
+        connections[index].ends[side].isKnown = false
+        nodes[connections[index].ends[side].node].connections.removeAll { $0.connection == index }
     }
 
     /// Kills a connection. Bytes in flight are lost. Both ends learn of it sooner or later, the
     /// `untold` one only when it next sends something.
-    func die(_ place: Int, untold: Int? = nil) {
-        connections[place].state = .dead
+    func die(_ index: Int, untold: Int? = nil) {
+        connections[index].state = .dead
         for side in 0...1 {
-            let lost = connections[place].streams[side].truncate(keep: 0)
+            let lost = connections[index].streams[side].truncate(keep: 0)
             if lost > 0 { pastCoverage.count(.bytesLostInFlight) }
-            connections[place].ends[side].queue.removeAll()
-            guard connections[place].ends[side].isKnown, side != untold else { continue }
-            let ends = connections[place].ends
+            connections[index].ends[side].queue.removeAll()
+            guard connections[index].ends[side].isKnown, side != untold else { continue }
+            let ends = connections[index].ends
             schedule(
-                .closeNotice(connection: place, side: side),
+                .closeNotice(connection: index, side: side),
                 after: delay(from: ends[1 - side].node, to: ends[side].node))
         }
     }
@@ -286,45 +286,45 @@ extension Simulation {
     /// Resets a connection at some byte. What was sent before it still arrives, then the reset.
     /// Each end learns of the reset when it has read that far, or when it sends something before
     /// that.
-    func dieAtSomeByte(_ place: Int) {
-        connections[place].state = .dying
+    func dieAtSomeByte(_ index: Int) {
+        connections[index].state = .dying
         for side in 0...1 {
-            let keep = networkRandom.below(connections[place].streams[side].bytesInFlight + 1)
-            let lost = connections[place].streams[side].truncate(keepBytes: keep)
+            let keep = networkRandom.below(connections[index].streams[side].bytesInFlight + 1)
+            let lost = connections[index].streams[side].truncate(keepBytes: keep)
             if lost > 0 { pastCoverage.count(.bytesLostInFlight) }
-            connections[place].ends[side].queue.removeAll()
-            connections[place].ends[side].isClosing = false
-            launchEnd(place, side: side)
+            connections[index].ends[side].queue.removeAll()
+            connections[index].ends[side].isClosing = false
+            launchEnd(index, side: side)
         }
     }
 
-    func closeNotice(_ place: Int, side: Int) {
-        let (end, other) = (connections[place].ends[side], connections[place].ends[1 - side])
+    func closeNotice(_ index: Int, side: Int) {
+        let (end, other) = (connections[index].ends[side], connections[index].ends[1 - side])
         guard end.isKnown else { return }
         // An end behind a cut link doesn't learn of it: the connection is half open. A dialler
         // gives up by itself.
-        guard !connections[place].wasOpen || !link(from: other.node, to: end.node).isCut else {
-            schedule(.closeNotice(connection: place, side: side), after: pollDelay)
+        guard !connections[index].wasOpen || !link(from: other.node, to: end.node).isCut else {
+            schedule(.closeNotice(connection: index, side: side), after: pollDelay)
             return
         }
-        deliver(.closed(connection: place, side: side), to: nodes[end.node], life: end.life)
+        deliver(.closed(connection: index, side: side), to: nodes[end.node], life: end.life)
     }
 
     /// A process ended. `isSudden`: it lost power, so its peers aren't told.
     func dropConnections(of node: SimulatedNode<Machine>, isSudden: Bool) {
-        for (_, place, side) in node.connections {
-            connections[place].ends[side].isKnown = false
-            connections[place].ends[side].queue.removeAll()
-            guard connections[place].state == .open else {
-                connections[place].state = .dead
+        for (_, index, side) in node.connections {
+            connections[index].ends[side].isKnown = false
+            connections[index].ends[side].queue.removeAll()
+            guard connections[index].state == .open else {
+                connections[index].state = .dead
                 continue
             }
-            _ = connections[place].streams[1 - side].truncate(keep: 0)
-            let keep = networkRandom.below(connections[place].streams[side].portionsInFlight + 1)
-            let lost = connections[place].streams[side].truncate(keep: keep)
+            _ = connections[index].streams[1 - side].truncate(keep: 0)
+            let keep = networkRandom.below(connections[index].streams[side].portionsInFlight + 1)
+            let lost = connections[index].streams[side].truncate(keep: keep)
             if lost > 0 { pastCoverage.count(.bytesLostInFlight) }
             if !isSudden {
-                launchEnd(place, side: side)
+                launchEnd(index, side: side)
             }
         }
         node.connections.removeAll()

@@ -194,23 +194,23 @@ extension Simulation {
         case .tick:
             trace(node, 2, 0)
             box.engine.step(.tick, now: now)
-        case .accepted(let place):
-            trace(node, 3, UInt64(place))
-            accept(place, node)
-        case .connected(let place):
-            guard connections[place].ends[0].isKnown else { return }
-            trace(node, 4, UInt64(place))
-            box.engine.step(.connected(connections[place].ends[0].id), now: now)
-        case .sent(let place, let side, let count):
-            guard connections[place].ends[side].isKnown else { return }
+        case .accepted(let position):
+            trace(node, 3, UInt64(position))
+            accept(position, node)
+        case .connected(let position):
+            guard connections[position].ends[0].isKnown else { return }
+            trace(node, 4, UInt64(position))
+            box.engine.step(.connected(connections[position].ends[0].id), now: now)
+        case .sent(let position, let side, let count):
+            guard connections[position].ends[side].isKnown else { return }
             trace(node, 5, UInt64(count))
-            box.engine.step(.sent(connections[place].ends[side].id, byteCount: count), now: now)
-        case .closed(let place, let side):
-            guard connections[place].ends[side].isKnown else { return }
-            trace(node, 6, UInt64(place))
-            forget(place, side: side)
-            node.closedInTurn.append(connections[place].ends[side].id)
-            box.engine.step(.closed(connections[place].ends[side].id), now: now)
+            box.engine.step(.sent(connections[position].ends[side].id, byteCount: count), now: now)
+        case .closed(let position, let side):
+            guard connections[position].ends[side].isKnown else { return }
+            trace(node, 6, UInt64(position))
+            forget(position, side: side)
+            node.closedInTurn.append(connections[position].ends[side].id)
+            box.engine.step(.closed(connections[position].ends[side].id), now: now)
         case .logWritten(let id):
             trace(node, 7, id)
             box.engine.step(.logWritten(id), now: now)

@@ -29,26 +29,26 @@ extension Simulation {
     }
 
     /// Whether a dial is answered by someone who only replays old bytes.
-    func answerWithOldBytes(_ place: Int) -> Bool {
-        let (dialler, target) = (connections[place].ends[0].node, connections[place].ends[1].node)
+    func answerWithOldBytes(_ index: Int) -> Bool {
+        let (dialler, target) = (connections[index].ends[0].node, connections[index].ends[1].node)
         guard let known = oldAnswers.firstIndex(where: { ($0.from, $0.to) == (dialler, target) })
         else { return false }
         let bytes = oldAnswers.remove(at: known).bytes
         pastCoverage.count(.dialsAnsweredWithOldBytes)
         note("node \(dialler + 1) dials node \(target + 1), and hears old bytes")
         badStreams += 1
-        connections[place].isAnsweredWithOldBytes = true
-        connections[place].state = .open
-        connections[place].wasOpen = true
+        connections[index].isAnsweredWithOldBytes = true
+        connections[index].state = .open
+        connections[index].wasOpen = true
         let delay = delay(from: target, to: dialler)
         schedule(
             .node(
-                .connected(connection: place), node: dialler,
-                life: connections[place].ends[0].life), after: delay)
+                .connected(connection: index), node: dialler,
+                life: connections[index].ends[0].life), after: delay)
         // Not before the dialler has sent something.
-        connections[place].streams[1].lastArrival = time + delay + 2_000_000
-        bytes.withUnsafeBytes { launch($0, place, side: 1) }
-        launchEnd(place, side: 1)
+        connections[index].streams[1].lastArrival = time + delay + 2_000_000
+        bytes.withUnsafeBytes { launch($0, index, side: 1) }
+        launchEnd(index, side: 1)
         return true
     }
 }

@@ -287,8 +287,8 @@ extension Simulation {
         return RequestToken(requests.count)
     }
 
-    private func close(_ place: Int) {
-        requests[place].isEnded = true
+    private func close(_ index: Int) {
+        requests[index].isEnded = true
         pendingRequests -= 1
     }
 
@@ -360,11 +360,11 @@ extension Simulation {
         return place
     }
 
-    private func finish(_ place: Int, index: LogIndex, reply bytes: ArraySlice<UInt8>) {
-        let request = requests[place]
+    private func finish(_ position: Int, index: LogIndex, reply bytes: ArraySlice<UInt8>) {
+        let request = requests[position]
         let node = nodes[request.node]
-        close(place)
-        requests[place].ticket.isDone = true
+        close(position)
+        requests[position].ticket.isDone = true
         switch request.kind {
         case .open:
             guard let replica = node.replica(of: request.group) else { return }
@@ -374,11 +374,11 @@ extension Simulation {
         case .remove, .readmission: break
         case .replace: reconcile(request.group, on: node)
         case .change: pastCoverage.count(.changesBegun)
-        case .snapshot, .shape: requests[place].sessions = .done(index: index, Array(bytes))
+        case .snapshot, .shape: requests[position].sessions = .done(index: index, Array(bytes))
         case .transfer:
             pastCoverage.count(.transfersDone)
         case .session:
-            finishChange(place, index: index, reply: Array(bytes))
+            finishChange(position, index: index, reply: Array(bytes))
         case .read:
             report((.interface, "a read ended with a reply"))
         case .propose:
@@ -386,37 +386,37 @@ extension Simulation {
             oracles.requests.now = time
             report(
                 oracles.acknowledge(
-                    request.ticket, command: request.command, request: place, index: index))
-            compareAnswers(place, index: index, reply: bytes)
+                    request.ticket, command: request.command, request: position, index: index))
+            compareAnswers(position, index: index, reply: bytes)
             let decoded = bytes.withUnsafeBytes { bytes in
                 var reader = ByteReader(bytes)
                 reader.content = .reply
                 return try? Machine.Reply(from: &reader)
             }
             guard let decoded else {
-                report((.interface, "the reply to request \(place + 1) can't be decoded"))
+                report((.interface, "the reply to request \(position + 1) can't be decoded"))
                 return
             }
-            requests[place].reply = .done(index: index, decoded)
-            detail("request \(place + 1): done at \(index)")
-            requests[place].repliedThen?(requests[place].reply)
-            requests[place].repliedThen = nil
+            requests[position].reply = .done(index: index, decoded)
+            detail("request \(position + 1): done at \(index)")
+            requests[position].repliedThen?(requests[position].reply)
+            requests[position].repliedThen = nil
         }
     }
 
-    func end(_ place: Int, _ outcome: RequestOutcome<Void>) {
-        let kind = requests[place].kind
-        close(place)
-        detail("request \(place + 1): \(outcome)")
-        let then = (requests[place].repliedThen, requests[place].answeredThen)
-        let changedThen = requests[place].changedThen
-        requests[place].changedThen = nil
-        requests[place].repliedThen = nil
-        requests[place].answeredThen = nil
+    func end(_ index: Int, _ outcome: RequestOutcome<Void>) {
+        let kind = requests[index].kind
+        close(index)
+        detail("request \(index + 1): \(outcome)")
+        let then = (requests[index].repliedThen, requests[index].answeredThen)
+        let changedThen = requests[index].changedThen
+        requests[index].changedThen = nil
+        requests[index].repliedThen = nil
+        requests[index].answeredThen = nil
         if case .refused(let reason) = outcome {
-            requests[place].reply = .refused(reason)
-            requests[place].answer = .refused(reason)
-            requests[place].sessions = .refused(reason)
+            requests[index].reply = .refused(reason)
+            requests[index].answer = .refused(reason)
+            requests[index].sessions = .refused(reason)
             switch (kind, reason) {
             case (.read, _): pastCoverage.count(.readsRefused)
             case (.change, _): pastCoverage.count(.changesRefused)
@@ -427,21 +427,21 @@ extension Simulation {
                 report((.interface, "a group could not be opened: \(reason)"))
             default: break
             }
-            refuseTries(place, reason: reason)
+            refuseTries(index, reason: reason)
             let isInLog = reason == .malformed && Machine.refusesWhenApplying
-            if kind == .propose, requests[place].sessionTickets.isEmpty, !isInLog {
-                let command = requests[place].command
+            if kind == .propose, requests[index].sessionTickets.isEmpty, !isInLog {
+                let command = requests[index].command
                 report(oracles.requests.refuse(command: command, reason: reason))
             }
         } else {
-            requests[place].reply = .unknown
-            requests[place].answer = .unknown
-            requests[place].sessions = .unknown
+            requests[index].reply = .unknown
+            requests[index].answer = .unknown
+            requests[index].sessions = .unknown
             if kind == .propose { pastCoverage.count(.unknown) }
         }
-        then.0?(requests[place].reply)
-        then.1?(requests[place].answer)
-        changedThen?(requests[place].sessions)
+        then.0?(requests[index].reply)
+        then.1?(requests[index].answer)
+        changedThen?(requests[index].sessions)
     }
 
     /// A node has died. The outcome of its requests is unknown.

@@ -13,21 +13,21 @@ extension Simulation {
         let node = nodes[position(of: node)]
         let group = position(of: group)
         let token = begin(.session, on: node, group: group, timeout: timeout)
-        let place = Int(token) - 1
-        requests[place].changedThen = then
+        let index = Int(token) - 1
+        requests[index].changedThen = then
         detail("request \(token): \(change) on node \(node.id), \(groupNames[group])")
         guard let (box, replica) = usable(node, group: group) else {
-            end(place, .refused(.nodeStopped))
-            return RequestID(place: place)
+            end(index, .refused(.nodeStopped))
+            return RequestID(place: index)
         }
-        requests[place].change = change
-        requests[place].sessionTickets = oracles.sessions.begin(replica.track, change, now: time)
+        requests[index].change = change
+        requests[index].sessionTickets = oracles.sessions.begin(replica.track, change, now: time)
         trace(node, 59, token)
         let now = instant(node)
         box.engine.changeSessions(
             replica.slot, change, token: token, deadline: now + timeout, now: now)
         touch(node)
-        return RequestID(place: place)
+        return RequestID(place: index)
     }
 
     /// The state of a session change or snapshot request, with its reply.
@@ -37,17 +37,17 @@ extension Simulation {
 
     // MARK: The oracle
 
-    func beginTry(_ place: Int, of tag: SessionTag, command: UInt64, track: Int) {
+    func beginTry(_ index: Int, of tag: SessionTag, command: UInt64, track: Int) {
         let begun = oracles.sessions.begin(
             track, tag, command: options.checks.commandsAreUnique ? command : nil,
-            floor: requests[place].ticket.floor)
-        requests[place].ticket.floor = begun.floor
-        requests[place].sessionTickets = [begun.ticket]
+            floor: requests[index].ticket.floor)
+        requests[index].ticket.floor = begun.floor
+        requests[index].sessionTickets = [begun.ticket]
         if begun.isRetry { pastCoverage.count(.sessionRetries) }
     }
 
-    func compareAnswers(_ place: Int, index: LogIndex, reply: ArraySlice<UInt8>) {
-        for ticket in requests[place].sessionTickets {
+    func compareAnswers(_ position: Int, index: LogIndex, reply: ArraySlice<UInt8>) {
+        for ticket in requests[position].sessionTickets {
             let (wasCompared, finding) = oracles.sessions.acknowledge(
                 ticket, index: index, reply: TraceHash.of(Array(reply)))
             if wasCompared { pastCoverage.count(.sessionAnswersCompared) }
@@ -55,8 +55,8 @@ extension Simulation {
         }
     }
 
-    func finishChange(_ place: Int, index: LogIndex, reply: [UInt8]) {
-        guard let change = requests[place].change else { return }
+    func finishChange(_ position: Int, index: LogIndex, reply: [UInt8]) {
+        guard let change = requests[position].change else { return }
         let missing = stride(from: 0, to: reply.count, by: 8).map { start in
             let bytes = reply[start..<min(start + 8, reply.count)]
             return SessionID(bytes.reversed().reduce(0) { $0 << 8 | UInt64($1) })
@@ -68,16 +68,17 @@ extension Simulation {
         }
         report(
             oracles.sessions.acknowledge(
-                requests[place].sessionTickets, change, index: index, missing: missing, now: time))
-        requests[place].sessions = .done(index: index, reply)
-        let then = requests[place].changedThen
-        requests[place].changedThen = nil
-        then?(requests[place].sessions)
+                requests[position].sessionTickets, change, index: index, missing: missing, now: time
+            ))
+        requests[position].sessions = .done(index: index, reply)
+        let then = requests[position].changedThen
+        requests[position].changedThen = nil
+        then?(requests[position].sessions)
     }
 
     /// - `reason`: nil if the command is too old to tell whether it took effect.
-    func refuseTries(_ place: Int, reason: Completion.Refusal?) {
-        for ticket in requests[place].sessionTickets {
+    func refuseTries(_ index: Int, reason: Completion.Refusal?) {
+        for ticket in requests[index].sessionTickets {
             if reason == .sessionExpired, ticket.wasOpen { pastCoverage.count(.sessionsToldOver) }
             report(oracles.sessions.refuse(ticket, reason: reason, now: time))
         }

@@ -137,8 +137,8 @@ extension Simulation {
     }
 
     private func endCapture(_ name: SnapshotName, _ node: SimulatedNode<Machine>) {
-        guard let place = node.captures.firstIndex(where: { $0.name == name }) else { return }
-        let bytes = node.captures.remove(at: place).bytes
+        guard let index = node.captures.firstIndex(where: { $0.name == name }) else { return }
+        let bytes = node.captures.remove(at: index).bytes
         if node.nextCaptureFails || node.disk.freeBytes < bytes.count || drawsFailure {
             node.nextCaptureFails = false
             pastCoverage.count(.captureFailures)
@@ -150,8 +150,8 @@ extension Simulation {
     }
 
     private func endWrite(_ id: SnapshotWrite.ID, _ node: SimulatedNode<Machine>) {
-        guard let place = node.snapshotWrites.firstIndex(where: { $0.id == id }) else { return }
-        let write = node.snapshotWrites.remove(at: place)
+        guard let index = node.snapshotWrites.firstIndex(where: { $0.id == id }) else { return }
+        let write = node.snapshotWrites.remove(at: index)
         if node.snapshotWrites.contains(where: { $0.name == write.name }) {
             report((.interface, "node \(node.id) writes twice at once to a snapshot"))
         }
@@ -242,11 +242,11 @@ extension Simulation {
         _ restore: SnapshotRestore, _ node: SimulatedNode<Machine>, _ box: EngineBox, _ now: Instant
     ) {
         trace(node, 82, restore.name.nonce)
-        guard let place = node.parts.firstIndex(where: { $0.name == restore.name }) else {
+        guard let index = node.parts.firstIndex(where: { $0.name == restore.name }) else {
             report((.interface, "node \(node.id) restores a part that was never taken out"))
             return
         }
-        let part = node.parts.remove(at: place).machine
+        let part = node.parts.remove(at: index).machine
         guard let replica = node.replica(at: restore.slot),
             oracles.ids[replica.track] == restore.name.group
         else {

@@ -60,15 +60,15 @@ extension Simulation {
     ) -> RequestID {
         let node = nodes[position(of: node)]
         let token = begin(.shape, on: node, group: position(of: group), timeout: timeout)
-        let place = Int(token) - 1
+        let index = Int(token) - 1
         guard let (box, replica) = usable(node, group: position(of: group)) else {
-            end(place, .refused(.nodeStopped))
-            return RequestID(place: place)
+            end(index, .refused(.nodeStopped))
+            return RequestID(place: index)
         }
         trace(node, 61, token)
         body(&box.engine, replica.slot, token, instant(node))
         touch(node)
-        return RequestID(place: place)
+        return RequestID(place: index)
     }
 
     /// The keys that a group owns and its epoch, as far as a node has applied its log. Nil if the group

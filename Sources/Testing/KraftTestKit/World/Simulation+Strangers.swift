@@ -2,7 +2,7 @@ import KraftEngine
 import RaftCore
 
 /// How someone who isn't a node of the cluster behaves at a peer port (I15).
-public enum StrangerConduct: CaseIterable, Sendable {
+public enum UnknownPeerConduct: CaseIterable, Sendable {
     /// Sends bytes that don't start a frame.
     case garbage
     /// Sends nothing, until the node gives up.
@@ -28,7 +28,7 @@ public enum StrangerConduct: CaseIterable, Sendable {
 }
 
 /// What a stranger does at one moment.
-enum StrangerStep {
+enum UnknownPeerStep {
     case dial
     case send([UInt8])
     case hangUp
@@ -37,7 +37,7 @@ enum StrangerStep {
 extension Simulation {
     /// A stranger connects to a node and misbehaves. This must cost nothing but the stranger's own
     /// connection.
-    public func meetStranger(_ conduct: StrangerConduct, at node: NodeID) {
+    public func meetStranger(_ conduct: UnknownPeerConduct, at node: NodeID) {
         let target = nodes[position(of: node)]
         guard target.isUp else { return }
         pastCoverage.count(.strangers)
@@ -53,7 +53,7 @@ extension Simulation {
         target.nextInboundID += 2
         target.strangers.append(id)
         var time: UInt64 = 0
-        func plan(_ step: StrangerStep, _ delay: ClosedRange<UInt64> = 100_000...20_000_000) {
+        func plan(_ step: UnknownPeerStep, _ delay: ClosedRange<UInt64> = 100_000...20_000_000) {
             time += networkRandom.number(in: delay)
             schedule(
                 .node(.stranger(step, id), node: target.position, life: target.life), after: time)
@@ -64,7 +64,7 @@ extension Simulation {
     }
 
     private func portions(
-        of conduct: StrangerConduct, target: SimulatedNode<Machine>
+        of conduct: UnknownPeerConduct, target: SimulatedNode<Machine>
     ) -> [[UInt8]] {
         let hello = helloBytes(of: conduct, to: target.id)
         switch conduct {
@@ -101,10 +101,10 @@ extension Simulation {
 
     /// A hello as a real engine would send it, so that it keeps up with changes of the handshake.
     /// Only the sender and the receiver are overwritten.
-    private func helloBytes(of conduct: StrangerConduct, to target: NodeID) -> [UInt8] {
+    private func helloBytes(of conduct: UnknownPeerConduct, to target: NodeID) -> [UInt8] {
         let cluster = conduct == .otherCluster ? "another" : clusterID
-        var bytes = strangerHellos[cluster] ?? forgeHello(of: cluster)
-        strangerHellos[cluster] = bytes
+        var bytes = unknownPeerHellos[cluster] ?? forgeHello(of: cluster)
+        unknownPeerHellos[cluster] = bytes
         let member = NodeID(max(1, target.rawValue - 1))
         let speaker = conduct == .unknownNode ? NodeID(76) : member
         let expected = conduct == .wrongNode ? NodeID(77) : target
@@ -158,7 +158,8 @@ extension Simulation {
 
     /// Passes a stranger's step on to the node. Returns whether the engine got an event.
     func meet(
-        _ step: StrangerStep, _ id: ConnectionID, _ node: SimulatedNode<Machine>, _ box: EngineBox
+        _ step: UnknownPeerStep, _ id: ConnectionID, _ node: SimulatedNode<Machine>,
+        _ box: EngineBox
     ) -> Bool {
         guard node.strangers.contains(id) else { return false }
         let now = instant(node)

@@ -35,7 +35,7 @@ final class ValueParts {
     private func add(
         _ first: UInt8, from reader: inout ByteReader, _ names: inout [String], levels: Int
     ) throws(ByteReader.Malformed) {
-        let place = parts.count
+        let index = parts.count
         unreadCount += 1
         switch ItemMark(rawValue: first) {
         case .array:
@@ -45,9 +45,9 @@ final class ValueParts {
                 try add(next, from: &reader, &names, levels: levels - 1)
                 count += 1
             }
-            parts[place].item = .array(count: count)
+            parts[index].item = .array(count: count)
         case .fields:
-            parts.append(Part(item: .fields(next: place + 1)))
+            parts.append(Part(item: .fields(next: index + 1)))
             while let next = try reader.readPart(levels) {
                 let name = try reader.readName(next, &names)
                 parts.append(Part(item: .text(name), end: parts.count + 1))
@@ -65,47 +65,47 @@ final class ValueParts {
             parts.append(Part(item: .double(Double(bitPattern: bits))))
         case nil: parts.append(Part(item: try reader.readCounted(first)))
         }
-        parts[place].end = parts.count
+        parts[index].end = parts.count
     }
 
     // MARK: Reading
 
-    func item(at place: Int) -> ValueItem { parts[place].item }
-    func end(of place: Int) -> Int { parts[place].end }
+    func item(at index: Int) -> ValueItem { parts[index].item }
+    func end(of index: Int) -> Int { parts[index].end }
 
-    func markRead(_ place: Int) {
-        guard !parts[place].isRead else { return }
-        parts[place].isRead = true
+    func markRead(_ index: Int) {
+        guard !parts[index].isRead else { return }
+        parts[index].isRead = true
         unreadCount -= 1
     }
 
-    /// The position of a field's value; nil if the fields at `place` have none of this name.
+    /// The position of a field's value; nil if the fields at `index` have none of this name.
     ///
     /// Types usually read their fields in the order in which they wrote them, so the search begins
     /// at the field that was found last.
-    func find(_ name: String, inFieldsAt place: Int) -> Int? {
-        guard case .fields(let next) = parts[place].item else { return nil }
+    func find(_ name: String, inFieldsAt index: Int) -> Int? {
+        guard case .fields(let next) = parts[index].item else { return nil }
         guard
-            let found = find(name, from: next, to: parts[place].end)
-                ?? find(name, from: place + 1, to: next)
+            let found = find(name, from: next, to: parts[index].end)
+                ?? find(name, from: index + 1, to: next)
         else { return nil }
-        parts[place].item = .fields(next: found - 1)
+        parts[index].item = .fields(next: found - 1)
         return found
     }
 
     private func find(_ name: String, from start: Int, to end: Int) -> Int? {
-        var place = start
-        while place < end {
-            if case .text(name) = parts[place].item { return place + 1 }
-            place = parts[place + 1].end
+        var index = start
+        while index < end {
+            if case .text(name) = parts[index].item { return index + 1 }
+            index = parts[index + 1].end
         }
         return nil
     }
 
-    func names(ofFieldsAt place: Int) -> [String] {
+    func names(ofFieldsAt index: Int) -> [String] {
         var names: [String] = []
-        var next = place + 1
-        while next < parts[place].end {
+        var next = index + 1
+        while next < parts[index].end {
             if case .text(let name) = parts[next].item { names.append(name) }
             next = parts[next + 1].end
         }

@@ -30,9 +30,9 @@ final class ValueWriter {
     }
 
     private func writeStepwise(_ value: some Encodable) throws {
-        let place = begin()
-        try value.encode(to: place)
-        complete(until: place)
+        let index = begin()
+        try value.encode(to: index)
+        complete(until: index)
         completeLast()
     }
 

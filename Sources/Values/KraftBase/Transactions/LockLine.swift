@@ -152,8 +152,8 @@ package struct LockLine: Hashable {
         members[member.rank.id] = member
         nextEnd = min(nextEnd, member.end)
         for key in member.keys {
-            let place = queues[key]?.lastIndex { $0 < member.rank }.map { $0 + 1 } ?? 0
-            queues[key, default: []].insert(member.rank, at: place)
+            let index = queues[key]?.lastIndex { $0 < member.rank }.map { $0 + 1 } ?? 0
+            queues[key, default: []].insert(member.rank, at: index)
         }
         return advance([member.rank], at: member.arrival)
     }
@@ -162,8 +162,8 @@ package struct LockLine: Hashable {
     private mutating func remove(_ member: Member) -> [Rank] {
         members[member.rank.id] = nil
         let next: [Rank] = member.keys.compactMap { key in
-            if let place = queues[key]?.firstIndex(of: member.rank) {
-                queues[key]?.remove(at: place)
+            if let index = queues[key]?.firstIndex(of: member.rank) {
+                queues[key]?.remove(at: index)
             }
             if queues[key]?.isEmpty == true { queues[key] = nil }
             return queues[key]?.first

@@ -48,7 +48,7 @@ package struct TransactionCleaner: Hashable, Sendable {
         guard isOfLocks else { return finish(isCommitted: true, router) }
         stage = .asking
         open = 1
-        return [(router.route(head.home.bytes), .refuse(head))]
+        return [(router.route(head.primary.bytes), .refuse(head))]
     }
 
     /// If a command fails, the cleaner gives up. What is left will be found again.
@@ -68,7 +68,7 @@ package struct TransactionCleaner: Hashable, Sendable {
             guard isCommitted, !isOfLocks, isClean else { break }
             stage = .settling
             open = 1
-            return [(router.route(head.home.bytes), .settle([head.id], isOver: false))]
+            return [(router.route(head.primary.bytes), .settle([head.id], isOver: false))]
         default: break
         }
         stage = .over

@@ -47,12 +47,12 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
 package struct TransactionHead: Hashable, Sendable {
     package var id: TransactionID
     /// The outcome is decided by the group that owns this key, wherever the key goes.
-    package var home: KeyBytes
+    package var primary: KeyBytes
     /// After this time on home's clock, the attempt can't be committed any more.
     package var deadline: GroupTime
 
-    package init(id: TransactionID, home: KeyBytes, deadline: GroupTime) {
-        (self.id, self.home, self.deadline) = (id, home, deadline)
+    package init(id: TransactionID, primary: KeyBytes, deadline: GroupTime) {
+        (self.id, self.primary, self.deadline) = (id, primary, deadline)
     }
 }
 
@@ -147,8 +147,8 @@ extension TransactionCommand {
     package var ownKeys: [KeyBytes] {
         switch self {
         case .atomic(let share), .prepare(_, let share): share.keys
-        case .decide(let head, _, let share): share.keys + [head.home]
-        case .enlist(let head, _), .conclude(let head, _, _), .refuse(let head): [head.home]
+        case .decide(let head, _, let share): share.keys + [head.primary]
+        case .enlist(let head, _), .conclude(let head, _, _), .refuse(let head): [head.primary]
         case .finish, .settle, .seal: []
         }
     }
@@ -156,7 +156,7 @@ extension TransactionCommand {
     /// Home remembers an attempt until its deadline. The same command, so that this isn't later than `limit`.
     package func remembered(until limit: GroupTime) -> TransactionCommand {
         func bounded(_ head: TransactionHead) -> TransactionHead {
-            TransactionHead(id: head.id, home: head.home, deadline: min(head.deadline, limit))
+            TransactionHead(id: head.id, primary: head.primary, deadline: min(head.deadline, limit))
         }
         return switch self {
         case .decide(let head, let others, let share):
@@ -300,13 +300,13 @@ extension TransactionReply: BinaryCodable {
             writer.write(Mark.done.rawValue)
             writer.write(UInt16(replies.count))
             for reply in replies { writer.writeBlob(reply) }
-        case .refused(.condition(let place, let actual)):
+        case .refused(.condition(let index, let actual)):
             writer.write(Mark.condition.rawValue)
-            writer.write(UInt16(place))
+            writer.write(UInt16(index))
             writer.write(actual.rawValue)
-        case .refused(.step(let place, let reply)):
+        case .refused(.step(let index, let reply)):
             writer.write(Mark.step.rawValue)
-            writer.write(UInt16(place))
+            writer.write(UInt16(index))
             writer.write(raw: reply)
         case .locked: writer.write(Mark.locked.rawValue)
         case .full: writer.write(Mark.full.rawValue)
@@ -331,12 +331,12 @@ extension TransactionReply: BinaryCodable {
             }
             self = .done(replies)
         case .condition:
-            let place = Int(try reader.read(UInt16.self))
-            self = .refused(.condition(place, actual: LogIndex(try reader.read())))
+            let index = Int(try reader.read(UInt16.self))
+            self = .refused(.condition(index, actual: LogIndex(try reader.read())))
         case .step:
-            let place = Int(try reader.read(UInt16.self))
+            let index = Int(try reader.read(UInt16.self))
             let reply = Array(try reader.read(count: reader.remaining))
-            self = .refused(.step(place, reply: reply))
+            self = .refused(.step(index, reply: reply))
         case .locked: self = .locked
         case .full: self = .full
         case .aborted: self = .aborted
@@ -368,7 +368,7 @@ extension ByteWriter {
     package mutating func write(_ head: TransactionHead) {
         write(head.id)
         write(head.deadline.milliseconds)
-        write(head.home)
+        write(head.primary)
     }
 
     fileprivate mutating func write(_ transaction: Transaction) {
@@ -413,7 +413,7 @@ extension ByteReader {
     package mutating func readHead() throws(Malformed) -> TransactionHead {
         let id = try readTransactionID()
         let deadline = GroupTime(milliseconds: try read())
-        return TransactionHead(id: id, home: try readKey(), deadline: deadline)
+        return TransactionHead(id: id, primary: try readKey(), deadline: deadline)
     }
 
     fileprivate mutating func readTransaction() throws(Malformed) -> Transaction {

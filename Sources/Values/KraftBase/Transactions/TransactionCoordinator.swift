@@ -63,7 +63,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private let isInSession: Bool
     private let isBulk: Bool
     /// The key whose group decides.
-    package let home: KeyBytes?
+    package let primary: KeyBytes?
     private var stage = Stage.idle
     /// The first one is home.
     private var parts: [TransactionPiece] = []
@@ -71,14 +71,14 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// Some group can't do its share.
     private var isDoomed = false
     /// Why the transaction has no effect, unless home's session remembers that it had one before.
-    private var objection: TransactionReply?
+    private var rejection: TransactionReply?
     /// The transaction may have taken effect in its session.
     private var doubt: KraftError?
     /// It may have done so before this value was made.
     private var isRepeated: Bool
     private var hasAnswered = false
     /// The last problem that a new attempt may not have.
-    private var trouble: KraftError?
+    private var lastFailure: KraftError?
     /// The commands that haven't been answered.
     private var open = 0
     /// The parts for which they haven't been sent, the next one last.
@@ -86,10 +86,10 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// Whether home may forget the attempt.
     private var isClean = true
     /// What the clock of home, or of another group, has shown if it refused an attempt as too late.
-    package private(set) var homeTime = GroupTime.zero
+    package private(set) var primaryTime = GroupTime.zero
 
     /// How long an attempt can be committed, on home's clock. Usually it takes milliseconds.
-    private static let patience = Duration.seconds(10)
+    private static let timeLimit = Duration.seconds(10)
     /// Groups refuse deadlines that are a minute away.
     private static let extraTimeLimit = Duration.seconds(40)
     /// So many pieces of a bulk transaction are under way at a time. Other commands pass between them.
@@ -120,7 +120,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         (self.isRepeated, isBulk) = (isRepeated, transaction.isBulk)
         precondition(!isBulk || !isInSession, "a session's outcome must fit into one command")
         // A caller's session is in the keyspace whose keys aren't qualified.
-        home = (transaction.conditions.map(\.key) + transaction.steps.map(\.key)).min { a, b in
+        primary = (transaction.conditions.map(\.key) + transaction.steps.map(\.key)).min { a, b in
             a.isQualified == b.isQualified
                 ? a.bytes.lexicographicallyPrecedes(b.bytes) : b.isQualified
         }
@@ -141,13 +141,13 @@ package struct TransactionCoordinator: Hashable, Sendable {
         extraTime: Duration = .zero
     ) -> [Order] {
         precondition(stage == .idle, "the last attempt isn't over")
-        guard let home else { return answer(.committed(replies: [])) }
+        guard let primary else { return answer(.committed(replies: [])) }
         let pieces =
             isBulk
-            ? transaction.pieces(home: home, by: router)
-            : transaction.shares(home: home, by: router)
+            ? transaction.pieces(primary: primary, by: router)
+            : transaction.shares(primary: primary, by: router)
         guard let pieces else { return answer(.failed(TransactionCoordinator.tooManyKeys)) }
-        (parts, isDoomed, isClean, objection) = (pieces, false, true, nil)
+        (parts, isDoomed, isClean, rejection) = (pieces, false, true, nil)
         if parts.count == 1 {
             stage = .atomic
             open = 1
@@ -155,54 +155,54 @@ package struct TransactionCoordinator: Hashable, Sendable {
         }
         let id = id()
         let head = TransactionHead(
-            id: isBulk ? id.bulk : id, home: home,
-            deadline: max(time, homeTime) + TransactionCoordinator.patience
+            id: isBulk ? id.bulk : id, primary: primary,
+            deadline: max(time, primaryTime) + TransactionCoordinator.timeLimit
                 + min(extraTime, TransactionCoordinator.extraTimeLimit))
         self.head = head
         // Then home votes like the others. Its second part only keeps the outcome.
         if isInSession || head.id.waitsInLine {
             parts.insert(TransactionPiece(route: parts[0].route), at: 0)
         }
-        if !isBulk { for place in parts.indices { parts[place].keys = keys(among: parts[place]) } }
+        if !isBulk { for index in parts.indices { parts[index].keys = keys(among: parts[index]) } }
         stage = .voting
         return send(to: Array(parts.indices.dropFirst()))
     }
 
     /// Returns those of a stage's commands that are sent at once. Each answer lets another one go.
-    private mutating func send(to places: [Int]) -> [Order] {
-        open = places.count
-        let window = isBulk ? TransactionCoordinator.pieceWindow : places.count
-        held = places.dropFirst(window).reversed()
-        return places.prefix(window).map(order)
+    private mutating func send(to indexes: [Int]) -> [Order] {
+        open = indexes.count
+        let window = isBulk ? TransactionCoordinator.pieceWindow : indexes.count
+        held = indexes.dropFirst(window).reversed()
+        return indexes.prefix(window).map(order)
     }
 
-    private func order(for place: Int) -> Order {
+    private func order(for index: Int) -> Order {
         guard let head else { preconditionFailure("no attempt is under way") }
-        let part = parts[place]
+        let part = parts[index]
         if case .finishing(let isCommitted) = stage {
             return .send(
-                place, to: part.route, .finish(head.id, isCommitted: isCommitted, keys(of: place)))
+                index, to: part.route, .finish(head.id, isCommitted: isCommitted, keys(of: index)))
         }
         return .send(
-            place, to: part.route,
-            part.isForHome ? .enlist(head, part.keys) : .prepare(head, share(of: place)))
+            index, to: part.route,
+            part.isForPrimary ? .enlist(head, part.keys) : .prepare(head, share(of: index)))
     }
 
     /// The caller doesn't want to wait any longer. Only between attempts.
     package mutating func giveUp() -> [Order] {
         precondition(stage == .idle, "an attempt is under way")
-        return answer(.failed(lastTrouble))
+        return answer(.failed(lastError))
     }
 
-    private var lastTrouble: KraftError {
-        doubt ?? trouble
+    private var lastError: KraftError {
+        doubt ?? lastFailure
             ?? KraftError(.unavailable, "other transactions have locked the keys for too long")
     }
 
-    private func share(of place: Int) -> Transaction {
+    private func share(of index: Int) -> Transaction {
         var share = Transaction()
-        share.conditions = parts[place].conditions.map { transaction.conditions[$0] }
-        share.steps = parts[place].steps.map { transaction.steps[$0] }
+        share.conditions = parts[index].conditions.map { transaction.conditions[$0] }
+        share.steps = parts[index].steps.map { transaction.steps[$0] }
         share.needsReplies = transaction.needsReplies
         share.allowsBulk = transaction.allowsBulk
         return share
@@ -214,7 +214,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
                 + part.steps.map { transaction.steps[$0].key })
     }
 
-    private func keys(of place: Int) -> [KeyBytes] { parts[place].keys }
+    private func keys(of index: Int) -> [KeyBytes] { parts[index].keys }
 
     // MARK: Answers
 
@@ -240,7 +240,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .deciding: return takeDecision(answer)
         case .concluding(let wish):
             return takeConclusion(answer, to: wish, router, hasTime: hasTime)
-        case .asking(let error): return takeNews(answer, instead: error, router, hasTime: hasTime)
+        case .asking(let error):
+            return recordUpdate(answer, instead: error, router, hasTime: hasTime)
         case .finishing(let isCommitted):
             return takeFinish(
                 answer, of: number, isCommitted: isCommitted, router, hasTime: hasTime)
@@ -251,29 +252,29 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// A part's `finish` is sent again only when all groups that got it have answered. Otherwise its commands would
     /// double with each round in which two groups refuse it.
     private mutating func takeFinish(
-        _ answer: Answer, of place: Int, isCommitted: Bool, _ router: some KeyOwners, hasTime: Bool
+        _ answer: Answer, of index: Int, isCommitted: Bool, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
         if answer == .stale {
-            parts[place].isStale = true
+            parts[index].isStale = true
         } else if answer != .reply(.finished) {
             // Others will finish it.
             isClean = false
         }
-        guard parts[place].otherFinishCount == 0 else {
-            parts[place].otherFinishCount -= 1
+        guard parts[index].otherFinishCount == 0 else {
+            parts[index].otherFinishCount -= 1
             return []
         }
-        if parts[place].isStale, hasTime, let head {
+        if parts[index].isStale, hasTime, let head {
             // The keys may now be in several groups.
-            let keys = keys(of: place)
+            let keys = keys(of: index)
             let routes = router.routes(of: keys)
-            (parts[place].isStale, parts[place].otherFinishCount) = (false, routes.count - 1)
+            (parts[index].isStale, parts[index].otherFinishCount) = (false, routes.count - 1)
             open += routes.count
             return routes.map {
-                .send(place, to: $0, .finish(head.id, isCommitted: isCommitted, keys))
+                .send(index, to: $0, .finish(head.id, isCommitted: isCommitted, keys))
             }
         }
-        if parts[place].isStale { isClean = false }
+        if parts[index].isStale { isClean = false }
         guard open == 0 else { return [] }
         return isCommitted ? end() : leave()
     }
@@ -294,31 +295,31 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return [.pause]
     }
 
-    private mutating func takeVote(_ answer: Answer, of place: Int) -> [Order] {
+    private mutating func takeVote(_ answer: Answer, of index: Int) -> [Order] {
         var orders: [Order] = []
         let wasDoomed = isDoomed
-        parts[place].hasVoted = true
+        parts[index].hasVoted = true
         switch answer {
         case .reply(.done(let replies)):
-            parts[place].replies = replies
-            parts[place].isLocked = true
+            parts[index].replies = replies
+            parts[index].isLocked = true
             if isBulk, replySizeBytes > TransactionCoordinator.replyLimitBytes {
                 orders = object(.tooLarge)
             }
         case .reply(.refused(let refusal)):
-            orders = object(.refused(original(refusal, of: place)))
+            orders = object(.refused(original(refusal, of: index)))
         case .reply(.tooLarge): orders = object(.tooLarge)
         case .reply(.otherRecord): orders = object(.otherRecord)
         case .reply(let reply):
-            if case .late(let time) = reply { homeTime = max(homeTime, time) }
+            if case .late(let time) = reply { primaryTime = max(primaryTime, time) }
             isDoomed = true
         case .stale: isDoomed = true
         case .failed(let error): orders = fail(.failed(error))
         case .unknown(let error):
             // It may still lock the keys, but without a decision it has no effect.
             isDoomed = true
-            parts[place].isLocked = true
-            trouble = KraftError(
+            parts[index].isLocked = true
+            lastFailure = KraftError(
                 .unavailable, "a group has not answered in time", group: error.group,
                 leader: error.leader)
         }
@@ -327,7 +328,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
             held = []
         }
         guard open == 0 else { return isDoomed && !wasDoomed ? orders + withdraw() : orders }
-        if let objection, !hasAnswered { return conclude(objection) }
+        if let rejection, !hasAnswered { return conclude(rejection) }
         guard !isDoomed, let head else { return orders + release() }
         if isInSession { return conclude(.done(replies + [head.id.receipt])) }
         stage = .deciding
@@ -342,8 +343,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// undone like any other: a `prepare` may have arrived later.
     private mutating func withdraw() -> [Order] {
         guard let head, head.id.waitsInLine else { return [] }
-        let places = parts.indices.dropFirst().filter { parts[$0].isLocked || !parts[$0].hasVoted }
-        return places.map {
+        let indexes = parts.indices.dropFirst().filter { parts[$0].isLocked || !parts[$0].hasVoted }
+        return indexes.map {
             .withdraw(from: parts[$0].route, .finish(head.id, isCommitted: false, keys(of: $0)))
         }
     }
@@ -355,7 +356,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     /// A group can't do its share, and another attempt wouldn't change that.
     private mutating func object(_ reply: TransactionReply) -> [Order] {
         guard !isInSession, let outcome = TransactionCoordinator.outcome(reply) else {
-            objection = reply
+            rejection = reply
             return []
         }
         return fail(outcome)
@@ -371,12 +372,12 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .reply(.otherRecord):
             return fail(.failed(TransactionCoordinator.otherRecord)) + release()
         case .reply(let reply):
-            if case .late(let time) = reply { homeTime = max(homeTime, time) }
+            if case .late(let time) = reply { primaryTime = max(primaryTime, time) }
             return release()
         case .stale: return release()
         case .failed(let error) where error.code == .unavailable:
             // Home may soon have a leader again. Meanwhile the others' keys needn't stay locked.
-            trouble = error
+            lastFailure = error
             return release()
         case .failed(let error): return fail(.failed(error)) + release()
         case .unknown(let error):
@@ -410,17 +411,17 @@ package struct TransactionCoordinator: Hashable, Sendable {
                 return orders + finish(isCommitted: true)
             }
         case .failed(let error) where error.code == .unavailable && doubt == nil:
-            trouble = error
+            lastFailure = error
             return release()
         case .failed(let error): orders = tell(.failed(error))
         case .stale, .unknown:
             if case .unknown(let error) = answer { doubt = error }
-            if hasTime, let head { return send(wish, to: router.route(head.home.bytes)) }
-            orders = tell(.failed(lastTrouble))
+            if hasTime, let head { return send(wish, to: router.route(head.primary.bytes)) }
+            orders = tell(.failed(lastError))
         }
         // If there is an outcome, it is that of another attempt. Home knows what becomes of this one.
         guard case .done = wish else { return orders + release() }
-        stage = .asking(lastTrouble)
+        stage = .asking(lastError)
         return orders + ask(parts[0].route)
     }
 
@@ -448,7 +449,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     }
 
     /// Home answers whether the attempt is committed. If it isn't, it never will be.
-    private mutating func takeNews(
+    private mutating func recordUpdate(
         _ answer: Answer, instead error: KraftError, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
         switch answer {
@@ -456,7 +457,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .reply(.aborted): return release()
         case .reply(.late): break
         case .reply, .stale, .failed, .unknown:
-            if hasTime, let head { return ask(router.route(head.home.bytes)) }
+            if hasTime, let head { return ask(router.route(head.primary.bytes)) }
         }
         // Whoever meets the locks finds out. It may be too late to tell the caller.
         return self.answer(.failed(error))
@@ -493,7 +494,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private mutating func finish(isCommitted: Bool) -> [Order] {
         stage = .finishing(isCommitted: isCommitted)
         return send(
-            to: parts.indices.dropFirst().filter { parts[$0].isLocked && !parts[$0].isForHome })
+            to: parts.indices.dropFirst().filter { parts[$0].isLocked && !parts[$0].isForPrimary })
     }
 
     /// A committed attempt is over.
@@ -535,9 +536,9 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     /// A refusal with the place in the whole transaction instead of that in a group's share.
     private func original(
-        _ refusal: Transaction.Refusal, of place: Int
+        _ refusal: Transaction.Refusal, of index: Int
     ) -> Transaction.Refusal {
-        let part = parts[place]
+        let part = parts[index]
         switch refusal {
         case .condition(let number, let actual) where part.conditions.indices.contains(number):
             return .condition(part.conditions[number], actual: actual)

@@ -9,7 +9,7 @@ struct TransactionPiece: Hashable {
     /// Its keys, each once, unless it is the only piece.
     var keys: [KeyBytes] = []
     /// It isn't a share, but tells home these keys of other pieces.
-    var isForHome = false
+    var isForPrimary = false
     /// Nil until it has voted yes.
     var replies: [[UInt8]]?
     /// It may have locked its keys.
@@ -36,22 +36,22 @@ extension Transaction {
             && (partCount > Transaction.partLimit || sizeBytes > 2 * Transaction.pieceSizeBytes)
     }
 
-    /// The share of each group. The first one has `home`.
-    func shares(home: KeyBytes, by router: some KeyOwners) -> [TransactionPiece] {
+    /// The share of each group. The first one has `primary`.
+    func shares(primary: KeyBytes, by router: some KeyOwners) -> [TransactionPiece] {
         var shares: [TransactionPiece] = []
-        func place(of key: KeyBytes) -> Int {
+        func position(of key: KeyBytes) -> Int {
             let route = router.route(key.bytes)
             if let known = shares.firstIndex(where: { $0.route == route }) { return known }
             shares.append(TransactionPiece(route: route))
             return shares.count - 1
         }
-        _ = place(of: home)
+        _ = position(of: primary)
         for (number, condition) in conditions.enumerated() {
-            let owner = place(of: condition.key)
+            let owner = position(of: condition.key)
             shares[owner].conditions.append(number)
         }
         for (number, step) in steps.enumerated() {
-            let owner = place(of: step.key)
+            let owner = position(of: step.key)
             shares[owner].steps.append(number)
         }
         return shares
@@ -59,11 +59,11 @@ extension Transaction {
 
     /// The same in pieces that each fit into a command. All parts on a key are in one piece. Nil if there are too
     /// many keys, or too many parts on one.
-    func pieces(home: KeyBytes, by router: some KeyOwners) -> [TransactionPiece]? {
+    func pieces(primary: KeyBytes, by router: some KeyOwners) -> [TransactionPiece]? {
         typealias Load = (partCount: Int, byteCount: Int)
-        var numbers: [KeyBytes: Int] = [home: 0]  // ordered: looked up only
+        var numbers: [KeyBytes: Int] = [primary: 0]  // ordered: looked up only
         numbers.reserveCapacity(min(partCount, Transaction.bulkKeyLimit))
-        var keys: [(key: KeyBytes, load: Load)] = [(home, (0, 0))]
+        var keys: [(key: KeyBytes, load: Load)] = [(primary, (0, 0))]
         func count(_ key: KeyBytes, _ byteCount: Int) -> Int {
             var number = keys.count
             if let known = numbers.updateValue(number, forKey: key) {
@@ -83,7 +83,7 @@ extension Transaction {
 
         var pieces: [TransactionPiece] = []
         var open: [Route: (place: Int, load: Load)] = [:]  // ordered: looked up only
-        let places = keys.map { key, load -> Int in
+        let indexes = keys.map { key, load -> Int in
             let route = router.route(key.bytes)
             var last = open[route] ?? (-1, (0, 0))
             last.load = (last.load.partCount + load.partCount, last.load.byteCount + load.byteCount)
@@ -98,13 +98,13 @@ extension Transaction {
             return last.place
         }
         for (number, key) in conditionKeys.enumerated() {
-            pieces[places[key]].conditions.append(number)
+            pieces[indexes[key]].conditions.append(number)
         }
-        for (number, key) in stepKeys.enumerated() { pieces[places[key]].steps.append(number) }
+        for (number, key) in stepKeys.enumerated() { pieces[indexes[key]].steps.append(number) }
         // Last, so that a doomed attempt rarely leaves them behind.
         let lists = Transaction.lists(of: pieces.dropFirst().flatMap(\.keys))
         return pieces
-            + lists.map { TransactionPiece(route: pieces[0].route, keys: $0, isForHome: true) }
+            + lists.map { TransactionPiece(route: pieces[0].route, keys: $0, isForPrimary: true) }
     }
 
     /// Divides keys among several commands.

@@ -16,7 +16,7 @@ struct Unread: RandomAccessCollection {
     mutating func skip(_ text: StaticString) -> Bool {
         let count = text.utf8CodeUnitCount
         guard endIndex - startIndex >= count else { return false }
-        for place in 0..<count where bytes[startIndex + place] != text.utf8Start[place] {
+        for index in 0..<count where bytes[startIndex + index] != text.utf8Start[index] {
             return false
         }
         startIndex += count

@@ -228,15 +228,15 @@ package struct Diagnosis: Sendable {
             var code: Explanation.Code
             var nodes: [NodeID]
         }
-        var places: [Kind: Int] = [:]  // ordered: looked up only
+        var indexes: [Kind: Int] = [:]  // ordered: looked up only
         var found: [(problem: GroupDiagnosis.Problem, example: String, count: Int)] = []
         for group in groups {
             for problem in group.problems {
-                let place = places[Kind(code: problem.code, nodes: problem.nodes)] ?? found.count
-                places[Kind(code: problem.code, nodes: problem.nodes)] = place
-                if place == found.count { found.append((problem, group.name, 0)) }
-                found[place].count += 1
-                found[place].problem.age = [found[place].problem.age, problem.age].compactMap { $0 }
+                let index = indexes[Kind(code: problem.code, nodes: problem.nodes)] ?? found.count
+                indexes[Kind(code: problem.code, nodes: problem.nodes)] = index
+                if index == found.count { found.append((problem, group.name, 0)) }
+                found[index].count += 1
+                found[index].problem.age = [found[index].problem.age, problem.age].compactMap { $0 }
                     .max()
             }
         }

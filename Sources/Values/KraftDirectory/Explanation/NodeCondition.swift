@@ -23,7 +23,7 @@ package struct NodeCondition: Codable, Sendable {
     }
 
     /// Something that is wrong with the node itself.
-    package struct Trouble: Codable, Sendable {
+    package struct Problem: Codable, Sendable {
         package var code: String
         /// What follows the node's name in a sentence.
         var text: String
@@ -80,20 +80,20 @@ package struct NodeCondition: Codable, Sendable {
 
     package var node: NodeID
     package var peers: [Peer]
-    package var troubles: [Trouble] = []
+    package var troubles: [Problem] = []
     @PackedGroups package var groups: [Group] = []
 
     /// Adds `delay` to the peers' silences, so that they can be compared with a report that was
     /// made that much later.
     package mutating func age(byMilliseconds delay: UInt64) {
-        for place in peers.indices {
-            peers[place].silence = peers[place].silence.map { $0 + min(delay, .max - $0) }
+        for index in peers.indices {
+            peers[index].silence = peers[index].silence.map { $0 + min(delay, .max - $0) }
         }
     }
 }
 
 /// Remembers when each of a node's problems began. The engine knows only the current state.
-package struct TroubleWatch: Sendable {
+package struct ProblemWatch: Sendable {
     private struct Wait: Hashable {
         var group: GroupID
         /// `.none` stands for the wait for a leader.
@@ -116,7 +116,7 @@ package struct TroubleWatch: Sendable {
 
     /// Samples the engine. Call it once a second if `isDue`, and before `lag` and `condition`.
     package mutating func look(at engine: borrowing Engine, now: Instant) {
-        due = now + .seconds(UInt64(engine.groupCount / TroubleWatch.groupsPerSecond))
+        due = now + .seconds(UInt64(engine.groupCount / ProblemWatch.groupsPerSecond))
         let earlier = waits
         waits = [:]  // ordered: looked up only
         engine.forEachWait { group, node, match, last in

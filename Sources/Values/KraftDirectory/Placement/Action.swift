@@ -57,10 +57,10 @@ public struct Action: Hashable, Sendable {
         case betterLeader(points: Int)
     }
 
-    init(_ order: Order, because reason: Reason, at place: Int, and otherPlace: Int = 0) {
+    init(_ order: Order, because reason: Reason, at index: Int, and otherPlace: Int = 0) {
         self.order = order
         self.reason = reason
-        self.place = place
+        self.place = index
         self.otherPlace = otherPlace
     }
 }

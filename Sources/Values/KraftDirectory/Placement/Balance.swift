@@ -28,10 +28,10 @@ extension Placement {
             replicas: excess(placement.nodes.filter(\.canHold).map(\.weight)),
             leaders: excess(placement.nodes.filter(\.canLead).map(\.burden)), missingReplicas: 0,
             incompleteGroups: 0, leaderlessGroups: 0)
-        for (place, group) in view.groups.enumerated() where !group.replicas.isEmpty {
-            if placement.groups[place].leader < 0 { balance.leaderlessGroups += 1 }
-            let living = placement.range(of: place).count { place in
-                placement.members[place].isVoter && placement.isAlive(placement.members[place])
+        for (index, group) in view.groups.enumerated() where !group.replicas.isEmpty {
+            if placement.groups[index].leader < 0 { balance.leaderlessGroups += 1 }
+            let living = placement.range(of: index).count { index in
+                placement.members[index].isVoter && placement.isAlive(placement.members[index])
             }
             guard living < group.wantedCopies else { continue }
             balance.missingReplicas += group.wantedCopies - living

@@ -155,31 +155,31 @@ public enum NodeMode: UInt8, CaseIterable, Hashable, Sendable {
 extension ClusterView {
     /// Changes the view as if an action had been executed. For tests and dry runs.
     public mutating func take(effectOf action: Action) {
-        let place = action.place
+        let index = action.place
         switch action.order {
         case .change(_, let change):
             for node in change.remove {
-                groups[place].replicas.removeAll { $0.node == node }
-                if groups[place].leader == node { groups[place].leader = .none }
+                groups[index].replicas.removeAll { $0.node == node }
+                if groups[index].leader == node { groups[index].leader = .none }
             }
             for addition in change.add {
-                groups[place].replicas.append(Replica(addition.node, addition.kind))
+                groups[index].replicas.append(Replica(addition.node, addition.kind))
             }
-            if groups[place].leader.isNone { electLeader(of: place) }
-        case .transfer(_, _, let to): groups[place].leader = to
-        case .split: split(place)
-        case .merge: merge(place, into: action.otherPlace)
+            if groups[index].leader.isNone { electLeader(of: index) }
+        case .transfer(_, _, let to): groups[index].leader = to
+        case .split: split(index)
+        case .merge: merge(index, into: action.otherPlace)
         case .move, .remove, .own, .carve: break
         }
     }
 
     /// Lets the first living voter lead, if there is a majority.
-    public mutating func electLeader(of place: Int) {
-        let group = groups[place]
+    public mutating func electLeader(of index: Int) {
+        let group = groups[index]
         let voters = group.replicas.filter { $0.kind != .learner }
         let living = voters.filter { isAlive($0.node) }
         let heir = living.first { $0.kind == .voter }
-        groups[place].leader = living.count > voters.count / 2 ? heir?.node ?? .none : .none
+        groups[index].leader = living.count > voters.count / 2 ? heir?.node ?? .none : .none
     }
 
     func isAlive(_ node: NodeID) -> Bool {
@@ -187,15 +187,15 @@ extension ClusterView {
     }
 
     public func node(_ id: NodeID) -> Node? {
-        let place = nodes.partition(before: id)
-        return place < nodes.count && nodes[place].id == id ? nodes[place] : nil
+        let index = nodes.partition(before: id)
+        return index < nodes.count && nodes[index].id == id ? nodes[index] : nil
     }
 
-    private mutating func split(_ place: Int) {
-        var child = groups[place]
+    private mutating func split(_ index: Int) {
+        var child = groups[index]
         guard let name = GroupName("split-\(groups.count)") else { return }
         child.name = name
-        for half in [place, groups.count] {
+        for half in [index, groups.count] {
             if half == groups.count { groups.append(child) }
             groups[half].sizeBytes = child.sizeBytes / 2
             groups[half].peakSizeBytes = child.peakSizeBytes / 2
@@ -204,25 +204,25 @@ extension ClusterView {
         }
         // The child has the upper half.
         let new = groups.count - 1
-        for border in borders.indices where borders[border].left == place {
+        for border in borders.indices where borders[border].left == index {
             borders[border].left = new
         }
-        borders.append(Border(left: place, right: new))
+        borders.append(Border(left: index, right: new))
     }
 
-    private mutating func merge(_ place: Int, into other: Int) {
-        let old = groups[place]
+    private mutating func merge(_ index: Int, into other: Int) {
+        let old = groups[index]
         groups[other].sizeBytes += old.sizeBytes
         groups[other].peakSizeBytes += old.peakSizeBytes
         groups[other].load.now += old.load.now
         groups[other].load.lasting += old.load.lasting
         groups[other].load.peak += old.load.peak
-        groups[place].replicas = []
-        groups[place].leader = .none
-        groups[place].isBusy = true
+        groups[index].replicas = []
+        groups[index].leader = .none
+        groups[index].isBusy = true
         for border in borders.indices {
-            if borders[border].left == place { borders[border].left = other }
-            if borders[border].right == place { borders[border].right = other }
+            if borders[border].left == index { borders[border].left = other }
+            if borders[border].right == index { borders[border].right = other }
         }
         borders.removeAll { $0.left == $0.right }
     }

@@ -97,7 +97,7 @@ extension Placement {
         for group in groups.indices where !groups[group].isTaken && !view.groups[group].isAnchored {
             let range = range(of: group)
             guard range.allSatisfy({ isAlive(members[$0]) }) else { continue }
-            for place in range { lists[members[place].node].append(group) }
+            for index in range { lists[members[index].node].append(group) }
         }
         return lists
     }
@@ -147,16 +147,16 @@ extension Placement {
         guard hasSpace(for: group, on: target) else { return nil }
         var (here, there) = (0, 0)
         var kind: MemberKind?
-        for place in range(of: group) {
-            let node = members[place].node
+        for index in range(of: group) {
+            let node = members[index].node
             if node == target { return nil }
-            if node == source { kind = members[place].kind }
+            if node == source { kind = members[index].kind }
             if nodes[node].datacenter == nodes[source].datacenter { here += 1 }
             if nodes[node].datacenter == nodes[target].datacenter { there += 1 }
         }
-        let isLastAtHome = here == 1 && nodes[source].datacenter == groups[group].home
+        let isLastAtPrimary = here == 1 && nodes[source].datacenter == groups[group].home
         let isSpread =
-            nodes[source].datacenter == nodes[target].datacenter || there < here && !isLastAtHome
+            nodes[source].datacenter == nodes[target].datacenter || there < here && !isLastAtPrimary
         return isSpread && canOpen(group, on: target) ? kind : nil
     }
 
@@ -197,8 +197,8 @@ extension Placement {
     /// - Parameter mustStay: Skips the nodes that would give up the leadership again on their own.
     func bestLeader(of group: Int, mustStay: Bool = false) -> (node: Int, score: Int)? {
         var best: (node: Int, score: Int)?
-        for place in range(of: group) {
-            let member = members[place]
+        for index in range(of: group) {
+            let member = members[index]
             guard member.kind == .voter, member.isCurrent, member.node != groups[group].leader,
                 member.node >= 0, nodes[member.node].canLead
             else { continue }

@@ -11,10 +11,10 @@ extension Placement {
         var urgent = [[Int]](repeating: [], count: Membership.memberLimit + 1)
         for group in groups.indices where !groups[group].isTaken {
             var (voters, living, gone) = (0, 0, 0)
-            for place in range(of: group) where members[place].isVoter {
+            for index in range(of: group) where members[index].isVoter {
                 voters += 1
-                if isAlive(members[place]) { living += 1 }
-                if isGone(members[place]) { gone += 1 }
+                if isAlive(members[index]) { living += 1 }
+                if isGone(members[index]) { gone += 1 }
             }
             if gone > 0 || voters < view.groups[group].wantedCopies {
                 urgent[living].append(group)
@@ -45,8 +45,8 @@ extension Placement {
         let removed = gone.prefix(added.count + max(0, voters.count - wanted))
         guard !added.isEmpty || !removed.isEmpty else { return }
         let kinds = removed.map { members[$0].kind }
-        let new = added.enumerated().map { place, node in
-            (node: node, kind: place < kinds.count ? kinds[place] : .voter)
+        let new = added.enumerated().map { index, node in
+            (node: node, kind: index < kinds.count ? kinds[index] : .voter)
         }
         let name = view.groups[group].name
         // The ids come from the replicas, because the view may not list a lost node.
@@ -91,8 +91,8 @@ extension Placement {
     /// Moves a replica off a node that is leaving. Returns whether the group has such a replica,
     /// even if the move has to wait.
     private mutating func leave(_ group: Int) -> Bool {
-        let leaver = range(of: group).first { place in
-            members[place].node >= 0 && nodes[members[place].node].mode == .leaving
+        let leaver = range(of: group).first { index in
+            members[index].node >= 0 && nodes[members[index].node].mode == .leaving
         }
         guard let leaver else { return false }
         let (node, kind) = (members[leaver].node, members[leaver].kind)
@@ -155,9 +155,9 @@ extension Placement {
         // A node may be dead for some seconds before it counts as silent. The group's leader
         // notices sooner, so a majority of the remaining voters must be up to date.
         let current = voters.count { members[$0].isCurrent }
-        let spares = voters.filter { place in
-            members[place].node != leader && (mayShrink || members[place].kind == .witness)
-                && current - (members[place].isCurrent ? 1 : 0) > (voters.count - 1) / 2
+        let spares = voters.filter { index in
+            members[index].node != leader && (mayShrink || members[index].kind == .witness)
+                && current - (members[index].isCurrent ? 1 : 0) > (voters.count - 1) / 2
         }
         let spare = spares.map { members[$0].node }.max { a, b in
             let (one, other) = (nodes[a], nodes[b])
@@ -210,10 +210,10 @@ extension Placement {
 
     /// Whether two replicas are in the same datacenter.
     private func hasNeighbours(_ group: Int) -> Bool {
-        for place in range(of: group) {
-            let datacenter = nodes[members[place].node].datacenter
+        for index in range(of: group) {
+            let datacenter = nodes[members[index].node].datacenter
             for other in range(of: group)
-            where other > place && nodes[members[other].node].datacenter == datacenter {
+            where other > index && nodes[members[other].node].datacenter == datacenter {
                 return true
             }
         }

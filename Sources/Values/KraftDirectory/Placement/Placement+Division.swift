@@ -11,16 +11,16 @@ extension Placement {
     /// threshold.
     mutating func divide() {
         let share = busyLoad
-        for (place, group) in view.groups.enumerated()
-        where !groups[place].isTaken && group.canBeSplit {
+        for (index, group) in view.groups.enumerated()
+        where !groups[index].isTaken && group.canBeSplit {
             let policy = group.settings.applied(to: policy)
             guard policy.isDividing else { continue }
             if group.sizeBytes > policy.splitSizeBytes {
-                order(.split(group.name), because: .large(sizeBytes: group.sizeBytes), at: place)
+                order(.split(group.name), because: .large(sizeBytes: group.sizeBytes), at: index)
             } else if group.load.lasting > max(share, policy.leastSplitLoad), !group.isHotSpot {
                 order(
                     .split(group.name), because: .hot(requestsPerSecond: group.load.lasting),
-                    at: place)
+                    at: index)
             }
         }
         for border in view.borders

@@ -146,15 +146,15 @@ public struct Placement {
                 leader: -1, burden: scale.burden(of: group),
                 home: group.home.flatMap { datacenters.firstIndex(of: $0) } ?? -1)
             for replica in group.replicas {
-                var place = view.nodes.partition(before: replica.node)
-                if place < nodes.count, view.nodes[place].id == replica.node {
-                    nodes[place].weight += state.weight
-                    if replica.node == group.leader { state.leader = place }
+                var index = view.nodes.partition(before: replica.node)
+                if index < nodes.count, view.nodes[index].id == replica.node {
+                    nodes[index].weight += state.weight
+                    if replica.node == group.leader { state.leader = index }
                 } else {
-                    place = -1
+                    index = -1
                 }
                 members.append(
-                    Member(node: place, kind: replica.kind, isCurrent: replica.isCurrent))
+                    Member(node: index, kind: replica.kind, isCurrent: replica.isCurrent))
             }
             if state.leader >= 0 { nodes[state.leader].burden += state.burden }
             groups.append(state)
@@ -197,9 +197,9 @@ public struct Placement {
     /// Whether the group has a live leader and a live majority, so that it can execute an order.
     private func canChange(_ group: Int) -> Bool {
         var (voters, living) = (0, 0)
-        for place in range(of: group) where members[place].isVoter {
+        for index in range(of: group) where members[index].isVoter {
             voters += 1
-            if isAlive(members[place]) { living += 1 }
+            if isAlive(members[index]) { living += 1 }
         }
         let leader = groups[group].leader
         return leader >= 0 && nodes[leader].isAlive && living > voters / 2
@@ -208,8 +208,8 @@ public struct Placement {
     /// The group's number of replicas in each datacenter, after the given removals and additions.
     func copies(of group: Int, without removed: [Int] = [], with added: [Int] = []) -> [Int] {
         var copies = [Int](repeating: 0, count: datacenters.count)
-        for place in range(of: group) {
-            let node = members[place].node
+        for index in range(of: group) {
+            let node = members[index].node
             if node >= 0, !removed.contains(node) { copies[nodes[node].datacenter] += 1 }
         }
         for node in added { copies[nodes[node].datacenter] += 1 }
@@ -263,8 +263,8 @@ public struct Placement {
     ) -> Int? {
         let copies = copies(of: group, without: removed, with: added)
         var taken = added
-        for place in range(of: group) where members[place].node >= 0 {
-            taken.append(members[place].node)
+        for index in range(of: group) where members[index].node >= 0 {
+            taken.append(members[index].node)
         }
         if !view.groups[group].barred.isEmpty {
             taken += nodes.indices.filter { !canOpen(group, on: $0) && !taken.contains($0) }
@@ -293,12 +293,12 @@ public struct Placement {
 
 extension Placement.NodeState {
     fileprivate init(_ node: ClusterView.Node, _ policy: PlacementPolicy, datacenter: Int) {
-        let patience =
+        let timeLimit =
             node.mode == .maintenance ? policy.replaceInMaintenanceAfter : policy.replaceAfter
         self.datacenter = datacenter
         mode = node.mode
         isAlive = node.silence == nil && node.mode != .left
-        isGone = node.mode == .left || node.silence.map { $0 >= patience } ?? false
+        isGone = node.mode == .left || node.silence.map { $0 >= timeLimit } ?? false
         canHold = isAlive && mode == .active && node.hasRoom
         freeMigrations = policy.migrationsAtOnce - node.migrations
         freeTransfers = policy.transfersAtOnce
@@ -356,17 +356,17 @@ struct Targets {
     init(_ nodes: [Placement.NodeState], datacenterCount: Int) {
         free = Array(repeating: [], count: datacenterCount)
         sizes = Array(repeating: 0, count: datacenterCount)
-        for (place, node) in nodes.enumerated() where node.canHold {
+        for (index, node) in nodes.enumerated() where node.canHold {
             sizes[node.datacenter] += 1
             guard node.freeMigrations > 0 else { continue }
-            free[node.datacenter].append(Candidate(weight: node.weight, node: place))
+            free[node.datacenter].append(Candidate(weight: node.weight, node: index))
         }
         for datacenter in free.indices { free[datacenter].sort() }
     }
 
     var isEmpty: Bool { free.allSatisfy(\.isEmpty) }
 
-    private func place(of candidate: Candidate, in datacenter: Int) -> Int {
+    private func position(of candidate: Candidate, in datacenter: Int) -> Int {
         var (low, high) = (0, free[datacenter].count)
         while low < high {
             let middle = (low + high) / 2
@@ -378,13 +378,13 @@ struct Targets {
     /// Re-sorts a node whose weight was `weight`, or drops it if its migration budget is used up.
     mutating func changed(_ node: Int, _ state: Placement.NodeState, from weight: Int) {
         let old = Candidate(weight: weight, node: node)
-        let place = place(of: old, in: state.datacenter)
-        guard place < free[state.datacenter].count, free[state.datacenter][place] == old else {
+        let index = position(of: old, in: state.datacenter)
+        guard index < free[state.datacenter].count, free[state.datacenter][index] == old else {
             return
         }
-        free[state.datacenter].remove(at: place)
+        free[state.datacenter].remove(at: index)
         guard state.freeMigrations > 0 else { return }
         let new = Candidate(weight: state.weight, node: node)
-        free[state.datacenter].insert(new, at: self.place(of: new, in: state.datacenter))
+        free[state.datacenter].insert(new, at: self.position(of: new, in: state.datacenter))
     }
 }

@@ -60,9 +60,9 @@ extension ClusterView {
                 }
                 if report.isChanging || report.isJoint {
                     for member in report.members where member.isLeaving || member.kind == .learner {
-                        let place = nodes.partition(before: member.node)
-                        guard place < nodes.count, nodes[place].id == member.node else { continue }
-                        nodes[place].migrations += 1
+                        let index = nodes.partition(before: member.node)
+                        guard index < nodes.count, nodes[index].id == member.node else { continue }
+                        nodes[index].migrations += 1
                     }
                 }
                 group.isBusy = report.isChanging || report.isJoint || report.isSplitting
@@ -96,9 +96,9 @@ extension ClusterView {
         guard parts.contains(where: { !$0.isPinned }) else { return [] }
         // ordered: looked up only
         var owners: [End: Int] = [:]
-        for (place, group) in parts.enumerated() {
+        for (index, group) in parts.enumerated() {
             guard let part = group.part, part.borders.count == 2 else { continue }
-            owners[End(keyspace: group.keyspace, position: part.borders[1])] = place
+            owners[End(keyspace: group.keyspace, position: part.borders[1])] = index
         }
         return parts.indices.compactMap { right in
             guard !parts[right].isPinned, let part = parts[right].part,

@@ -134,7 +134,7 @@ extension Directory {
         guard let report = reports.group(name) else {
             return .wait(.planned, for: "news of \(name)")
         }
-        if let reason = hindrance(to: report) { return .wait(.committing, for: reason) }
+        if let reason = blockingReason(to: report) { return .wait(.committing, for: reason) }
         let change = MembershipChange(
             add: replicas.filter { report.member($0)?.kind != .voter }.map { .init($0, .voter) },
             remove: replicas.isEmpty

@@ -61,10 +61,10 @@ extension Directory {
             // Nodes and clients that were offline may still know the deleted keyspace's groups.
             // Different names keep the replicas apart, and higher epochs override the stale routes.
             record.firstEpoch = DirectoryTable.epoch(after: table.version)
-            for place in shapes.indices {
-                let name = GroupName("\(new.name).\(table.version).\(place + 1)")
-                shapes[place].name = name ?? shapes[place].name
-                shapes[place].epoch = record.firstEpoch
+            for index in shapes.indices {
+                let name = GroupName("\(new.name).\(table.version).\(index + 1)")
+                shapes[index].name = name ?? shapes[index].name
+                shapes[index].epoch = record.firstEpoch
             }
         }
         try create(record, shapes, copies: record.settings.copies ?? table.policy.copies)
@@ -130,7 +130,7 @@ extension Directory {
             guard let part = report.owned ?? first else { continue }
             copies = min(max(copies, report.voters.count), Membership.memberLimit / 2)
             found.groups.append(
-                GroupShape(
+                GroupDescriptor(
                     report.name, id: report.id, incarnation: report.incarnation,
                     epoch: report.epoch, part: part))
         }

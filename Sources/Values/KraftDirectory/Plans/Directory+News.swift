@@ -4,7 +4,7 @@ import RaftCore
 /// Finds the changes that groups have made in their own logs, and that the table doesn't show yet.
 extension Directory {
     /// The most reported groups with changed keys that one call considers.
-    private static let newsLimit = 256
+    private static let updateLimit = 256
 
     /// The commands that publish the groups' changed key ranges and ids. A change of ranges is
     /// published only once all groups involved have reported it. While keys are in flight, one
@@ -15,7 +15,7 @@ extension Directory {
         var changes: [Change] = []
         var commands = renewals(in: reports) + foundings(in: reports)
         for report in reports.groups {
-            guard changes.count < Directory.newsLimit else { break }
+            guard changes.count < Directory.updateLimit else { break }
             guard let owned = report.owned else { continue }
             let known = table.group(report.name)
             if let known {
@@ -36,7 +36,7 @@ extension Directory {
         var isDone = [Bool](repeating: false, count: changes.count)
         for first in changes.indices where changes[first].known != nil && !isDone[first] {
             guard let set = Directory.complete(first, changes) else { continue }
-            for place in set { isDone[place] = true }
+            for position in set { isDone[position] = true }
             commands.append(publication(of: set.map { changes[$0] }, keepsPins: keepsPins))
             for index in set where index >= reportedCount {
                 precondition(changes[index].new.isEmpty, "only a group without keys may be removed")
@@ -125,7 +125,7 @@ extension Directory {
 
     private func publication(of changes: [Change], keepsPins: Bool) -> DirectoryCommand {
         let shapes = changes.map { change in
-            GroupShape(
+            GroupDescriptor(
                 change.report.name, id: change.report.id, incarnation: change.report.incarnation,
                 epoch: change.report.epoch, part: change.new)
         }

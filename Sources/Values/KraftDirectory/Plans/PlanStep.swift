@@ -123,7 +123,7 @@ extension Directory {
         if reports.group(new) != nil || report.isSplitting {
             return .wait(.committing, for: "a majority to have the first state of \(new)")
         }
-        if let reason = hindrance(to: report) { return .wait(.planned, for: reason) }
+        if let reason = blockingReason(to: report) { return .wait(.planned, for: reason) }
         if let other = report.members.first(where: { $0.kind != .voter }) {
             return .fail("\(name) can't be split: it has a \(other.kind) on node \(other.node)")
         }
@@ -190,7 +190,7 @@ extension Directory {
         guard let report = reports.group(receiver) else {
             return .wait(.planned, for: "news of \(receiver)")
         }
-        if let reason = hindrance(to: giver) ?? hindrance(to: report) {
+        if let reason = blockingReason(to: giver) ?? blockingReason(to: report) {
             return .wait(.planned, for: reason)
         }
         return bring(giver, to: report, reports)
@@ -219,7 +219,7 @@ extension Directory {
     }
 
     /// What must happen before the group's keys can change; nil if they can change now.
-    func hindrance(to group: GroupReport) -> String? {
+    func blockingReason(to group: GroupReport) -> String? {
         if group.leader.isNone { return "\(group.name) to have a leader" }
         if group.isChanging || group.isJoint {
             return "the change of \(group.name)'s members to end"
@@ -373,7 +373,7 @@ extension Directory {
             return voters.count > 1 && rest > voters.count / 2
         }
         guard let group = emptied else { return nil }
-        if let reason = hindrance(to: group) { return .wait(.planned, for: reason) }
+        if let reason = blockingReason(to: group) { return .wait(.planned, for: reason) }
         let heir = group.voters.first { $0.node != node && $0.progress == .current }
         if group.leader == node, let heir {
             return .order(.transfer(group.name, from: node, to: heir.node))

@@ -3,7 +3,7 @@ import KraftRouting
 import RaftCore
 
 /// What a node tells the directory's leader: about itself, and about its groups.
-public struct NodeNews: Hashable, Sendable {
+public struct NodeUpdate: Hashable, Sendable {
     public var node: NodeReport
     /// The groups that the node leads, and the groups whose leader it doesn't know.
     public var groups: [GroupReport]
@@ -13,11 +13,11 @@ public struct NodeNews: Hashable, Sendable {
     }
 }
 
-extension NodeNews: BinaryCodable {
+extension NodeUpdate: BinaryCodable {
     private static let format: UInt8 = 1
 
     public func encode(into writer: inout ByteWriter) {
-        writer.write(NodeNews.format)
+        writer.write(NodeUpdate.format)
         writer.write(node.id)
         writer.write(flag: node.hasRoom)
         writer.write(list: node.groups) { $0.write($1) }
@@ -39,7 +39,7 @@ extension NodeNews: BinaryCodable {
     }
 
     public init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
-        guard try reader.read(UInt8.self) == NodeNews.format else { throw ByteReader.Malformed() }
+        guard try reader.read(UInt8.self) == NodeUpdate.format else { throw ByteReader.Malformed() }
         let id = try reader.readNode()
         let hasRoom = try reader.readBit()
         node = NodeReport(id, groups: try reader.readAscendingNames(), hasRoom: hasRoom)
@@ -51,7 +51,7 @@ extension NodeNews: BinaryCodable {
             reader throws(ByteReader.Malformed) in try reader.readNode()
         }
         node.strangers = try reader.readList(upTo: DirectoryLimits.nodes) {
-            reader throws(ByteReader.Malformed) in try NodeReport.Stranger(from: &reader)
+            reader throws(ByteReader.Malformed) in try NodeReport.UnknownPeer(from: &reader)
         }
         if reader.remaining > 0 {
             node.profile = NodeReport.Profile(
@@ -84,7 +84,7 @@ extension ByteReader {
     }
 }
 
-extension NodeReport.Stranger {
+extension NodeReport.UnknownPeer {
     fileprivate func encode(into writer: inout ByteWriter) {
         writer.write(node)
         writer.write(store)

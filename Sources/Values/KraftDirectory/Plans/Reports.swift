@@ -21,7 +21,7 @@ public struct Reports: Sendable {
     public mutating func take(_ node: NodeReport, _ groups: [GroupReport]) {
         nodeTable.put(node)
         for group in groups {
-            if let known = groupTable[group.name], known.isNews(to: group, from: node.id) {
+            if let known = groupTable[group.name], known.isUpdate(to: group, from: node.id) {
                 continue
             }
             countMigrations(of: groupTable[group.name], by: -1)
@@ -80,7 +80,7 @@ public struct NodeReport: Hashable, Sendable {
     /// The members that it doesn't hear.
     public var missing: [NodeID] = []
     /// Peers that the node refuses, because they use a member's id with a different data folder.
-    public var strangers: [Stranger] = []
+    public var strangers: [UnknownPeer] = []
     /// Further details, which nodes send from format 4 on.
     public var profile: Profile?
     /// True for a placeholder that only records the silence of a node that hasn't reported.
@@ -96,7 +96,7 @@ public struct NodeReport: Hashable, Sendable {
     }
 
     /// An unknown peer: a node that uses a member's id, but has a different data folder.
-    public struct Stranger: Hashable, Sendable {
+    public struct UnknownPeer: Hashable, Sendable {
         public var node: NodeID
         /// The id of its data folder.
         public var store: UInt64
@@ -232,7 +232,7 @@ public struct GroupReport: Hashable, Sendable {
     /// Whether this stored report should be kept instead of `other`, which `node` has sent. The
     /// higher incarnation, term or configuration wins. On a tie, a report that names a leader is
     /// replaced only by a report from that leader.
-    fileprivate func isNews(to other: GroupReport, from node: NodeID) -> Bool {
+    fileprivate func isUpdate(to other: GroupReport, from node: NodeID) -> Bool {
         if incarnation != other.incarnation { return incarnation > other.incarnation }
         if term != other.term { return term > other.term }
         if configuration != other.configuration { return configuration > other.configuration }

@@ -8,9 +8,9 @@ extension KeyPart {
         var intervals: [(start: [UInt8], end: [UInt8]?)] = []
         for part in parts {
             guard part.placement == placement else { return nil }
-            for place in stride(from: 0, to: part.borders.count, by: 2) {
-                let end = place + 1 < part.borders.count ? part.borders[place + 1] : nil
-                intervals.append((part.borders[place], end))
+            for index in stride(from: 0, to: part.borders.count, by: 2) {
+                let end = index + 1 < part.borders.count ? part.borders[index + 1] : nil
+                intervals.append((part.borders[index], end))
             }
         }
         intervals.sort { $0.start.lexicographicallyPrecedes($1.start) }

@@ -60,13 +60,13 @@ extension DirectoryChanges: BinaryCodable {
             reader throws(ByteReader.Malformed) in try RemovedGroup(from: &reader)
         }
         if format == DirectoryChanges.extended {
-            for place in keyspaces.indices {
-                keyspaces[place].settings = try KeyspaceSettings(from: &reader)
-                keyspaces[place].firstEpoch = try reader.readEpoch()
+            for index in keyspaces.indices {
+                keyspaces[index].settings = try KeyspaceSettings(from: &reader)
+                keyspaces[index].firstEpoch = try reader.readEpoch()
             }
-            for place in groups.indices {
-                groups[place].founders = try reader.readNodes()
-                groups[place].isAnchored = try reader.readBit()
+            for index in groups.indices {
+                groups[index].founders = try reader.readNodes()
+                groups[index].isAnchored = try reader.readBit()
             }
             guard hasAdditions else { throw ByteReader.Malformed() }
         }

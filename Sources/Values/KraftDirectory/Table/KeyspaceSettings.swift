@@ -65,7 +65,7 @@ extension KeyspaceSettings: BinaryCodable {
 /// The description of a keyspace to create: its name, its settings and its first groups.
 public struct NewKeyspace: Hashable, Sendable {
     var record: KeyspaceRecord
-    var groups: [GroupShape]
+    var groups: [GroupDescriptor]
 
     public var name: GroupName { record.name }
 
@@ -78,7 +78,7 @@ public struct NewKeyspace: Hashable, Sendable {
     public init(_ name: GroupName, first: Router, settings: KeyspaceSettings = KeyspaceSettings()) {
         record = KeyspaceRecord(name, kind: first.kind, placement: first.placement)
         record.settings = settings
-        groups = first.parts.map { GroupShape($0.group, part: $0.part) }
+        groups = first.parts.map { GroupDescriptor($0.group, part: $0.part) }
     }
 }
 
@@ -93,7 +93,7 @@ extension NewKeyspace: BinaryCodable {
         record = try KeyspaceRecord(from: &reader)
         record.settings = try KeyspaceSettings(from: &reader)
         groups = try reader.readList(upTo: DirectoryLimits.groups) {
-            reader throws(ByteReader.Malformed) in try GroupShape(from: &reader)
+            reader throws(ByteReader.Malformed) in try GroupDescriptor(from: &reader)
         }
     }
 }

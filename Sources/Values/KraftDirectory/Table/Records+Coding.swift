@@ -91,7 +91,7 @@ extension RemovedGroup {
     }
 }
 
-extension GroupShape {
+extension GroupDescriptor {
     func encode(into writer: inout ByteWriter) {
         writer.write(name)
         writer.write(optional: id) { $0.write($1) }

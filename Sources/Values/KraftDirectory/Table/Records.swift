@@ -87,7 +87,7 @@ extension RemovedGroup: Keyed { var key: GroupID { id } }
 
 /// A group's descriptor: its name, id, epoch and keys. It describes an existing group or a group to
 /// create.
-public struct GroupShape: Hashable, Sendable {
+public struct GroupDescriptor: Hashable, Sendable {
     public var name: GroupName
     /// Nil for a group that doesn't exist yet: the directory hands out an id.
     public var id: GroupID?

@@ -18,7 +18,7 @@ struct SortedTable<Record: Keyed>: Sendable {
 
     subscript(key: Record.Key) -> Record? {
         guard let page = page(for: key) else { return nil }
-        let place = place(of: key, in: page)
+        let place = position(of: key, in: page)
         return place < pages[page].count && pages[page][place].key == key ? pages[page][place] : nil
     }
 
@@ -34,7 +34,7 @@ struct SortedTable<Record: Keyed>: Sendable {
     }
 
     /// The index in a page of the first record whose key isn't less than `key`.
-    private func place(of key: Record.Key, in page: Int) -> Int {
+    private func position(of key: Record.Key, in page: Int) -> Int {
         var (low, high) = (0, pages[page].count)
         while low < high {
             let middle = (low + high) / 2
@@ -51,7 +51,7 @@ struct SortedTable<Record: Keyed>: Sendable {
             count = 1
             return
         }
-        let place = place(of: record.key, in: page)
+        let place = position(of: record.key, in: page)
         if place < pages[page].count, pages[page][place].key == record.key {
             pages[page][place] = record
             return
@@ -76,7 +76,7 @@ struct SortedTable<Record: Keyed>: Sendable {
 
     mutating func remove(_ key: Record.Key) {
         guard let page = page(for: key) else { return }
-        let place = place(of: key, in: page)
+        let place = position(of: key, in: page)
         guard place < pages[page].count, pages[page][place].key == key else { return }
         pages[page].remove(at: place)
         if pages[page].isEmpty { pages.remove(at: page) }

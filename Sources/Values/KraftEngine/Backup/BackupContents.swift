@@ -90,12 +90,12 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         let cut = Cut(
             groups: files.compactMap { file in file.descriptor.map { (file.name.group, $0) } })
         gap = cut.gap
-        for place in files.indices {
-            guard let outgoing = files[place].descriptor?.outgoing, cut.isInParcel(outgoing) else {
+        for index in files.indices {
+            guard let outgoing = files[index].descriptor?.outgoing, cut.isInParcel(outgoing) else {
                 continue
             }
-            files[place].parcel = outgoing.part
-            locking.append(parcelLocking[place])
+            files[index].parcel = outgoing.part
+            locking.append(parcelLocking[index])
         }
         openTransactionCount = Set(locking.joined()).count  // ordered: only counted
     }
@@ -137,12 +137,12 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
 
     /// For each file, the places of the parts that it may have keys of. The parts must be disjoint.
     private func takers(among parts: [KeyPart]) -> [[Int]] {
-        var places: [KeyPart: Int] = [:]  // ordered: only for look-ups
-        for (place, part) in parts.enumerated() { places[part] = place }
+        var indexes: [KeyPart: Int] = [:]  // ordered: only for look-ups
+        for (index, part) in parts.enumerated() { indexes[part] = index }
         return files.map { file -> [Int] in
             // Usually a file is for one group, and needn't be compared with all others.
-            if file.parcel == nil, let owned = file.descriptor?.owned, let place = places[owned] {
-                return [place]
+            if file.parcel == nil, let owned = file.descriptor?.owned, let index = indexes[owned] {
+                return [index]
             }
             return parts.indices.filter { file.mayHave(parts[$0]) }
         }
@@ -152,7 +152,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
     package func byteCounts(for parts: [KeyPart]) -> [UInt64] {
         var counts = parts.map { _ in UInt64(0) }
         for (file, takers) in zip(files, self.takers(among: parts)) {
-            for place in takers { counts[place] += file.byteCount / UInt64(takers.count) }
+            for index in takers { counts[index] += file.byteCount / UInt64(takers.count) }
         }
         return counts
     }
@@ -169,7 +169,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         var isExact = parts.map { _ in false }
         let sources = zip(files, self.takers(among: parts))
         for (summary, takers) in sources {
-            for place in takers { times[place] = max(times[place], summary.time) }
+            for index in takers { times[index] = max(times[index], summary.time) }
         }
         for (summary, takers) in sources where !takers.isEmpty {
             var file = try resolved(summary)
@@ -177,19 +177,19 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
                 if united == nil { united = SessionTable() }
                 united?.unite(with: table, at: .zero)
             }
-            for place in takers {
-                let fits = summary.parcel == nil && summary.descriptor?.owned == parts[place]
-                if fits { (isExact[place], sessions[place]) = (true, file.state.sessions) }
-                let found = fits ? file.machine : file.machine.split(off: parts[place])
+            for index in takers {
+                let fits = summary.parcel == nil && summary.descriptor?.owned == parts[index]
+                if fits { (isExact[index], sessions[index]) = (true, file.state.sessions) }
+                let found = fits ? file.machine : file.machine.split(off: parts[index])
                 try add(
-                    postponed(found, from: summary.time, to: times[place]), to: &machines[place],
+                    postponed(found, from: summary.time, to: times[index]), to: &machines[index],
                     from: summary.file)
             }
         }
-        return parts.indices.map { place in
+        return parts.indices.map { index in
             load(
-                of: machines[place].take() ?? emptyMachine(), time: times[place],
-                sessions: isExact[place] ? sessions[place] : united)
+                of: machines[index].take() ?? emptyMachine(), time: times[index],
+                sessions: isExact[index] ? sessions[index] : united)
         }
     }
 

@@ -69,7 +69,7 @@ extension Engine {
             throw KraftError(
                 .conflict, "the group has other members: remove them first", group: name)
         }
-        guard !groups[slot].hasShape else {
+        guard !groups[slot].hasKeyRange else {
             // The backup may hold keys that another group has now.
             throw KraftError(
                 .conflict, "the group was split, and can't take over other keys", group: name)

@@ -70,7 +70,7 @@ extension Engine {
         let slot = slot.rawValue
         // Each file says which keys it has, so a reader can tell whether one is missing.
         var state = appliedState(of: slot)
-        state.shape = state.shape ?? Shape(descriptor: now.descriptor)
+        state.shape = state.shape ?? KeyRangeState(descriptor: now.descriptor)
         state.shape?.restoration = nil
         let position = EntryPosition(index: now.appliedIndex, term: term)
         return FrozenGroup(

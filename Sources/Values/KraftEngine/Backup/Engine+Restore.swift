@@ -18,7 +18,7 @@ extension Engine {
         {
             return refuse(.local(token), .tooLarge)
         }
-        self.order(ShapeOrder.restore(order), slot, .local(token), deadline: deadline)
+        self.order(RangeOrder.restore(order), slot, .local(token), deadline: deadline)
     }
 
     /// Whether a piece that ends a slice is the next one. Otherwise its slice can't be tried.
@@ -42,7 +42,7 @@ extension Engine {
     /// Returns what the state machine has to do, if anything.
     mutating func applyRestore(
         _ order: RestoreOrder, _ slot: Int, _ index: LogIndex
-    ) throws(Descriptor.Obstacle) -> PartExchange? {
+    ) throws(Descriptor.Rejection) -> PartExchange? {
         switch order {
         case .close(let backup, let attempt, let owned, let previous):
             guard index == previous.next else { throw .stale }
@@ -64,10 +64,10 @@ extension Engine {
 
     private mutating func close(
         _ slot: Int, owning owned: KeyPart, backup: UInt64, attempt: UInt64
-    ) throws(Descriptor.Obstacle) {
+    ) throws(Descriptor.Rejection) {
         var shape =
             groups[slot].shape
-            ?? Shape(descriptor: Descriptor(owned: owned, epoch: groups[slot].epoch))
+            ?? KeyRangeState(descriptor: Descriptor(owned: owned, epoch: groups[slot].epoch))
         guard shape.descriptor.outgoing == nil, shape.descriptor.incoming == nil else {
             throw .busy
         }
@@ -81,7 +81,7 @@ extension Engine {
 
     private mutating func load(
         _ piece: RestorePiece, _ slot: Int, _ index: LogIndex
-    ) throws(Descriptor.Obstacle) -> PartExchange? {
+    ) throws(Descriptor.Rejection) -> PartExchange? {
         guard var shape = groups[slot].shape, var restoration = shape.restoration,
             case .loading(piece.attempt, let count) = restoration.phase, piece.number <= count
         else { throw .stale }

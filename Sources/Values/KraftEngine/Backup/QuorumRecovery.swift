@@ -70,7 +70,7 @@ public struct QuorumRecovery {
         node = owner.node
         var life = recovered.lists.lives.last ?? .init(number: 0, boot: 0)
         // The next start won't find the end lost, and would take itself for an older copy.
-        life.number += Lives.skipped(by: recovered)
+        life.number += BootEpochs.skipped(by: recovered)
         log = SharedLog(
             recovered: recovered, node: owner.node, clusterID: owner.clusterID, life: life,
             limits: limits, seed: dice.next())
@@ -131,10 +131,10 @@ public struct QuorumRecovery {
     public mutating func recover(
         _ name: GroupName, _ directory: inout some LogDirectory, transcode: Transcode
     ) throws(KraftError) -> Recovered {
-        guard let place = recovered.groups.firstIndex(where: { $0.name == name }) else {
+        guard let index = recovered.groups.firstIndex(where: { $0.name == name }) else {
             throw KraftError(.notFound, "no group \(name) in this log", group: name)
         }
-        let old = recovered.groups[place]
+        let old = recovered.groups[index]
         guard let alone = Membership(voters: [node]) else {
             preconditionFailure("node 0 has a log")
         }
@@ -187,7 +187,7 @@ public struct QuorumRecovery {
         checkpoint.record.name = name
         checkpoint.isReset = false
         try replace(old, by: checkpoint, id, &directory)
-        recovered.groups.remove(at: place)
+        recovered.groups.remove(at: index)
         recovered.lists.note(tombstone: old.incarnation, of: name)
         return Recovered(
             name: name, oldID: old.id, id: id, incarnation: checkpoint.record.incarnation,
@@ -233,7 +233,7 @@ public struct QuorumRecovery {
         guard let now, recovered.lists.format >= .withGroupRules, position.term > .zero
         else { return }
         var (order, entry) = (ByteWriter(), ByteWriter())
-        ShapeOrder.skip(upTo: now).encode(into: &order)
+        RangeOrder.skip(upTo: now).encode(into: &order)
         entry.write(UInt32(order.count))
         entry.write(EntryKind.shape.rawValue)
         entry.write(raw: order.bytes)
@@ -255,10 +255,10 @@ public struct QuorumRecovery {
     public mutating func forget(
         _ name: GroupName, _ directory: inout some LogDirectory
     ) throws(KraftError) {
-        guard let place = recovered.groups.firstIndex(where: { $0.name == name }) else {
+        guard let index = recovered.groups.firstIndex(where: { $0.name == name }) else {
             throw KraftError(.notFound, "no group \(name) in this log", group: name)
         }
-        let old = recovered.groups.remove(at: place)
+        let old = recovered.groups.remove(at: index)
         var record = QuorumRecovery.record(of: old)
         record.isFormerMember = true
         write(.groupRemoved, record, old.id)
@@ -377,10 +377,10 @@ public struct QuorumRecovery {
             segments.append((segment, block))
             if segments.count > 2 { segments.removeFirst() }
         }
-        let place = Int(segment - recovered.firstSegment)
-        guard recovered.nonces.indices.contains(place),
+        let index = Int(segment - recovered.firstSegment)
+        guard recovered.nonces.indices.contains(index),
             let record = RecordHeader.decode(
-                block.bytes, at: offset, nonce: recovered.nonces[place], offset: offset),
+                block.bytes, at: offset, nonce: recovered.nonces[index], offset: offset),
             record.header.payloadCount == Int(run.payloadCount)
         else {
             throw KraftError(

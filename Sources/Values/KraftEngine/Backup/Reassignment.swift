@@ -145,7 +145,7 @@ extension Engine {
     ) {
         guard format >= .withGroupRules else { return refuse(.local(token), .conflict) }
         if let time { order(.skip(upTo: time), slot, .engine, deadline: deadline) }
-        if !groups[slot.rawValue].hasShape {
+        if !groups[slot.rawValue].hasKeyRange {
             order(.own(change.before, at: change.epoch), slot, .engine, deadline: deadline)
         }
         var epoch = change.epoch
@@ -160,7 +160,7 @@ extension Engine {
 
     mutating func reassign(
         _ slot: Int, _ part: KeyPart, at epoch: Epoch, to later: Epoch
-    ) throws(Descriptor.Obstacle) -> PartExchange? {
+    ) throws(Descriptor.Rejection) -> PartExchange? {
         guard var shape = groups[slot].shape else { throw .notOwned }
         guard shape.child == nil else { throw .busy }
         let lost = try shape.descriptor.reassign(part, at: epoch, to: later)

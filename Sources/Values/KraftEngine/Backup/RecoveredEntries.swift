@@ -43,7 +43,7 @@ struct RecoveredEntries {
                 case .membership: (.noOp, RecoveredEntries.placeholder)
                 case .shape:
                     rewrite(
-                        ShapeOrder.decode(.init(rebasing: run[payloadStart..<end])), first + number)
+                        RangeOrder.decode(.init(rebasing: run[payloadStart..<end])), first + number)
                 default: nil
                 }
             if let other {
@@ -60,7 +60,7 @@ struct RecoveredEntries {
 
     /// Nil if the order stays as it is.
     private mutating func rewrite(
-        _ order: ShapeOrder?, _ index: LogIndex
+        _ order: RangeOrder?, _ index: LogIndex
     ) -> (kind: EntryKind, payload: [UInt8])? {
         switch order {
         case .split(_, let parent, let name, let incarnation, _):
@@ -81,7 +81,7 @@ struct RecoveredEntries {
         case .safe(let id):
             guard let child = children.first(where: { $0.oldID == id }) else { return nil }
             var writer = ByteWriter()
-            ShapeOrder.safe(child: Engine.groupID(child.record)).encode(into: &writer)
+            RangeOrder.safe(child: Engine.groupID(child.record)).encode(into: &writer)
             return (.shape, writer.bytes)
         default: return nil
         }

@@ -53,7 +53,7 @@ public struct SnapshotScan {
         let state = name.flatMap { name in
             engineState.withUnsafeBytes { try? EngineState.decode($0, at: name.position) }
         }
-        guard let state else { throw EngineState.objection(to: engineState) }
+        guard let state else { throw EngineState.rejection(to: engineState) }
         return state
     }
 }

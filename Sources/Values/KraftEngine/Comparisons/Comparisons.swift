@@ -38,8 +38,8 @@ struct Comparison {
     var divergence: Divergence? {
         let counts = digests.map { one in digests.count { $0.digest == one.digest } }
         let most = counts.max() ?? 0
-        guard most < digests.count, let place = counts.firstIndex(of: most) else { return nil }
-        let right = digests[place].digest
+        guard most < digests.count, let position = counts.firstIndex(of: most) else { return nil }
+        let right = digests[position].digest
         let isClear = zip(digests, counts).allSatisfy { $0.digest == right || $1 < most }
         let odd = isClear ? digests.filter { $0.digest != right } : digests
         return Divergence(index: index, nodes: odd.map(\.node).sorted())
@@ -129,11 +129,11 @@ struct Comparisons {
     mutating func note(
         _ digest: UInt64, of node: NodeID, _ slot: Int, _ serial: UInt64, at index: LogIndex
     ) -> Comparison? {
-        let place = begun.firstIndex {
+        let position = begun.firstIndex {
             $0.slot == slot && $0.serial == serial && $0.index == index
         }
-        guard let place else { return nil }
-        begun[place].note(digest, of: node)
-        return begun[place]
+        guard let position else { return nil }
+        begun[position].note(digest, of: node)
+        return begun[position]
     }
 }

@@ -44,12 +44,12 @@ extension Engine {
     mutating func raiseFormat() {
         var (readable, marked) = (formats.newest, log.folderFormat)
         var isAlone = true
-        for place in peers.indices where !roster[place].hasLeft {
+        for index in peers.indices where !roster[index].hasLeft {
             isAlone = false
-            let report = peers[place].report
+            let report = peers[index].report
             // A node that is away may come back with an older program. One that hasn't told its
             // formats hasn't sent its roster either, which may name further nodes.
-            let newest = peers[place].isReady && report.hasToldFormats ? report.newestFormat : nil
+            let newest = peers[index].isReady && report.hasToldFormats ? report.newestFormat : nil
             readable = min(readable, newest ?? report.folderFormat)
             marked = min(marked, report.folderFormat)
         }
@@ -67,8 +67,8 @@ extension Engine {
         lists.format = format
         _ = writeRecord(.nodeLists, lists)
         effects.notices.append(.formatRaised(format))
-        for place in peers.indices where peers[place].isReady && !peers[place].reads(format) {
-            dropLink(place, now: turnTime)
+        for index in peers.indices where peers[index].isReady && !peers[index].reads(format) {
+            dropLink(index, now: turnTime)
         }
         tellFormats()
     }
@@ -77,38 +77,38 @@ extension Engine {
 
     /// Why this node can't talk to one that uses `format` yet; nil if it can. The node has missed the
     /// first step, because it wasn't in the cluster then. It takes it now.
-    mutating func objection(toFormat format: FormatVersion) -> String? {
+    mutating func rejection(toFormat format: FormatVersion) -> String? {
         guard log.folderFormat < format else { return nil }
         log.mark(min(format, formats.newest))
         return "node \(configuration.node) is marking its data folder for format \(format)"
     }
 
     /// The handshake with a peer is complete.
-    mutating func formatsHeard(in hello: Hello, from place: Int) {
-        tellFormats(to: place)
+    mutating func formatsHeard(in hello: Hello, from index: Int) {
+        tellFormats(to: index)
         use(hello.formats.lowerBound)
     }
 
-    mutating func onFormats(_ place: Int, _ told: NodeMessage.Formats, now: Instant) {
-        guard objection(toFormat: told.inUse) == nil else { return dropLink(place, now: now) }
-        peers[place].report.folderFormat = told.folder
-        peers[place].report.hasToldFormats = true
+    mutating func onFormats(_ index: Int, _ told: NodeMessage.Formats, now: Instant) {
+        guard rejection(toFormat: told.inUse) == nil else { return dropLink(index, now: now) }
+        peers[index].report.folderFormat = told.folder
+        peers[index].report.hasToldFormats = true
         use(told.inUse)
     }
 
     mutating func tellFormats() {
-        for place in peers.indices where peers[place].isReady { tellFormats(to: place) }
+        for index in peers.indices where peers[index].isReady { tellFormats(to: index) }
     }
 
-    private mutating func tellFormats(to place: Int) {
+    private mutating func tellFormats(to index: Int) {
         guard formats.newest >= NodeMessage.Formats.first,
-            peers[place].reads(NodeMessage.Formats.first)
+            peers[index].reads(NodeMessage.Formats.first)
         else { return }
         var writer = ByteWriter()
         writer.write(MessageTag.formats.rawValue)
         writer.write(log.folderFormat.rawValue)
         writer.write(formats.inUse.rawValue)
-        send(writer, to: place)
+        send(writer, to: index)
     }
 }
 

@@ -44,7 +44,7 @@ public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvert
     /// The first format in which a node may dial the peers that usually dial it.
     static var withPeerDialing: FormatVersion { FormatVersion(4) }
 
-    /// The first format with `GroupRules`, with `ShapeOrder.reassign`, and with snapshots of a group whose
+    /// The first format with `GroupRules`, with `RangeOrder.reassign`, and with snapshots of a group whose
     /// last split isn't over.
     package static var withGroupRules: FormatVersion { FormatVersion(5) }
     /// The first format in which parts and slices may have `Parcel.sizeLimitBytes`.

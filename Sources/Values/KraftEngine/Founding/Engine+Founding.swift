@@ -7,17 +7,17 @@ extension Engine {
     package var founding: Founding { lives.record.founding }
 
     /// Why a node must be refused whose identity is known; nil if it was founded like this one.
-    mutating func foundingObjection(to hello: Hello) -> String? {
+    mutating func foundingRejection(to hello: Hello) -> String? {
         guard !lives.record.founding.agrees(with: hello.founding) else {
-            dissent.forget(hello.node)
-            judgeDissent()
+            bootstrapMismatch.forget(hello.node)
+            judgeBootstrapMismatch()
             return nil
         }
         let reason =
             "conflict: node \(hello.node) was founded with \(hello.founding), "
             + "this one with \(lives.record.founding)"
-        let isNew = dissent.note(hello.node, hello.founding, hello.holding)
-        judgeDissent()
+        let isNew = bootstrapMismatch.note(hello.node, hello.founding, hello.holding)
+        judgeBootstrapMismatch()
         if isNew {
             rare.foundingsRefused += 1
             effects.notices.append(
@@ -49,13 +49,13 @@ extension Engine {
         _ = writeRecord(.boot, lives.record)
     }
 
-    mutating func judgeDissent() {
-        guard isOutvoted || !dissent.nodes.isEmpty else { return }
+    mutating func judgeBootstrapMismatch() {
+        guard isOutvoted || !bootstrapMismatch.nodes.isEmpty else { return }
         var members = [configuration.node]
         var agreeing = members
         var former: [NodeID] = []
-        for place in 0..<roster.count {
-            let member = roster[place]
+        for index in 0..<roster.count {
+            let member = roster[index]
             if member.hasLeft {
                 former.append(member.node)
                 continue
@@ -64,13 +64,13 @@ extension Engine {
             // Only of nodes that were accepted once, this one knows a life.
             if member.identity.lives > 0 { agreeing.append(member.node) }
         }
-        isOutvoted = dissent.isOutvoted(
+        isOutvoted = bootstrapMismatch.isOutvoted(
             members: members, agreeing: agreeing, former: former, holding: holding)
     }
 
     /// Nil if this node can't speak for its cluster, whose data may be on other nodes.
     var holding: Holding? {
-        let most = [holdingOfGroups, dissent.otherLoops].compactMap { $0 }.max()
+        let most = [holdingOfGroups, bootstrapMismatch.otherLoops].compactMap { $0 }.max()
         if most == .data { return most }
         if founding.isKnown, !founding.members.contains(configuration.node) { return nil }
         return most ?? (hasBegun ? nil : Holding.nothing)
@@ -78,8 +78,8 @@ extension Engine {
 
     /// Says what the node's other loops hold, so that all of its loops are judged alike.
     package mutating func setHoldingOfOtherLoops(_ holding: Holding?) {
-        dissent.otherLoops = holding
-        judgeDissent()
+        bootstrapMismatch.otherLoops = holding
+        judgeBootstrapMismatch()
     }
 
     /// Nil if this loop has no groups of users.
@@ -104,11 +104,11 @@ extension Engine {
     }
 
     /// All nodes that this one refuses for their founding.
-    package var differentlyFoundedNodes: [NodeID] { dissent.nodes.map { $0.node } }
+    package var differentlyFoundedNodes: [NodeID] { bootstrapMismatch.nodes.map { $0.node } }
 
     /// A node that was founded differently from this one; nil if none is known.
     public var foundingConflict: FoundingConflict? {
-        guard let (node, founding, other) = dissent.nodes.first else { return nil }
+        guard let (node, founding, other) = bootstrapMismatch.nodes.first else { return nil }
         return FoundingConflict(
             own: lives.record.founding, other: founding, node: node, isOutvoted: isOutvoted,
             holdings: .init(own: holding, other: other))
@@ -131,26 +131,26 @@ extension Engine {
     /// now on neither serves requests; otherwise each would hold a different half of the data. This
     /// ends when the group is started again or removed, or when the node restarts. It begins again
     /// if the other group still exists.
-    mutating func divide(_ slot: Int, from other: GroupRecord, at place: Int) {
+    mutating func divide(_ slot: Int, from other: GroupRecord, at index: Int) {
         divide(
             slot,
             "conflict: it began with nodes \(Engine.list(groups[slot].base)) here, "
-                + "but with \(Engine.list(other.base)) on node \(peers[place].node)", at: place)
+                + "but with \(Engine.list(other.base)) on node \(peers[index].node)", at: index)
     }
 
     /// The replica here serves no requests from now on.
-    mutating func divide(_ slot: Int, _ reason: String, at place: Int) {
+    mutating func divide(_ slot: Int, _ reason: String, at index: Int) {
         guard !groups[slot].isDivided else { return }
         groups[slot].divided(reason: reason)
         rare.groupsDivided += 1
         effects.notices.append(
             .groupDivided(
-                slot: GroupSlot(rawValue: slot), node: peers[place].node, reason: reason))
+                slot: GroupSlot(rawValue: slot), node: peers[index].node, reason: reason))
     }
 
     /// Answers an invitation to a different group with the same name, so that the leader there
     /// learns of this one.
-    mutating func tellOfGroup(_ slot: Int, to place: Int) {
+    mutating func tellOfGroup(_ slot: Int, to index: Int) {
         // A group without entries has never served anybody, so the other one can continue.
         guard groups[slot].raft.log.lastIndex > .zero else { return }
         var writer = ByteWriter()
@@ -158,15 +158,15 @@ extension Engine {
         writer.write(groups[slot].id.rawValue)
         writer.write(NodeMessage.Invitation.isNoInvitation)
         writer.write(raw: groups[slot].record.encoded)
-        send(writer, to: place)
+        send(writer, to: index)
     }
 
     /// The answer to an invitation: the peer has a different group with this name.
-    mutating func hearOfGroup(_ record: GroupRecord, _ id: GroupID, at place: Int) {
+    mutating func hearOfGroup(_ record: GroupRecord, _ id: GroupID, at index: Int) {
         guard let slot = groups.slot(named: record.name), groups[slot].id != id,
             groups[slot].incarnation == record.incarnation
         else { return }
-        divide(slot, from: record, at: place)
+        divide(slot, from: record, at: index)
     }
 
     private static func list(_ members: Membership) -> String {
@@ -181,7 +181,7 @@ extension Group {
         let position = raft.snapshot
         guard position.index > .zero else { return false }
         if time > .zero || beginning.origin != nil { return true }
-        let mayOwnKeys = hasShape || appliedIndex < position.index
+        let mayOwnKeys = hasKeyRange || appliedIndex < position.index
         return position.index.rawValue - (mayOwnKeys ? 1 : 0) > position.term.rawValue
     }
 }

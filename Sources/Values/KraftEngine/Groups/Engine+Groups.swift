@@ -109,7 +109,7 @@ extension Engine {
                 .badRequest, "voters: 1 to \(Membership.memberLimit) distinct nodes", group: name)
         }
         for voter in membership.members where voter.node != configuration.node {
-            guard peers.place(of: voter.node) != nil else {
+            guard peers.position(of: voter.node) != nil else {
                 throw KraftError(
                     .badRequest, "voters: node \(voter.node) is not known", group: name)
             }

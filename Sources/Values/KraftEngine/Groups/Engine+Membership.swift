@@ -11,7 +11,7 @@ extension Engine {
         rare.membershipsChanged += 1
         if groups[slot].raft.isLeader {
             groups[slot].noteVouchers { node in
-                peers.readyPlace(of: node).map { peers[$0].report.boot } ?? 0
+                peers.readyPosition(of: node).map { peers[$0].report.boot } ?? 0
             }
             noteUnreachable(slot)
             // Some of the new voters may have died before they became voters.
@@ -60,19 +60,19 @@ extension Engine {
 
     /// Tells a leader that the replica it writes to isn't here. The leader may then send an
     /// invitation. A candidate is told as well, so that it can report why it gets no votes.
-    mutating func reportUnknownReplica(_ place: Int, _ envelope: RaftEnvelope, _ message: Message) {
+    mutating func reportUnknownReplica(_ index: Int, _ envelope: RaftEnvelope, _ message: Message) {
         switch message {
         case .append, .heartbeat, .timeoutNow, .snapshot, .vote: break
         default: return
         }
         var out = FieldWriter(
-            reserve(NodeMessage.UnknownReplica.size, to: place), .unknownReplica)
+            reserve(NodeMessage.UnknownReplica.size, to: index), .unknownReplica)
         out.put(envelope.group.rawValue)
         out.put(envelope.to)
     }
 
-    mutating func onUnknownReplica(_ place: Int, _ unknown: NodeMessage.UnknownReplica) {
-        let replica = Replica(peers[place].node, unknown.replica)
+    mutating func onUnknownReplica(_ index: Int, _ unknown: NodeMessage.UnknownReplica) {
+        let replica = Replica(peers[index].node, unknown.replica)
         guard let slot = groups.slot(of: unknown.group),
             let position = groups[slot].raft.membership.position(of: replica)
         else { return }
@@ -101,7 +101,7 @@ extension Engine {
             isDamaged: isLeader && groups[slot].raft.progress[position].match > .zero,
             origin: groups[slot].beginning.origin)
         writer.write(raw: record.encoded)
-        send(writer, to: place)
+        send(writer, to: index)
     }
 
     /// Whether the committed configuration still has another replica on that node. That replica
@@ -117,7 +117,7 @@ extension Engine {
     /// Creates the empty replica that a leader expects on this node. Ignored if that replica or a
     /// newer one was already removed here, because ids only rise.
     mutating func onInvitation(
-        _ place: Int, _ invitation: NodeMessage.Invitation, now: Instant
+        _ index: Int, _ invitation: NodeMessage.Invitation, now: Instant
     ) {
         // Another data folder may have taken this one's place, and the replica is meant for that.
         guard !roster.hasLeft else { return }
@@ -131,10 +131,10 @@ extension Engine {
         }
         guard Engine.groupID(record) == id else {
             return badFrame(
-                place, "an invitation whose group id doesn't match its contents", now: now)
+                index, "an invitation whose group id doesn't match its contents", now: now)
         }
         if invitation.boot == NodeMessage.Invitation.isNoInvitation {
-            return hearOfGroup(record, id, at: place)
+            return hearOfGroup(record, id, at: index)
         }
         if let former = groups.formerReplica(of: id), record.replica <= former { return }
         // A child's id says all about the split that it comes from.
@@ -145,7 +145,7 @@ extension Engine {
         if let slot = groups.slot(of: id) {
             if groups[slot].raft.replica.id == record.replica, record.origin != nil {
                 // A split has created it meanwhile.
-                return tellOfBeginning(id, record, to: place)
+                return tellOfBeginning(id, record, to: index)
             }
             // The earlier replica was removed but never told, so nothing that it holds counts.
             guard groups[slot].raft.replica.id < record.replica, !groups[slot].isApplying,
@@ -162,19 +162,19 @@ extension Engine {
             guard raft.log.lastIndex == .zero, raft.hardState == HardState(),
                 here < record.incarnation || here == record.incarnation && !groups[slot].isOpened
             else {
-                // A split may choose a name that is in use here: see `isBirthDue`.
+                // A split may choose a name that is in use here: see `isPendingSplitDue`.
                 guard here == record.incarnation, record.origin == nil,
                     groups[slot].beginning.origin == nil
                 else { return }
-                divide(slot, from: record, at: place)
-                return tellOfGroup(slot, to: place)
+                divide(slot, from: record, at: index)
+                return tellOfGroup(slot, to: index)
             }
             groups.noteFormer(raft.replica.id, of: groups[slot].id)
             _ = discard(slot, isFormerMember: true, now: now)
         }
         rare.replicasInvited += 1
         touch(create(id, record, now: now))
-        tellOfBeginning(id, record, to: place)
+        tellOfBeginning(id, record, to: index)
     }
 
     /// Whether the replica here of the group that a child was split off was a member then. It would
@@ -187,17 +187,17 @@ extension Engine {
             && groups[parent].raft.replica.id.added.index < origin.index
     }
 
-    mutating func tellOfBeginning(_ id: GroupID, _ record: GroupRecord, to place: Int) {
-        var out = FieldWriter(reserve(NodeMessage.ReplicaBegun.size, to: place), .replicaBegun)
+    mutating func tellOfBeginning(_ id: GroupID, _ record: GroupRecord, to index: Int) {
+        var out = FieldWriter(reserve(NodeMessage.ReplicaBegun.size, to: index), .replicaBegun)
         out.put(id.rawValue)
         out.put(record.replica)
     }
 
     /// What was sent to the replica before it existed is lost, so stop waiting for answers.
     mutating func onReplicaBegun(
-        _ place: Int, _ begun: NodeMessage.ReplicaBegun, now: Instant
+        _ index: Int, _ begun: NodeMessage.ReplicaBegun, now: Instant
     ) {
-        let replica = Replica(peers[place].node, begun.replica)
+        let replica = Replica(peers[index].node, begun.replica)
         guard let slot = groups.slot(of: begun.group),
             groups[slot].raft.membership.position(of: replica) != nil
         else { return }
@@ -215,21 +215,21 @@ extension Engine {
     /// Asks one node, or all connected ones, about a replica that can't find its leader or no
     /// longer follows it. The leader answers, or a node that knows that the replica was removed.
     mutating func inquire(_ slot: Int, at node: NodeID?) {
-        for place in peers.indices
-        where peers[place].isReady && (node == nil || peers[place].node == node) {
+        for index in peers.indices
+        where peers[index].isReady && (node == nil || peers[index].node == node) {
             var out = FieldWriter(
-                reserve(NodeMessage.UnknownReplica.size, to: place), .inquiry)
+                reserve(NodeMessage.UnknownReplica.size, to: index), .inquiry)
             out.put(groups[slot].id.rawValue)
             out.put(groups[slot].raft.replica.id)
         }
     }
 
-    mutating func onInquiry(_ place: Int, _ inquiry: NodeMessage.UnknownReplica, now: Instant) {
+    mutating func onInquiry(_ index: Int, _ inquiry: NodeMessage.UnknownReplica, now: Instant) {
         guard let slot = groups.slot(of: inquiry.group), !groups[slot].isStopped,
             !groups[slot].isDamaged
         else { return }
         groups[slot].raft.onInquiry(
-            from: Replica(peers[place].node, inquiry.replica), effects: &raftEffects)
+            from: Replica(peers[index].node, inquiry.replica), effects: &raftEffects)
         absorb(slot, now: now)
     }
 

@@ -25,7 +25,7 @@ extension Engine {
     /// Handles the groups that have something due. Idle groups cost nothing.
     mutating func tickGroups(now: Instant) {
         var ticked = 0
-        schedule.beginLook()
+        schedule.beginCheck()
         while let slot = schedule.nextDue(now: now) {
             if isTicking(slot), groups[slot].raft.nextDeadline <= now {
                 guard ticked < Engine.ticksPerTurn else {

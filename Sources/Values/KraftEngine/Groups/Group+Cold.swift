@@ -33,7 +33,7 @@ struct ColdState {
     var clockLead: ClockLead?
     var division: String?
     var divergence: Divergence?
-    var shape: Shape?
+    var shape: KeyRangeState?
     var rules = GroupRules()
     var worker = WorkerState()
 }
@@ -300,7 +300,7 @@ extension Group {
         }
     }
     /// Nil until the group begins to keep track of the keys that it owns.
-    var shape: Shape? {
+    var shape: KeyRangeState? {
         get { cold.state?.pointee.shape }
         set {
             guard newValue != nil || hasCold else { return }
@@ -376,7 +376,7 @@ extension Group {
     @inline(__always)
     var hasDamagedMembers: Bool { !(cold.state?.pointee.damagedMembers.isEmpty ?? true) }
     @inline(__always)
-    var hasShape: Bool { cold.state?.pointee.shape != nil }
+    var hasKeyRange: Bool { cold.state?.pointee.shape != nil }
     /// What is added to log indexes for the group's state machine: see `Descriptor.versionBase`.
     @inline(__always)
     var versionBase: UInt64 {

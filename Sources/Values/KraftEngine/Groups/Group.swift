@@ -193,7 +193,7 @@ struct Group: ~Copyable {
     }
 
     /// The group owns other keys, or begins to keep track of them.
-    mutating func reshaped(_ shape: Shape) {
+    mutating func reshaped(_ shape: KeyRangeState) {
         precondition(shape.descriptor.epoch >= epoch, "an epoch falls")
         epoch = shape.descriptor.epoch
         self.shape = shape
@@ -201,7 +201,7 @@ struct Group: ~Copyable {
 
     @inline(__always)
     var routes: ServedRoutes {
-        ServedRoutes(epoch: epoch.rawValue, mustBeGiven: hasShape, isClosed: isClosed)
+        ServedRoutes(epoch: epoch.rawValue, mustBeGiven: hasKeyRange, isClosed: isClosed)
     }
 
     /// An entry with this timestamp was applied. The group's clock never goes back, even if a new
@@ -293,8 +293,8 @@ extension Group {
         snapshot = recovered.snapshot
         isStateAwaited = isUnsaved
         lastCapture = now
-        for place in 0..<recovered.index.runCount {
-            let run = recovered.index.run(at: place)
+        for index in 0..<recovered.index.runCount {
+            let run = recovered.index.run(at: index)
             if run.last > raft.snapshot.index { bytesSinceCapture += Int(run.payloadCount) }
         }
         metadataAt = recovered.metadataAt

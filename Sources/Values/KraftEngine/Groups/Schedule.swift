@@ -78,7 +78,7 @@ struct Schedule: ~Copyable {
 
     /// Begins a pass over all groups with a deadline. `nextDue` must be called until it returns
     /// nil.
-    mutating func beginLook() {
+    mutating func beginCheck() {
         nextDeadline = .never
         (looked, kept) = (0, 0)
     }

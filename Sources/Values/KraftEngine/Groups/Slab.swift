@@ -35,9 +35,9 @@ struct Slab<Element: ~Copyable>: ~Copyable {
 
     /// For types that wrap a slab and give access to its elements in place.
     @inline(__always)
-    func pointer(to place: Int) -> UnsafeMutablePointer<Element> {
-        precondition(place >= 0 && place < count, "beyond the slab")
-        return base + place
+    func pointer(to index: Int) -> UnsafeMutablePointer<Element> {
+        precondition(index >= 0 && index < count, "beyond the slab")
+        return base + index
     }
 
     mutating func append(_ element: consuming Element) {

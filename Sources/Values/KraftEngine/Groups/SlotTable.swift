@@ -14,10 +14,10 @@ package struct SlotTable: Sendable {
     @inline(__always)
     package func slot(hash: Int, where isMatch: (Int) -> Bool) -> Int? {
         let mask = slots.count - 1
-        var place = hash & mask
-        while slots[place] != SlotTable.void {
-            if slots[place] >= 0, isMatch(Int(slots[place])) { return Int(slots[place]) }
-            place = (place + 1) & mask
+        var index = hash & mask
+        while slots[index] != SlotTable.void {
+            if slots[index] >= 0, isMatch(Int(slots[index])) { return Int(slots[index]) }
+            index = (index + 1) & mask
         }
         return nil
     }
@@ -31,22 +31,22 @@ package struct SlotTable: Sendable {
 
     package mutating func remove(_ slot: Int, hash: Int) {
         let mask = slots.count - 1
-        var place = hash & mask
-        while slots[place] != SlotTable.void {
-            if slots[place] == Int32(slot) {
-                slots[place] = SlotTable.removed
+        var index = hash & mask
+        while slots[index] != SlotTable.void {
+            if slots[index] == Int32(slot) {
+                slots[index] = SlotTable.removed
                 live -= 1
                 return
             }
-            place = (place + 1) & mask
+            index = (index + 1) & mask
         }
     }
 
     private mutating func put(_ slot: Int32, _ hash: Int) {
         let mask = slots.count - 1
-        var place = hash & mask
-        while slots[place] != SlotTable.void { place = (place + 1) & mask }
-        slots[place] = slot
+        var index = hash & mask
+        while slots[index] != SlotTable.void { index = (index + 1) & mask }
+        slots[index] = slot
         used += 1
     }
 

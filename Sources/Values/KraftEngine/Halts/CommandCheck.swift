@@ -117,7 +117,7 @@ extension Engine {
     @inline(__always)
     func canDecode(_ payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: Int) -> Bool {
         guard kind != .session, kind != .shape else {
-            return kind == .session || objection(toOrder: payload, slot) == nil
+            return kind == .session || rejection(toOrder: payload, slot) == nil
         }
         let command = UnsafeRawBufferPointer(rebasing: payload[kind.proposalHeaderSize...])
         return checks.allows(command, slot)

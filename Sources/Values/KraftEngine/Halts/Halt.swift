@@ -62,8 +62,8 @@ extension Engine {
             groups[slot].haltLookupEnded()
             return
         }
-        if let place = groups[slot].index.place(of: halt.index) {
-            let run = groups[slot].index.run(at: place)
+        if let index = groups[slot].index.position(of: halt.index) {
+            let run = groups[slot].index.run(at: index)
             guard let payload = log.payload(at: run.position, count: Int(run.payloadCount)) else {
                 return requestEntries(slot, at: halt.index)
             }

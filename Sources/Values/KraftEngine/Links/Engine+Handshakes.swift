@@ -81,9 +81,9 @@ extension Engine {
         guard isWelcome(handshake, claim, tell: claim.isJoin, now: now) else { return }
         if claim.isLink, wasAddedLater(toClusterOf: claim.hello) { adopt(claim.hello.founding) }
         if !claim.hello.isBulk || claim.isJoin,
-            let objection = foundingObjection(to: claim.hello)
+            let rejection = foundingRejection(to: claim.hello)
         {
-            return refuse(handshake, objection, tell: claim.isJoin)
+            return refuse(handshake, rejection, tell: claim.isJoin)
         }
         if claim.isJoin {
             admit(handshake, claim.hello, now: now)
@@ -106,58 +106,60 @@ extension Engine {
             effects.closes.append(handshake.connection)
             return false
         }
-        let objection =
-            claim.isJoin ? objection(toJoining: hello) : objection(toLink: hello, now: now)
-        guard let objection else { return true }
+        let rejection =
+            claim.isJoin ? rejection(toJoining: hello) : rejection(toLink: hello, now: now)
+        guard let rejection else { return true }
         let answer = ownHello(to: hello.node, nonce: 0)
-        let isStranger = noteStranger(hello, now: now) && answer.remembersAnother(than: hello.store)
-        let isCopy = answer.known.objection(hello) != nil
+        let isStranger =
+            noteUnknownPeer(hello, now: now) && answer.remembersAnother(than: hello.store)
+        let isCopy = answer.known.rejection(hello) != nil
         let isReminded = (isStranger || isCopy) && tell && !claim.isJoin
         if isReminded {
             // The sender learns that it had another folder, or a later state of this one.
             sendFrame(
                 .hello, answer.encoded(), on: handshake.connection, binding: handshake.binding)
         }
-        refuse(handshake, objection, tell: tell && !isReminded)
+        refuse(handshake, rejection, tell: tell && !isReminded)
         return false
     }
 
-    private mutating func objection(toLink hello: Hello, now: Instant) -> String? {
-        let objection = hello.objection(
+    private mutating func rejection(toLink hello: Hello, now: Instant) -> String? {
+        let rejection = hello.rejection(
             node: configuration.node, clusterID: configuration.clusterID,
             accepted: formats.accepted, isPeer: { roster.isLetIn($0) || isWaitingToJoin })
-        if let objection { return objection }
-        if let objection = roster.objection(to: hello) {
+        if let rejection { return rejection }
+        if let rejection = roster.rejection(to: hello) {
             rare.identitiesRefused += 1
-            return objection
+            return rejection
         }
-        if let objectionToAll { return objectionToAll }
-        if let objection = self.objection(toFormat: hello.formats.lowerBound) { return objection }
-        guard let place = peers.readyPlace(of: hello.node), peers[place].report.boot != hello.boot
+        if let rejectionOfAll { return rejectionOfAll }
+        if let rejection = self.rejection(toFormat: hello.formats.lowerBound) { return rejection }
+        guard let index = peers.readyPosition(of: hello.node),
+            peers[index].report.boot != hello.boot
         else { return nil }
-        let isSilent = peers[place].liveness.isSilent(
+        let isSilent = peers[index].liveness.isSilent(
             for: Nanoseconds(3 * configuration.timing.beatInterval.rawValue), now: now)
         return isSilent ? nil : "another process is connected as node \(hello.node)"
     }
 
     private mutating func acceptLink(_ handshake: Handshake, _ hello: Hello, now: Instant) {
-        if peers.place(of: hello.node) == nil { meet(hello, now: now) }
-        guard let place = peers.place(of: hello.node) else {
+        if peers.position(of: hello.node) == nil { meet(hello, now: now) }
+        guard let index = peers.position(of: hello.node) else {
             effects.closes.append(handshake.connection)
             return
         }
-        if peers[place].isReady { rare.connectionsReplaced += 1 }
+        if peers[index].isReady { rare.connectionsReplaced += 1 }
         // This node may be calling the other one just now.
-        if !peers[place].link.isDown { dropLink(place, now: now) }
-        peers[place].link.accept(handshake, now: now)
-        linkReady(place, hello, now: now)
+        if !peers[index].link.isDown { dropLink(index, now: now) }
+        peers[index].link.accept(handshake, now: now)
+        linkReady(index, hello, now: now)
     }
 
     /// A node that this one should dial says where it is. See `isCall`.
     private mutating func called(_ handshake: Handshake, _ hello: Hello, now: Instant) {
         effects.closes.append(handshake.connection)
         guard !hello.address.isEmpty else { return }
-        if peers.place(of: hello.node) == nil { meet(hello, now: now) }
+        if peers.position(of: hello.node) == nil { meet(hello, now: now) }
         located(hello, now: now)
     }
 

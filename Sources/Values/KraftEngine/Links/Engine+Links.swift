@@ -15,47 +15,47 @@ extension Engine {
     // MARK: Time
 
     mutating func tickLinks(now: Instant) {
-        for place in peers.indices { tick(place, now: now) }
+        for index in peers.indices { tick(index, now: now) }
         tickJoining(now: now)
         // What this node holds changes without a hello.
-        judgeDissent()
+        judgeBootstrapMismatch()
         endWaitForClocks(now: now)
         tickSnapshots(now: now)
         effects.closes += handshakes.expire(after: timing.handshakeTimeout, now: now)
         updateNodeDeadline()
     }
 
-    private mutating func tick(_ place: Int, now: Instant) {
-        let need = peers[place].need(
-            isDialled: isDialled(place), hasLeft: roster.isExpelled(at: place), timing, now: now)
+    private mutating func tick(_ index: Int, now: Instant) {
+        let need = peers[index].need(
+            isDialled: isDialled(index), hasLeft: roster.isExpelled(at: index), timing, now: now)
         switch need {
         case .nothing: break
-        case .dial: dial(place, now: now)
-        case .beat: sendBeat(place, now: now)
-        case .close: dropLink(place, now: now)
+        case .dial: dial(index, now: now)
+        case .beat: sendBeat(index, now: now)
+        case .close: dropLink(index, now: now)
         case .closeForGood:
-            roster.removalNoticed(at: place)
-            dropLink(place, now: now)
+            roster.removalNoticed(at: index)
+            dropLink(index, now: now)
         }
-        if peers[place].liveness.isAlive,
-            peers[place].liveness.isSilent(for: timing.electionTimeout, now: now)
+        if peers[index].liveness.isAlive,
+            peers[index].liveness.isSilent(for: timing.electionTimeout, now: now)
         {
-            peerDied(place, now: now)
+            peerDied(index, now: now)
         }
     }
 
     /// Whether this node dials the peer. Of two nodes, the one with the lower id dials. The other one
     /// only calls.
-    private func isDialled(_ place: Int) -> Bool {
+    private func isDialled(_ index: Int) -> Bool {
         guard isIntroduced else { return false }
         // Without an address there is nothing to say.
-        if isCall(place) { return !roster[place].hasLeft && !configuration.address.isEmpty }
-        return !roster[place].hasLeft || roster.needsRemovalNotice(at: place)
+        if isCall(index) { return !roster[index].hasLeft && !configuration.address.isEmpty }
+        return !roster[index].hasLeft || roster.needsRemovalNotice(at: index)
     }
 
     /// Whether this node dials the peer only to say where it is, so that the peer dials back. It does
     /// that when it hasn't been dialled for a while, because it may have moved.
-    func isCall(_ place: Int) -> Bool { configuration.node > peers[place].node }
+    func isCall(_ index: Int) -> Bool { configuration.node > peers[index].node }
 
     /// How long a node waits to be dialled before it calls another one that it has met before.
     static let callPause = Nanoseconds.seconds(5)
@@ -64,8 +64,8 @@ extension Engine {
     /// would refuse the call.
     package mutating func callPeers(now: Instant) {
         guard formats.inUse >= .withPeerDialing, !slots.isEmpty, !roster.hasLeft else { return }
-        for place in peers.indices where isCall(place) {
-            peers[place].link.postponeDial(until: now)
+        for index in peers.indices where isCall(index) {
+            peers[index].link.postponeDial(until: now)
         }
         updateNodeDeadline()
     }
@@ -74,18 +74,18 @@ extension Engine {
         var deadline = isIntroduced ? joining.deadline : .never
         deadline = min(deadline, min(disk.deadline, lives.promiseDeadline))
         deadline = min(deadline, clock.waitsUntil)
-        for place in peers.indices {
+        for index in peers.indices {
             deadline = min(
-                deadline, peers[place].deadline(isDialled: isDialled(place), timing))
+                deadline, peers[index].deadline(isDialled: isDialled(index), timing))
         }
         deadline = min(deadline, handshakes.deadline(after: timing.handshakeTimeout))
         nodeDeadline = min(deadline, snapshotDeadline)
     }
 
-    private mutating func sendBeat(_ place: Int, now: Instant) {
-        if peers[place].toldDisk != disk.report { tellDisk(to: place) }
-        let beat = peers[place].liveness.beat(every: timing.beatInterval, now: now)
-        var out = FieldWriter(reserve(NodeMessage.Beat.size, to: place), .beat)
+    private mutating func sendBeat(_ index: Int, now: Instant) {
+        if peers[index].toldDisk != disk.report { tellDisk(to: index) }
+        let beat = peers[index].liveness.beat(every: timing.beatInterval, now: now)
+        var out = FieldWriter(reserve(NodeMessage.Beat.size, to: index), .beat)
         out.put(beat.number)
         out.put(beat.echo)
         out.put(UInt32(clamping: groupsLed))
@@ -97,16 +97,16 @@ extension Engine {
         out.put(UInt8(disk.isBurdened ? 1 : 0) | level << 1)
     }
 
-    mutating func onBeat(_ place: Int, _ beat: NodeMessage.Beat, now: Instant) {
-        peers[place].report.groupsLed = Int(beat.groupsLed)
-        peers[place].report.groups = Int(beat.groups)
-        peers[place].report.isBurdened = beat.isBurdened
-        peers[place].report.memory = beat.memory
+    mutating func onBeat(_ index: Int, _ beat: NodeMessage.Beat, now: Instant) {
+        peers[index].report.groupsLed = Int(beat.groupsLed)
+        peers[index].report.groups = Int(beat.groups)
+        peers[index].report.isBurdened = beat.isBurdened
+        peers[index].report.memory = beat.memory
         if isMemoryShort || beat.memory.isShort { memoryChanged() }
-        timeHeard(beat, from: place, now: now)
-        peers[place].liveness.measure(beat.echo, interval: timing.beatInterval, now: now)
-        if now >= peers[place].nextDurableRecord { recordDurable(of: place, now: now) }
-        peers[place].liveness.receive(
+        timeHeard(beat, from: index, now: now)
+        peers[index].liveness.measure(beat.echo, interval: timing.beatInterval, now: now)
+        if now >= peers[index].nextDurableRecord { recordDurable(of: index, now: now) }
+        peers[index].liveness.receive(
             beat, promise: .milliseconds(UInt64(lives.record.leaseMilliseconds)),
             support: configuration.leaseUse(of: beat.leaseMilliseconds), now: now)
     }
@@ -114,23 +114,23 @@ extension Engine {
     /// Keeps this node's promise to the leader's node, no matter who asks for a vote.
     mutating func keepPromise(_ slot: Int) {
         guard groups[slot].raft.isLeaderSupported,
-            let place = peers.place(of: groups[slot].raft.leader)
+            let index = peers.position(of: groups[slot].raft.leader)
         else { return }
-        groups[slot].raft.holdVotes(until: peers[place].liveness.promisedUntil)
+        groups[slot].raft.holdVotes(until: peers[index].liveness.promisedUntil)
     }
 
     /// The leader may be lost. This node's promise to the leader's node still holds.
     mutating func suspectLeader(of slot: Int, after delay: Nanoseconds, now: Instant) {
-        let leader = peers.place(of: groups[slot].raft.leader)
+        let leader = peers.position(of: groups[slot].raft.leader)
         let promised = leader.map { peers[$0].liveness.promisedUntil } ?? .zero
         groups[slot].raft.leaderSuspected(now: now, after: delay, promisedUntil: promised)
         touch(slot)
     }
 
     /// Nothing has been heard from the node for an election timeout.
-    private mutating func peerDied(_ place: Int, now: Instant) {
-        let node = peers[place].node
-        peers[place].liveness.died()
+    private mutating func peerDied(_ index: Int, now: Instant) {
+        let node = peers[index].node
+        peers[index].liveness.died()
         effects.notices.append(.peerAlive(node, false))
         for slot in groups.indices where groups.isLive(slot) {
             if groups[slot].raft.isLeader {
@@ -151,10 +151,10 @@ extension Engine {
 
     // MARK: Handshake
 
-    private mutating func dial(_ place: Int, now: Instant) {
+    private mutating func dial(_ index: Int, now: Instant) {
         let connection = peers.nextConnection()
-        peers[place].link.dial(connection, now: now)
-        effects.connects.append((connection, roster[place].reachableAddress))
+        peers[index].link.dial(connection, now: now)
+        effects.connects.append((connection, roster[index].reachableAddress))
     }
 
     /// A connection that this node dialled is established.
@@ -162,11 +162,11 @@ extension Engine {
         guard !isFenced else { return }
         if joining.isOn(connection) { return askToJoin(on: connection) }
         switch peers.use(of: connection) {
-        case .messages(let place):
-            guard peers[place].link.state == .dialling else { return }
-            peers.greet(place, ownHello(to: peers[place].node, nonce: dice.next()), now: now)
+        case .messages(let index):
+            guard peers[index].link.state == .dialling else { return }
+            peers.greet(index, ownHello(to: peers[index].node, nonce: dice.next()), now: now)
             updateNodeDeadline()
-        case .snapshots(let place): bulkConnected(place, now: now)
+        case .snapshots(let index): bulkConnected(index, now: now)
         case nil: break
         }
     }
@@ -184,58 +184,58 @@ extension Engine {
     }
 
     /// The dialled node has answered with a hello that is bound to this node's.
-    private mutating func answered(_ place: Int, _ hello: Hello, now: Instant) {
-        if hello.node == peers[place].node, isReminder(hello) {
+    private mutating func answered(_ index: Int, _ hello: Hello, now: Instant) {
+        if hello.node == peers[index].node, isReminder(hello) {
             let isCopy = hello.known.store == lives.record.store
             reminded(by: hello, now: now)
             if isCopy { return }
         }
-        if let objection = objection(toAnswer: hello, of: place) {
-            if noteStranger(hello, now: now), hello.node == peers[place].node {
-                considerCopy(hello, at: place, now: now)
+        if let rejection = rejection(toAnswer: hello, of: index) {
+            if noteUnknownPeer(hello, now: now), hello.node == peers[index].node {
+                considerCopy(hello, at: index, now: now)
             }
-            if hello.node == peers[place].node, roster.objection(to: hello) != nil {
+            if hello.node == peers[index].node, roster.rejection(to: hello) != nil {
                 // The other side believes what this node remembers only with this proof.
                 sendFrame(
-                    .refusal, Array(objection.utf8), on: peers[place].connection,
-                    binding: peers[place].link.proofBinding(for: hello))
+                    .refusal, Array(rejection.utf8), on: peers[index].connection,
+                    binding: peers[index].link.proofBinding(for: hello))
             }
-            return linkRefused(place, objection, now: now)
+            return linkRefused(index, rejection, now: now)
         }
         if hello.remembersAnother(than: lives.record.store) {
             let reason = "refused: " + PeerIdentity.otherFolder(configuration.node)
-            return linkRefused(place, reason, now: now)
+            return linkRefused(index, reason, now: now)
         }
         if wasAddedLater(toClusterOf: hello) {
             // The next hello names the right founding.
             adopt(hello.founding)
-            return dropLink(place, now: now)
+            return dropLink(index, now: now)
         }
-        let objection = foundingObjection(to: hello)
-        if objection != nil || isCall(place) {
+        let rejection = foundingRejection(to: hello)
+        if rejection != nil || isCall(index) {
             // The other side must learn this, too, or where this node is. It believes that only with
             // proof of this node's identity.
             sendFrame(
-                .proof, [], on: peers[place].connection,
-                binding: peers[place].link.proofBinding(for: hello))
-            guard let objection else { return dropLink(place, now: now) }
-            return linkRefused(place, objection, now: now)
+                .proof, [], on: peers[index].connection,
+                binding: peers[index].link.proofBinding(for: hello))
+            guard let rejection else { return dropLink(index, now: now) }
+            return linkRefused(index, rejection, now: now)
         }
-        peers.prove(place, hello, now: now)
-        linkReady(place, hello, now: now)
+        peers.prove(index, hello, now: now)
+        linkReady(index, hello, now: now)
     }
 
-    private mutating func objection(toAnswer hello: Hello, of place: Int) -> String? {
-        let objection = hello.objection(
+    private mutating func rejection(toAnswer hello: Hello, of index: Int) -> String? {
+        let rejection = hello.rejection(
             node: configuration.node, clusterID: configuration.clusterID,
             accepted: formats.accepted, isPeer: { _ in true })
-        if let objection { return objection }
-        if hello.node != peers[place].node {
-            return "dialled node \(peers[place].node), but node \(hello.node) answered"
+        if let rejection { return rejection }
+        if hello.node != peers[index].node {
+            return "dialled node \(peers[index].node), but node \(hello.node) answered"
         }
-        let stranger = roster.objection(to: hello)
+        let stranger = roster.rejection(to: hello)
         if stranger != nil { rare.identitiesRefused += 1 }
-        return stranger ?? objectionToAll ?? self.objection(toFormat: hello.formats.lowerBound)
+        return stranger ?? rejectionOfAll ?? self.rejection(toFormat: hello.formats.lowerBound)
     }
 
     /// Changes what peers know about this node (`EngineConfiguration.info`). Connected peers are
@@ -246,50 +246,50 @@ extension Engine {
         }
         guard info != self.info else { return }
         self.info = info
-        for place in peers.indices where peers[place].isReady { sendInfo(to: place) }
+        for index in peers.indices where peers[index].isReady { sendInfo(to: index) }
     }
 
-    private mutating func sendInfo(to place: Int) {
+    private mutating func sendInfo(to index: Int) {
         var writer = ByteWriter()
         writer.write(MessageTag.info.rawValue)
         writer.writeString(info)
-        send(writer, to: place)
+        send(writer, to: index)
     }
 
     // MARK: Up and down
 
     /// The handshake with a peer is complete.
-    mutating func linkReady(_ place: Int, _ hello: Hello, now: Instant) {
-        let node = peers[place].node
-        let arrival = roster.arrival(of: hello.store, at: place)
+    mutating func linkReady(_ index: Int, _ hello: Hello, now: Instant) {
+        let node = peers[index].node
+        let arrival = roster.arrival(of: hello.store, at: index)
         // A node that was restarted has forgotten what it was fetching.
-        if peers[place].report.boot != hello.boot { endServes(to: node, now: now) }
-        peers[place].connected(hello, pause: timing.reconnectMinimum, now: now)
+        if peers[index].report.boot != hello.boot { endServes(to: node, now: now) }
+        peers[index].connected(hello, pause: timing.reconnectMinimum, now: now)
         let tellsDurable = min(formats.newest, hello.formats.upperBound) >= .withDurableBatches
-        peers[place].toldDurable = tellsDurable ? 0 : .max
-        if roster.announced(hello.address, at: place, isReached: !isCall(place)) {
-            _ = writeRecord(.roster, roster[place].record)
+        peers[index].toldDurable = tellsDurable ? 0 : .max
+        if roster.announced(hello.address, at: index, isReached: !isCall(index)) {
+            _ = writeRecord(.roster, roster[index].record)
         }
         recognise(
-            PeerIdentity(store: hello.store, lives: hello.lives, boot: hello.boot), at: place)
+            PeerIdentity(store: hello.store, lives: hello.lives, boot: hello.boot), at: index)
         learnFounding(hello.founding)
-        judgeDissent()
+        judgeBootstrapMismatch()
         let members = peers.indices.filter { !roster[$0].hasLeft }
         joining.connected(toMajority: 2 * members.count { peers[$0].isReady } >= members.count)
-        heard(place, now: now)
+        heard(index, now: now)
         // First of all, so that a node that has just started knows the time before it can lead.
-        sendBeat(place, now: now)
+        sendBeat(index, now: now)
         // Before any message of a group, so that a node that has lost its data knows that it has. If
         // it was admitted again, all learn with which folder it has come.
         if let arrival { _ = spread(arrival, now: now) }
-        sendRoster(to: place)
+        sendRoster(to: index)
         // After the roster, so that the peer knows whose folders count.
-        formatsHeard(in: hello, from: place)
+        formatsHeard(in: hello, from: index)
         // The text may have changed since this node's hello.
-        if !info.isEmpty { sendInfo(to: place) }
+        if !info.isEmpty { sendInfo(to: index) }
         effects.notices.append(.peerConnected(node))
         forgetDamages(of: node)
-        reportAllDamage(to: place)
+        reportAllDamage(to: index)
         for slot in groups.indices where groups.isLive(slot) && groups[slot].raft.isLeader {
             groups[slot].raft.peerConnected(node)
             touch(slot)
@@ -300,52 +300,52 @@ extension Engine {
     }
 
     @inline(__always)
-    private mutating func heard(_ place: Int, now: Instant) {
-        if peers[place].liveness.heard(now: now) {
-            effects.notices.append(.peerAlive(peers[place].node, true))
+    private mutating func heard(_ index: Int, now: Instant) {
+        if peers[index].liveness.heard(now: now) {
+            effects.notices.append(.peerAlive(peers[index].node, true))
         }
     }
 
     /// Closes the connection from this side.
-    mutating func dropLink(_ place: Int, now: Instant) {
-        effects.closes.append(peers[place].connection)
-        linkLost(place, now: now)
+    mutating func dropLink(_ index: Int, now: Instant) {
+        effects.closes.append(peers[index].connection)
+        linkLost(index, now: now)
     }
 
     mutating func closed(_ connection: ConnectionID, now: Instant) {
         handshakes.remove(connection)
         if joining.isOn(connection) { _ = joining.end(retryAt: now + timing.reconnectMaximum) }
         switch peers.use(of: connection) {
-        case .messages(let place): linkLost(place, now: now)
-        case .snapshots(let place): bulkLost(place, now: now)
+        case .messages(let index): linkLost(index, now: now)
+        case .snapshots(let index): bulkLost(index, now: now)
         case nil: break
         }
         updateNodeDeadline()
     }
 
-    private mutating func linkLost(_ place: Int, now: Instant) {
-        let node = peers[place].node
-        let wasReady = peers[place].isReady
-        if !wasReady { roster.notReached(at: place) }
+    private mutating func linkLost(_ index: Int, now: Instant) {
+        let node = peers[index].node
+        let wasReady = peers[index].isReady
+        if !wasReady { roster.notReached(at: index) }
         // If this node has left the cluster, it rarely asks whether it was readmitted. A peer that
         // has left is also dialled rarely, to tell it so.
-        var patience = isCall(place) && !mayRememberAnother(place) ? Engine.callPause : nil
-        if mayBeginAgain(place) { patience = Nanoseconds(Engine.listeningTime.rawValue / 4) }
-        if roster.hasLeft || roster[place].hasLeft { patience = .seconds(10) }
-        peers[place].disconnected(
-            patience: patience, most: timing.reconnectMaximum, &dice, now: now)
-        dropBulk(place, now: now)
+        var timeLimit = isCall(index) && !mayRememberAnother(index) ? Engine.callPause : nil
+        if mayBeginAgain(index) { timeLimit = Nanoseconds(Engine.listeningTime.rawValue / 4) }
+        if roster.hasLeft || roster[index].hasLeft { timeLimit = .seconds(10) }
+        peers[index].disconnected(
+            timeLimit: timeLimit, most: timing.reconnectMaximum, &dice, now: now)
+        dropBulk(index, now: now)
         updateNodeDeadline()
         guard wasReady else { return }
         effects.notices.append(.peerDisconnected(node))
-        recordDurable(of: place, now: now)
+        recordDurable(of: index, now: now)
         // Those that went away before may be a majority now.
         for other in peers.indices
-        where other != place && peers[other].link.isDown && mayBeginAgain(other) {
+        where other != index && peers[other].link.isDown && mayBeginAgain(other) {
             peers[other].link.postponeDial(until: now)
             nodeDeadline = now
         }
-        forwardsLost(place)
+        forwardsLost(index)
         for slot in groups.indices where groups.isLive(slot) {
             readRequestsLost(to: node, slot)
             changeRequestsLost(to: node, slot)
@@ -366,8 +366,8 @@ extension Engine {
         guard !isFenced else { return }
         counters.bytesReceived += UInt64(bytes.count)
         switch peers.use(of: connection) {
-        case .messages(let place): receivedFromPeer(place, connection, bytes, now: now)
-        case .snapshots(let place): receivedOnBulk(place, connection, bytes, now: now)
+        case .messages(let index): receivedFromPeer(index, connection, bytes, now: now)
+        case .snapshots(let index): receivedOnBulk(index, connection, bytes, now: now)
         case nil:
             if let handshake = handshakes.take(connection) {
                 resume(handshake, bytes, now: now)
@@ -378,60 +378,60 @@ extension Engine {
     }
 
     private mutating func receivedFromPeer(
-        _ place: Int, _ connection: ConnectionID, _ bytes: UnsafeRawBufferPointer, now: Instant
+        _ index: Int, _ connection: ConnectionID, _ bytes: UnsafeRawBufferPointer, now: Instant
     ) {
-        let isGreeting = !peers[place].isReady
+        let isGreeting = !peers[index].isReady
         // Part of a frame is also a sign of life: a large frame may take long.
-        if !isGreeting { heard(place, now: now) }
-        var reader = peers[place].link.beginReading(now: now)
+        if !isGreeting { heard(index, now: now) }
+        var reader = peers[index].link.beginReading(now: now)
         do throws(FrameReader.Bad) {
             try reader.receive(bytes, format: wire) { kind, body in
-                peers[place].link.frameEnded(now: now)
-                onFrame(place, kind, body, now: now)
+                peers[index].link.frameEnded(now: now)
+                onFrame(index, kind, body, now: now)
                 // Everything after the answer is bound to both sides' nonces.
-                return !isGreeting && isCurrent(connection, at: place)
+                return !isGreeting && isCurrent(connection, at: index)
             }
-            guard isCurrent(connection, at: place) else { return }
-            peers[place].link.endReading(reader, wasGreeting: isGreeting)
+            guard isCurrent(connection, at: index) else { return }
+            peers[index].link.endReading(reader, wasGreeting: isGreeting)
         } catch {
-            badFrame(place, error.reason, now: now)
+            badFrame(index, error.reason, now: now)
         }
     }
 
-    private func isCurrent(_ connection: ConnectionID, at place: Int) -> Bool {
-        peers[place].link.isOpen(on: connection) && !isFenced
+    private func isCurrent(_ connection: ConnectionID, at index: Int) -> Bool {
+        peers[index].link.isOpen(on: connection) && !isFenced
     }
 
     private mutating func onFrame(
-        _ place: Int, _ kind: FrameKind, _ body: UnsafeRawBufferPointer, now: Instant
+        _ index: Int, _ kind: FrameKind, _ body: UnsafeRawBufferPointer, now: Instant
     ) {
         counters.framesReceived += 1
-        switch (peers[place].link.state, kind) {
+        switch (peers[index].link.state, kind) {
         case (.greeting, .hello):
             guard let hello = Hello.decode(body) else {
-                return badFrame(place, "its hello is malformed", now: now)
+                return badFrame(index, "its hello is malformed", now: now)
             }
-            answered(place, hello, now: now)
+            answered(index, hello, now: now)
         case (.greeting, .refusal):
-            linkRefused(place, "refused: " + body.printableText, now: now)
+            linkRefused(index, "refused: " + body.printableText, now: now)
         case (.ready, .messages):
-            heard(place, now: now)
-            onMessages(place, body, now: now)
-        default: badFrame(place, "a frame out of turn", now: now)
+            heard(index, now: now)
+            onMessages(index, body, now: now)
+        default: badFrame(index, "a frame out of turn", now: now)
         }
     }
 
-    private mutating func linkRefused(_ place: Int, _ reason: String, now: Instant) {
+    private mutating func linkRefused(_ index: Int, _ reason: String, now: Instant) {
         counters.handshakesRefused += 1
-        noteRefusal(of: peers[place].connection, peers[place].node, reason)
-        dropLink(place, now: now)
+        noteRefusal(of: peers[index].connection, peers[index].node, reason)
+        dropLink(index, now: now)
     }
 
     /// A peer has sent something that it never should.
-    mutating func badFrame(_ place: Int, _ reason: String, now: Instant) {
+    mutating func badFrame(_ index: Int, _ reason: String, now: Instant) {
         counters.badFrames += 1
-        noteRefusal(of: peers[place].connection, peers[place].node, reason)
-        dropLink(place, now: now)
+        noteRefusal(of: peers[index].connection, peers[index].node, reason)
+        dropLink(index, now: now)
     }
 
     mutating func noteRefusal(of connection: ConnectionID, _ node: NodeID, _ reason: String) {
@@ -442,13 +442,13 @@ extension Engine {
 
     /// Reserves space for one message to a peer in this turn's frames. The caller fills it at once.
     @inline(__always)
-    mutating func reserve(_ count: Int, to place: Int) -> UnsafeMutableRawPointer {
-        if peers[place].toldDurable < log.promised { tellDurable(to: place) }
-        return peers.reserve(count, to: place)
+    mutating func reserve(_ count: Int, to index: Int) -> UnsafeMutableRawPointer {
+        if peers[index].toldDurable < log.promised { tellDurable(to: index) }
+        return peers.reserve(count, to: index)
     }
 
-    mutating func send(_ writer: ByteWriter, to place: Int) {
-        let target = reserve(writer.count, to: place)
+    mutating func send(_ writer: ByteWriter, to index: Int) {
+        let target = reserve(writer.count, to: index)
         writer.bytes.withUnsafeBytes { bytes in
             if let source = bytes.baseAddress {
                 target.copyMemory(from: source, byteCount: bytes.count)
@@ -457,19 +457,19 @@ extension Engine {
     }
 
     /// Whether entries may still be queued for a peer.
-    func hasRoom(_ place: Int) -> Bool {
-        peers[place].link.unsentBytes < configuration.limits.peerQueueBytes
+    func hasRoom(_ index: Int) -> Bool {
+        peers[index].link.unsentBytes < configuration.limits.peerQueueBytes
     }
 
     /// Gives the turn's frames to the driver: one block per connection.
     mutating func finishSends() {
-        for place in peers.indices {
-            guard let block = peers.flush(place) else { continue }
-            send(block, on: peers[place].connection)
+        for index in peers.indices {
+            guard let block = peers.flush(index) else { continue }
+            send(block, on: peers[index].connection)
         }
-        for place in peers.indices {
-            guard let block = peers.flushBulk(place) else { continue }
-            send(block, on: peers[place].bulk.connection)
+        for index in peers.indices {
+            guard let block = peers.flushBulk(index) else { continue }
+            send(block, on: peers[index].bulk.connection)
         }
     }
 
@@ -481,9 +481,9 @@ extension Engine {
 
     mutating func sent(_ connection: ConnectionID, now: Instant) {
         switch peers.use(of: connection) {
-        case .messages(let place):
-            let wasFull = !hasRoom(place)
-            guard peers.sent(place, now: now), wasFull, hasRoom(place) else { return }
+        case .messages(let index):
+            let wasFull = !hasRoom(index)
+            guard peers.sent(index, now: now), wasFull, hasRoom(index) else { return }
             // Entries or proposals may have waited for this.
             for slot in groups.indices
             where groups.isLive(slot)
@@ -491,8 +491,8 @@ extension Engine {
             {
                 touch(slot)
             }
-        case .snapshots(let place):
-            if peers.sentBulk(place, now: now) { continueServing(now: now) }
+        case .snapshots(let index):
+            if peers.sentBulk(index, now: now) { continueServing(now: now) }
         case nil: handshakes.sent(connection)
         }
     }

@@ -16,16 +16,16 @@ extension Engine {
         of node: NodeID, _ bytes: UnsafeRawBufferPointer
     ) -> Bool {
         guard !isFenced, bytes.count <= Engine.serverMessageSizeLimit,
-            let place = peers.readyPlace(of: node),
-            peers[place].link.unsentBytes < Engine.serverQueueLimit
+            let index = peers.readyPosition(of: node),
+            peers[index].link.unsentBytes < Engine.serverQueueLimit
         else { return false }
-        var out = FieldWriter(reserve(1 + 4 + bytes.count, to: place), .server)
+        var out = FieldWriter(reserve(1 + 4 + bytes.count, to: index), .server)
         out.put(UInt32(bytes.count))
         out.put(bytes)
         return true
     }
 
-    mutating func onServerMessage(_ place: Int, _ bytes: UnsafeRawBufferPointer) {
-        effects.serverMessages.append((from: peers[place].node, bytes: Array(bytes)))
+    mutating func onServerMessage(_ index: Int, _ bytes: UnsafeRawBufferPointer) {
+        effects.serverMessages.append((from: peers[index].node, bytes: Array(bytes)))
     }
 }

@@ -35,17 +35,17 @@ struct ForwardedProposals {
         guard number >= firstNumber, number - firstNumber < UInt64(requests.count) else {
             return nil
         }
-        let place = Int(number - firstNumber)
-        guard !requests[place].isDone else { return nil }
+        let index = Int(number - firstNumber)
+        guard !requests[index].isDone else { return nil }
         defer { dropAnswered() }
-        return end(place)
+        return end(index)
     }
 
     /// Removes and returns the requests for which `isOver` is true.
     mutating func takeAll(where isOver: (ForwardedRequest) -> Bool) -> [ForwardedRequest] {
         var ended: [ForwardedRequest] = []
-        for place in requests.indices where !requests[place].isDone && isOver(requests[place]) {
-            ended.append(end(place))
+        for index in requests.indices where !requests[index].isDone && isOver(requests[index]) {
+            ended.append(end(index))
         }
         if !ended.isEmpty { dropAnswered() }
         return ended
@@ -77,10 +77,10 @@ struct ForwardedProposals {
         }
     }
 
-    private mutating func end(_ place: Int) -> ForwardedRequest {
-        let request = requests[place]
-        requests[place].isDone = true
-        requests[place].proposal.command = []
+    private mutating func end(_ index: Int) -> ForwardedRequest {
+        let request = requests[index]
+        requests[index].isDone = true
+        requests[index].proposal.command = []
         return request
     }
 

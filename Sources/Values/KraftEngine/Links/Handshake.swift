@@ -92,8 +92,8 @@ struct PendingHandshakes {
 
     /// The driver has sent this node's answer on a connection.
     mutating func sent(_ connection: ConnectionID) {
-        guard let place = all.firstIndex(where: { $0.connection == connection }) else { return }
-        all[place].answer = nil
+        guard let index = all.firstIndex(where: { $0.connection == connection }) else { return }
+        all[index].answer = nil
     }
 
     /// Removes the handshakes that have taken too long, and returns their connections.

@@ -51,11 +51,11 @@ struct Peer {
 
     /// The connection for messages was lost.
     ///
-    /// - `patience`: the pause before it is dialled again, if not the usual one.
+    /// - `timeLimit`: the pause before it is dialled again, if not the usual one.
     mutating func disconnected(
-        patience: Nanoseconds?, most: Nanoseconds, _ dice: inout Dice, now: Instant
+        timeLimit: Nanoseconds?, most: Nanoseconds, _ dice: inout Dice, now: Instant
     ) {
-        let pause = patience ?? dialPause
+        let pause = timeLimit ?? dialPause
         let jitter = Nanoseconds(dice.next() % (pause.rawValue / 2 + 1))
         link.reset(nextDial: now + pause + jitter)
         dialPause = Nanoseconds(min(pause.rawValue * 2, most.rawValue))
@@ -131,8 +131,8 @@ struct PeerReport {
     /// On this connection.
     var hasToldFormats = false
     /// Who was refused last under the peer's id since the peer was connected, and when.
-    var stranger: Stranger?
-    var strangerRefusedAt = Instant.zero
+    var stranger: UnknownPeer?
+    var unknownPeerRefusedAt = Instant.zero
     /// Since when an older copy of the peer's folder has been answering.
     var copySince = Instant.never
     /// How long a stranger counts. Whoever is refused tries again every few seconds.

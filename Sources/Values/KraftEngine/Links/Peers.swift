@@ -36,91 +36,91 @@ struct Peers: ~Copyable {
 
     // MARK: Finding
 
-    func place(of node: NodeID) -> Int? {
-        for place in all.indices where all[place].node == node { return place }
+    func position(of node: NodeID) -> Int? {
+        for index in all.indices where all[index].node == node { return index }
         return nil
     }
 
     /// The place of a node that is connected.
-    func readyPlace(of node: NodeID) -> Int? {
-        for place in all.indices where all[place].node == node {
-            return all[place].isReady ? place : nil
+    func readyPosition(of node: NodeID) -> Int? {
+        for index in all.indices where all[index].node == node {
+            return all[index].isReady ? index : nil
         }
         return nil
     }
 
     /// The place of a node, if the connection on which it asked something is still up.
-    func readyPlace(of node: NodeID, on connection: ConnectionID) -> Int? {
-        guard let place = readyPlace(of: node), all[place].connection == connection else {
+    func readyPosition(of node: NodeID, on connection: ConnectionID) -> Int? {
+        guard let index = readyPosition(of: node), all[index].connection == connection else {
             return nil
         }
-        return place
+        return index
     }
 
-    func isReady(_ node: NodeID) -> Bool { readyPlace(of: node) != nil }
+    func isReady(_ node: NodeID) -> Bool { readyPosition(of: node) != nil }
 
     func isAlive(_ node: NodeID) -> Bool {
-        place(of: node).map { all[$0].liveness.isAlive } ?? false
+        position(of: node).map { all[$0].liveness.isAlive } ?? false
     }
 
     /// Until when a node has promised not to vote against leaders on this one.
     func supportedUntil(_ node: NodeID) -> Instant {
-        place(of: node).map { all[$0].liveness.supportedUntil } ?? .zero
+        position(of: node).map { all[$0].liveness.supportedUntil } ?? .zero
     }
 
     func use(of connection: ConnectionID) -> Use? {
-        for place in all.indices {
-            if all[place].link.isOpen(on: connection) { return .messages(place: place) }
-            if all[place].bulk.isOpen(on: connection) { return .snapshots(place: place) }
+        for index in all.indices {
+            if all[index].link.isOpen(on: connection) { return .messages(place: index) }
+            if all[index].bulk.isOpen(on: connection) { return .snapshots(place: index) }
         }
         return nil
     }
 
     // MARK: Handshakes
 
-    mutating func greet(_ place: Int, _ hello: Hello, now: Instant) {
-        all[place].link.greet(hello, &blocks, format: wire, now: now)
+    mutating func greet(_ index: Int, _ hello: Hello, now: Instant) {
+        all[index].link.greet(hello, &blocks, format: wire, now: now)
     }
 
-    mutating func prove(_ place: Int, _ answer: Hello, now: Instant) {
-        all[place].link.prove(answer, &blocks, format: wire, now: now)
+    mutating func prove(_ index: Int, _ answer: Hello, now: Instant) {
+        all[index].link.prove(answer, &blocks, format: wire, now: now)
     }
 
-    mutating func greetBulk(_ place: Int, _ hello: Hello, now: Instant) {
-        all[place].bulk.greet(hello, &blocks, format: wire, now: now)
+    mutating func greetBulk(_ index: Int, _ hello: Hello, now: Instant) {
+        all[index].bulk.greet(hello, &blocks, format: wire, now: now)
     }
 
-    mutating func proveBulk(_ place: Int, _ answer: Hello, now: Instant) {
-        all[place].bulk.prove(answer, &blocks, format: wire, now: now)
+    mutating func proveBulk(_ index: Int, _ answer: Hello, now: Instant) {
+        all[index].bulk.prove(answer, &blocks, format: wire, now: now)
     }
 
     // MARK: Sending
 
     /// Reserves space for one message to a peer in this turn's frames. The caller fills it at once.
     @inline(__always)
-    mutating func reserve(_ count: Int, to place: Int) -> UnsafeMutableRawPointer {
-        all[place].link.reserve(count, &blocks, format: wire)
+    mutating func reserve(_ count: Int, to index: Int) -> UnsafeMutableRawPointer {
+        all[index].link.reserve(count, &blocks, format: wire)
     }
 
-    mutating func reserveBulk(_ count: Int, to place: Int) -> UnsafeMutableRawPointer {
-        all[place].bulk.reserve(count, &blocks, format: wire)
+    mutating func reserveBulk(_ count: Int, to index: Int) -> UnsafeMutableRawPointer {
+        all[index].bulk.reserve(count, &blocks, format: wire)
     }
 
     /// Ends the turn's frames to a peer. Returns them as one block; nil if there are none.
-    mutating func flush(_ place: Int) -> Block? {
-        all[place].link.isWriting ? all[place].link.flush(format: wire) : nil
+    mutating func flush(_ index: Int) -> Block? {
+        all[index].link.isWriting ? all[index].link.flush(format: wire) : nil
     }
 
-    mutating func flushBulk(_ place: Int) -> Block? {
-        all[place].bulk.isWriting ? all[place].bulk.flush(format: wire) : nil
+    mutating func flushBulk(_ index: Int) -> Block? {
+        all[index].bulk.isWriting ? all[index].bulk.flush(format: wire) : nil
     }
 
     /// The driver has sent the oldest block of a connection. False if none was queued.
-    mutating func sent(_ place: Int, now: Instant) -> Bool {
-        all[place].link.sent(&blocks, now: now)
+    mutating func sent(_ index: Int, now: Instant) -> Bool {
+        all[index].link.sent(&blocks, now: now)
     }
 
-    mutating func sentBulk(_ place: Int, now: Instant) -> Bool {
-        all[place].bulk.sent(&blocks, now: now)
+    mutating func sentBulk(_ index: Int, now: Instant) -> Bool {
+        all[index].bulk.sent(&blocks, now: now)
     }
 }

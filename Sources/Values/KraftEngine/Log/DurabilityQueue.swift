@@ -113,11 +113,11 @@ struct DurabilityQueue {
     /// The group's entries from `first` on were overwritten. Those still on their way to the disk
     /// must not count when they arrive, even if new entries have the same index and term.
     mutating func forgetEntries(of slot: Int, _ serial: UInt64, from first: LogIndex) {
-        for place in marks.indices
-        where marks[place].slot == slot && marks[place].serial == serial
-            && marks[place].last >= first
+        for index in marks.indices
+        where marks[index].slot == slot && marks[index].serial == serial
+            && marks[index].last >= first
         {
-            marks[place].last = first.previous
+            marks[index].last = first.previous
         }
     }
 

@@ -153,7 +153,7 @@ extension Engine {
             groups[slot].setReluctantToLead(disk.isBurdened)
         }
         // Tell others at once, so that nobody hands over to a node that would hand over again.
-        for place in peers.indices { peers[place].liveness.beatSoon(now: now) }
+        for index in peers.indices { peers[index].liveness.beatSoon(now: now) }
         disk.burdenChanged(now: now)
         updateNodeDeadline()
     }
@@ -184,7 +184,7 @@ extension Engine {
             && raft.membership.canLead(position)
         {
             guard raft.isReadyToLead(position, now: now),
-                let place = peers.place(of: raft.membership.members[position].node), isFit(place)
+                let index = peers.position(of: raft.membership.members[position].node), isFit(index)
             else { continue }
             if let known = best, raft.progress[known].match >= raft.progress[position].match {
                 continue

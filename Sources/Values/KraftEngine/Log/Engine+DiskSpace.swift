@@ -86,7 +86,7 @@ extension Engine {
     func fullVoters(of slot: Int) -> [NodeID] {
         func isFull(_ node: NodeID) -> Bool {
             guard node != configuration.node else { return disk.report.isFull }
-            return peers.place(of: node).map { peers[$0].report.disk.isFull } ?? false
+            return peers.position(of: node).map { peers[$0].report.disk.isFull } ?? false
         }
         let membership: Membership = groups[slot].raft.membership
         let withRoom: MemberSet = groups[slot].soundMembers {

@@ -203,8 +203,8 @@ extension Engine {
     /// Requests a group's entry at `index` from the disk. The group is looked at again once it has
     /// been read.
     mutating func requestEntries(_ slot: Int, at index: LogIndex) {
-        guard let place = groups[slot].index.place(of: index) else { return }
-        let run = groups[slot].index.run(at: place)
+        guard let position = groups[slot].index.position(of: index) else { return }
+        let run = groups[slot].index.run(at: position)
         if log.isDamaged(at: run.position, count: Int(run.payloadCount)) {
             fence(
                 "entry \(index) of group \(groups[slot].name) at segment "

@@ -133,8 +133,8 @@ extension Engine {
             reclaim.requestTurn()
         }
         guard reclaim.admit(held) else { return }
-        for place in 0..<groups[slot].index.runCount {
-            let run = groups[slot].index.run(at: place)
+        for index in 0..<groups[slot].index.runCount {
+            let run = groups[slot].index.run(at: index)
             guard run.segment == victim else { continue }
             reclaim.add(
                 .init(
@@ -190,9 +190,9 @@ extension Engine {
     private mutating func move(_ moved: Reclaim.Run) -> Int? {
         let slot = moved.slot
         guard groups.holds(slot, moved.serial),
-            let place = groups[slot].index.place(of: moved.first)
+            let index = groups[slot].index.position(of: moved.first)
         else { return 0 }
-        let run = groups[slot].index.run(at: place)
+        let run = groups[slot].index.run(at: index)
         guard run.position == moved.position, run.last > groups[slot].raft.log.base.index else {
             return 0
         }

@@ -53,8 +53,8 @@ struct EntryIndex {
     var runCount: Int { isEmpty ? 0 : olderRuns.count + 1 }
 
     @inline(__always)
-    func run(at place: Int) -> Run {
-        place == olderRuns.count ? newestRun : olderRuns[place]
+    func run(at index: Int) -> Run {
+        index == olderRuns.count ? newestRun : olderRuns[index]
     }
 
     /// A copy of all runs, for work that isn't done in turns.
@@ -102,9 +102,9 @@ struct EntryIndex {
     /// Drops the entries up to `index`, in whole runs. So the first run may still begin earlier.
     mutating func drop(upTo index: LogIndex) {
         guard !isEmpty, run(at: 0).last <= index else { return }
-        let kept = index == newestRun.last ? nil : place(of: index.next)
+        let kept = index == newestRun.last ? nil : position(of: index.next)
         let count = kept ?? runCount
-        for place in 0..<count { release(run(at: place)) }
+        for offset in 0..<count { release(run(at: offset)) }
         guard kept != nil else {
             newestRun = .none
             olderRuns = []
@@ -131,14 +131,15 @@ struct EntryIndex {
     /// Moves the entries from `first` to the end of their run to `position`. Earlier entries of
     /// that run must already be dropped.
     mutating func replace(first: LogIndex, count: Int, position: LogPosition, payloadCount: Int) {
-        guard let place = place(of: first), run(at: place).last == first + (count - 1) else {
+        guard let index = self.position(of: first), run(at: index).last == first + (count - 1)
+        else {
             preconditionFailure("only a whole run can be rewritten")
         }
-        release(run(at: place))
+        release(run(at: index))
         let moved = Run(
             first: first, position: position, payloadCount: UInt32(payloadCount),
             count: UInt32(count), usedCount: UInt32(payloadCount))
-        if place == olderRuns.count { newestRun = moved } else { olderRuns[place] = moved }
+        if index == olderRuns.count { newestRun = moved } else { olderRuns[index] = moved }
         hold(moved)
     }
 
@@ -154,11 +155,11 @@ struct EntryIndex {
             return
         }
         // Happens only during recovery, because new entries always go to the end of the log.
-        let place = older.firstIndex { $0.segment >= segment } ?? older.count
-        if place < older.count, older[place].segment == segment {
-            older[place].byteCount += run.recordSize
+        let index = older.firstIndex { $0.segment >= segment } ?? older.count
+        if index < older.count, older[index].segment == segment {
+            older[index].byteCount += run.recordSize
         } else {
-            older.insert(Share(segment: segment, byteCount: run.recordSize), at: place)
+            older.insert(Share(segment: segment, byteCount: run.recordSize), at: index)
         }
     }
 
@@ -168,15 +169,15 @@ struct EntryIndex {
             if newest.byteCount == 0 { newest = older.popLast() ?? .none }
             return
         }
-        guard let place = older.lastIndex(where: { $0.segment == run.segment }) else {
+        guard let index = older.lastIndex(where: { $0.segment == run.segment }) else {
             preconditionFailure("the run's segment isn't counted")
         }
-        older[place].byteCount -= run.recordSize
-        if older[place].byteCount == 0 { older.remove(at: place) }
+        older[index].byteCount -= run.recordSize
+        if older[index].byteCount == 0 { older.remove(at: index) }
     }
 
     /// The position in the list of the run that holds `index`, counted from 0.
-    func place(of index: LogIndex) -> Int? {
+    func position(of index: LogIndex) -> Int? {
         guard !isEmpty, index <= newestRun.last else { return nil }
         let count = olderRuns.count
         if index >= newestRun.first { return count }

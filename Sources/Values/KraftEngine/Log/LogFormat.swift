@@ -34,7 +34,7 @@ enum EntryKind: UInt8 {
     case command = 1
     /// A command chosen by a router: 8 bytes of epoch, then the command.
     case routedCommand = 2
-    /// Changes which keys the group owns: see `ShapeOrder`.
+    /// Changes which keys the group owns: see `RangeOrder`.
     case shape = 3
     /// The group's members from this entry on.
     case membership = 4
@@ -253,15 +253,15 @@ struct BatchHeader: Hashable {
             return false
         }
         let whole = UnsafeRawBufferPointer(rebasing: segment[..<(offset + Int(byteCount))])
-        var place = offset + LogFormat.batchHeaderSize
+        var index = offset + LogFormat.batchHeaderSize
         for _ in 0..<recordCount {
             guard
-                let record = RecordHeader.decode(whole, at: place, nonce: nonce, offset: place)
+                let record = RecordHeader.decode(whole, at: index, nonce: nonce, offset: index)
             else { return false }
-            records.append((record.header, record.payload, place))
-            place += LogFormat.recordSize(payload: record.header.payloadCount)
+            records.append((record.header, record.payload, index))
+            index += LogFormat.recordSize(payload: record.header.payloadCount)
         }
-        return place == whole.count
+        return index == whole.count
     }
 }
 
@@ -364,7 +364,7 @@ enum EntryRun {
                 }
             case .shape:
                 let payload = UnsafeRawBufferPointer(rebasing: bytes[offset..<(offset + size)])
-                if ShapeOrder.decode(payload) == nil { return nil }
+                if RangeOrder.decode(payload) == nil { return nil }
             case .membership:
                 let payload = UnsafeRawBufferPointer(rebasing: bytes[offset..<(offset + size)])
                 guard let membership = try? Membership.decode(payload) else { return nil }

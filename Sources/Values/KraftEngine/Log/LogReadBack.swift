@@ -87,8 +87,8 @@ struct LogReadBack {
 
     /// False if fewer bytes arrived than were asked for.
     mutating func wasRead(_ id: LogRead.ID, _ bytes: UnsafeRawBufferPointer) -> Bool {
-        guard let place = requests.firstIndex(where: { $0.id == id }) else { return true }
-        let request = requests.remove(at: place)
+        guard let index = requests.firstIndex(where: { $0.id == id }) else { return true }
+        let request = requests.remove(at: index)
         guard bytes.count >= request.needed else { return false }
         let count = min(bytes.count, request.count)
         // Aligned blocks that come and go between a growing state's allocations would fragment the heap.

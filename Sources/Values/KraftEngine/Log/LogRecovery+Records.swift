@@ -43,7 +43,7 @@ extension LogRecovery {
                     log.lists.note(tombstone: record.incarnation, of: record.name)
                 }
             }
-            if let place = places.removeValue(forKey: header.group) { groups[place] = nil }
+            if let index = places.removeValue(forKey: header.group) { groups[index] = nil }
         case .boot:
             let boot: BootRecord = try decode(payload)
             change { $0.lists.note(boot) }
@@ -97,7 +97,7 @@ extension LogRecovery {
     }
 
     private mutating func add(_ group: consuming RecoveringGroup) {
-        if let place = places.updateValue(groups.count, forKey: group.id) { groups[place] = nil }
+        if let index = places.updateValue(groups.count, forKey: group.id) { groups[index] = nil }
         groups.append(group)
     }
 
@@ -105,8 +105,8 @@ extension LogRecovery {
         _ header: RecordHeader, _ position: LogPosition,
         _ body: (inout RecoveringGroup) throws(RecoveringGroup.Contradiction) -> Void
     ) throws(RecoveringGroup.Contradiction) {
-        var place: Int? = places[header.group]
-        if place == nil {
+        var index: Int? = places[header.group]
+        if index == nil {
             // The group's first records are gone, either with freed segments or because of damage.
             guard log.firstSegment > 1 || beginsInMiddle || !log.damages.isEmpty else {
                 throw RecoveringGroup.Contradiction(reason: "a record of an unknown group")
@@ -114,9 +114,9 @@ extension LogRecovery {
             add(
                 RecoveringGroup(
                     id: header.group, isDamaged: !log.damages.isEmpty, at: position))
-            place = places[header.group]
+            index = places[header.group]
         }
-        if let place { try groups[place]?.change(body) }
+        if let index { try groups[index]?.change(body) }
     }
 
     /// Turns what was read into the recovered groups.
@@ -134,10 +134,10 @@ extension LogRecovery {
             settled.append(end)
         }
         // Damage found in this loop also affects the groups that were finished before it.
-        for place in settled.indices {
-            guard let group = places[settled[place].id].flatMap({ groups[$0] }) else { continue }
-            settled[place].isDamaged = group.isDamaged
-            settled[place].isMarkedDamaged = group.record?.isDamaged ?? false
+        for index in settled.indices {
+            guard let group = places[settled[index].id].flatMap({ groups[$0] }) else { continue }
+            settled[index].isDamaged = group.isDamaged
+            settled[index].isMarkedDamaged = group.record?.isDamaged ?? false
         }
         change { $0.groups = settled }
     }

@@ -259,8 +259,8 @@ struct LogRecovery {
     private func writeLastAgain(_ directory: inout some LogDirectory) throws(KraftError) {
         guard let write = lastWrite, let block = write.block,
             write.start.segment == log.end.segment,
-            let nonce = log.nonces.indices.contains(place(of: log.end.segment))
-                ? log.nonces[place(of: log.end.segment)] : nil
+            let nonce = log.nonces.indices.contains(position(of: log.end.segment))
+                ? log.nonces[position(of: log.end.segment)] : nil
         else { return }
         for batch in write.batches {
             SectorSums.seal(
@@ -273,7 +273,7 @@ struct LogRecovery {
         try directory.sync()
     }
 
-    private func place(of segment: UInt64) -> Int { Int(segment - log.firstSegment) }
+    private func position(of segment: UInt64) -> Int { Int(segment - log.firstSegment) }
 
     private mutating func keep(_ block: Block, _ number: UInt64, budget: Int) {
         log.blocks.append(
@@ -318,7 +318,7 @@ struct LogRecovery {
         }
         // A segment without a header can't be appended to.
         return log.nextSequence == 0
-            || !log.damages.isEmpty && log.nonces[place(of: log.end.segment)] == 0
+            || !log.damages.isEmpty && log.nonces[position(of: log.end.segment)] == 0
             || log.damages.contains {
                 LogPosition(segment: $0.segment, offset: $0.offset) >= log.end
             }
@@ -334,7 +334,7 @@ struct LogRecovery {
         for damage in log.damages { used = max(used, damage.segment) }
         let present = log.firstSegment + UInt64(log.nonces.count)
         let next = min(max(log.end.segment, used) + 1, present)
-        if place(of: next) >= log.nonces.count {
+        if position(of: next) >= log.nonces.count {
             let nonce = dice.next()
             // If something was lost, the evidence must stay.
             let isTailNeeded = !log.damages.isEmpty || log.isEndLost
@@ -365,7 +365,8 @@ struct LogRecovery {
         guard let rest = rests.last(where: { $0.kind == .torn }) else {
             preconditionFailure("the torn tail wasn't found")
         }
-        let zeros = [UInt8](repeating: 0, count: log.sizes[place(of: rest.segment)] - rest.offset)
+        let zeros = [UInt8](
+            repeating: 0, count: log.sizes[position(of: rest.segment)] - rest.offset)
         var failure: KraftError?
         zeros.withUnsafeBytes { zeros in
             do throws(KraftError) {
@@ -528,7 +529,7 @@ struct LogRecovery {
                 "batches \(log.nextSequence) to \(batch.sequence - 1) are missing")
         }
         isGapKnown = false
-        let segment = self.place(of: number)
+        let segment = self.position(of: number)
         if log.firstSequences.indices.contains(segment), log.firstSequences[segment] == 0 {
             log.firstSequences[segment] = batch.sequence
         }
@@ -536,8 +537,8 @@ struct LogRecovery {
         var life = batch.life
         life.firstBatch = batch.sequence
         log.lists.note(life)
-        for (header, payload, place) in records {
-            take(header, payload, at: LogPosition(segment: number, offset: place))
+        for (header, payload, index) in records {
+            take(header, payload, at: LogPosition(segment: number, offset: index))
             visit(header, payload)
         }
         log.nextSequence = batch.sequence + 1
@@ -564,6 +565,6 @@ struct LogRecovery {
     /// Marks all groups as damaged, because each may have had records in a lost batch.
     mutating func note(_ damage: LogDamage) {
         log.damages.append(damage)
-        for place in groups.indices { groups[place]?.isDamaged = true }
+        for index in groups.indices { groups[index]?.isDamaged = true }
     }
 }

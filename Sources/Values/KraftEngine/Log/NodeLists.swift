@@ -61,13 +61,13 @@ struct NodeLists {
     }
 
     mutating func note(_ life: Life) {
-        let place = lives.lastIndex { $0.number <= life.number }
-        if let place, lives[place].number == life.number {
-            guard lives[place].boot != life.boot || lives[place].firstBatch > life.firstBatch
+        let index = lives.lastIndex { $0.number <= life.number }
+        if let index, lives[index].number == life.number {
+            guard lives[index].boot != life.boot || lives[index].firstBatch > life.firstBatch
             else { return }
-            lives[place] = life
+            lives[index] = life
         } else {
-            lives.insert(life, at: place.map { $0 + 1 } ?? 0)
+            lives.insert(life, at: index.map { $0 + 1 } ?? 0)
         }
         if lives.count > NodeLists.lifeLimit { lives.removeFirst() }
     }
@@ -83,8 +83,8 @@ struct NodeLists {
     }
 
     mutating func note(tombstone incarnation: UInt64, of name: GroupName) {
-        if let place = placeOfName[name] {
-            tombstones[place].incarnation = max(tombstones[place].incarnation, incarnation)
+        if let index = placeOfName[name] {
+            tombstones[index].incarnation = max(tombstones[index].incarnation, incarnation)
         } else {
             placeOfName[name] = tombstones.count
             tombstones.append(Tombstone(name: name, incarnation: incarnation))
@@ -92,8 +92,8 @@ struct NodeLists {
     }
 
     mutating func note(former replica: ReplicaID, of group: GroupID) {
-        if let place = placeOfFormer[group] {
-            formers[place].replica = max(formers[place].replica, replica)
+        if let index = placeOfFormer[group] {
+            formers[index].replica = max(formers[index].replica, replica)
         } else {
             placeOfFormer[group] = formers.count
             formers.append(Former(group: group, replica: replica))
@@ -166,8 +166,8 @@ extension NodeLists: BinaryCodable {
 
     /// Leaves out what a program can't read that knows only the oldest format.
     mutating func forgetBatches() {
-        for place in lives.indices { lives[place].firstBatch = .max }
-        for place in neighbours.indices { neighbours[place].identity.durable = 0 }
+        for index in lives.indices { lives[index].firstBatch = .max }
+        for index in neighbours.indices { neighbours[index].identity.durable = 0 }
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -238,8 +238,8 @@ extension NodeLists: BinaryCodable {
                 Former(group: group, replica: ReplicaID(added: try reader.readPosition())))
         }
         guard flags & NodeLists.batchesFlag != 0 else { return }
-        for place in lives.indices { lives[place].firstBatch = try reader.read() }
-        for place in neighbours.indices { neighbours[place].identity.durable = try reader.read() }
+        for index in lives.indices { lives[index].firstBatch = try reader.read() }
+        for index in neighbours.indices { neighbours[index].identity.durable = try reader.read() }
         guard namesBatches else { throw ByteReader.Malformed() }
     }
 }

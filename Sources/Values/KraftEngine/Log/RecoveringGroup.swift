@@ -125,13 +125,13 @@ struct RecoveringGroup {
         moved.append(piece)
         movedEnd = max(movedEnd, piece.last)
         for configuration in found where configuration.index > floor?.index ?? .zero {
-            let place =
+            let index =
                 configurations.firstIndex { $0.index >= configuration.index }
                 ?? configurations.count
-            if place < configurations.count, configurations[place].index == configuration.index {
+            if index < configurations.count, configurations[index].index == configuration.index {
                 continue
             }
-            configurations.insert(configuration, at: place)
+            configurations.insert(configuration, at: index)
         }
     }
 

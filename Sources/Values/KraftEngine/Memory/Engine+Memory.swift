@@ -5,14 +5,14 @@ import RaftCore
 extension Engine {
     package mutating func setMemory(_ level: MemoryLevel, now: Instant) {
         guard level != memory else { return }
-        let isNews = level.isShort || memory.isShort
+        let isUpdate = level.isShort || memory.isShort
         if memory.isCrowded, !level.isCrowded {
             for slot in groups.indices where groups.isLive(slot) { queueApply(slot) }
         }
         memory = level
         memoryChanged()
-        guard isNews else { return }
-        for place in peers.indices { peers[place].liveness.beatSoon(now: now) }
+        guard isUpdate else { return }
+        for index in peers.indices { peers[index].liveness.beatSoon(now: now) }
         updateNodeDeadline()
     }
 
@@ -31,11 +31,11 @@ extension Engine {
             position in
             let member = membership.members[position]
             guard member.node != configuration.node else { return (member.node, memory) }
-            guard let place = peers.place(of: member.node) else {
+            guard let index = peers.position(of: member.node) else {
                 return (member.node, MemoryLevel())
             }
-            let told = peers[place].report.memory
-            let isAlive = peers[place].liveness.isAlive
+            let told = peers[index].report.memory
+            let isAlive = peers[index].liveness.isAlive
             return (member.node, isAlive ? told : MemoryLevel(percent: 0, evicts: told.evicts))
         }
     }

@@ -17,15 +17,15 @@ extension Engine {
 
     /// A damaged replica accepts only one message: that it was removed.
     mutating func onRaftDamaged(
-        _ place: Int, _ slot: Int, _ envelope: RaftEnvelope, _ message: Message, now: Instant
+        _ index: Int, _ slot: Int, _ envelope: RaftEnvelope, _ message: Message, now: Instant
     ) {
         switch message {
         case .removed:
             groups[slot].raft.step(
-                from: Replica(peers[place].node, envelope.from), message, now: now,
+                from: Replica(peers[index].node, envelope.from), message, now: now,
                 effects: &raftEffects)
             absorb(slot, now: now)
-        case .append, .heartbeat, .timeoutNow, .snapshot: reportDamage(slot, to: place)
+        case .append, .heartbeat, .timeoutNow, .snapshot: reportDamage(slot, to: index)
         default: break
         }
     }
@@ -54,26 +54,26 @@ extension Engine {
         if groups[slot].isOpened { restore(slot) }
         startGroup(GroupSlot(rawValue: slot), now: now)
         touch(slot)
-        for place in peers.indices where peers[place].isReady {
-            tellOfBeginning(groups[slot].id, groups[slot].record, to: place)
+        for index in peers.indices where peers[index].isReady {
+            tellOfBeginning(groups[slot].id, groups[slot].record, to: index)
         }
     }
 
     /// As long as nobody has let this folder in, the one before it may come back.
     private var mayBeginAnew: Bool { !isForgetful && !roster.isShutOut }
 
-    mutating func reportDamage(_ slot: Int, to place: Int) {
+    mutating func reportDamage(_ slot: Int, to index: Int) {
         var out = FieldWriter(
-            reserve(NodeMessage.UnknownReplica.size, to: place), .damagedReplica)
+            reserve(NodeMessage.UnknownReplica.size, to: index), .damagedReplica)
         out.put(groups[slot].id.rawValue)
         out.put(groups[slot].raft.replica.id)
     }
 
     /// Reports all damaged replicas here to a node. Their leaders may not know that they still
     /// exist.
-    mutating func reportAllDamage(to place: Int) {
+    mutating func reportAllDamage(to index: Int) {
         for slot in groups.indices where groups.isLive(slot) && groups[slot].isDamaged {
-            reportDamage(slot, to: place)
+            reportDamage(slot, to: index)
         }
     }
 
@@ -83,7 +83,7 @@ extension Engine {
         if groups[slot].restoreFailure == .unreadable { return restore(slot) }
         if groups[slot].restoreFailure == .damaged { return askForReplacement(slot, now: now) }
         guard groups[slot].isDamaged else { return inquireIfUnborn(slot, now: now) }
-        for place in peers.indices where peers[place].isReady { reportDamage(slot, to: place) }
+        for index in peers.indices where peers[index].isReady { reportDamage(slot, to: index) }
     }
 
     /// A replica without its group's first state has no Raft timers. Its group may have gone on without it
@@ -97,12 +97,12 @@ extension Engine {
     // MARK: The others
 
     mutating func onDamagedReplica(
-        _ place: Int, _ told: NodeMessage.UnknownReplica, now: Instant
+        _ index: Int, _ told: NodeMessage.UnknownReplica, now: Instant
     ) {
-        let replica = Replica(peers[place].node, told.replica)
+        let replica = Replica(peers[index].node, told.replica)
         guard let slot = groups.slot(of: told.group) else { return }
         if groups[slot].isBlank, mayBeginAnew {
-            tellOfBeginning(told.group, groups[slot].record, to: place)
+            tellOfBeginning(told.group, groups[slot].record, to: index)
         }
         guard !groups[slot].isStopped, !groups[slot].isDamaged else { return }
         let isMember = groups[slot].raft.onDamaged(replica, effects: &raftEffects)

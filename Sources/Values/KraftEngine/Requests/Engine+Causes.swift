@@ -8,18 +8,18 @@ extension Engine {
 
     /// The limit behind `overloaded` or `tooLarge`, with its value. Nil for other refusals.
     package func limit(behind refusal: Completion.Refusal, in slot: GroupSlot) -> String? {
-        let (limits, place) = (configuration.limits, slot.rawValue)
+        let (limits, index) = (configuration.limits, slot.rawValue)
         if refusal == .tooLarge { return "the limit is \(limits.commandSizeBytes) bytes" }
         guard refusal == .overloaded else { return nil }
         if requests.isFull { return "the node's limit is \(limits.pendingRequests) requests" }
-        if !groups[place].isAccepting(limits.pendingProposalsPerGroup) {
+        if !groups[index].isAccepting(limits.pendingProposalsPerGroup) {
             return "the group's limit is \(limits.pendingProposalsPerGroup) requests"
         }
-        if groups[place].proposals.byteCount + limits.commandSizeBytes > limits.pendingBytesPerGroup
+        if groups[index].proposals.byteCount + limits.commandSizeBytes > limits.pendingBytesPerGroup
         {
             return "the group's limit is \(limits.pendingBytesPerGroup) bytes of commands"
         }
-        if hasFullBacklog(place) {
+        if hasFullBacklog(index) {
             return "the limit of \(Engine.backlogLimit) entries waits for the state machine"
         }
         if log.waitingBytes >= limits.logQueueBytes {
@@ -31,7 +31,7 @@ extension Engine {
     /// Why a group can't change its keys now.
     ///
     /// - `child`: the group that a split would make.
-    package func obstacleToReshaping(_ slot: GroupSlot, into child: GroupName?) -> String? {
+    package func errorBlockingRangeChange(_ slot: GroupSlot, into child: GroupName?) -> String? {
         let (shape, membership) = (
             groups[slot.rawValue].shape, groups[slot.rawValue].raft.membership
         )

@@ -8,7 +8,7 @@ extension Engine {
     /// change has begun. The reply identifies the change by an entry's position (term, then index).
     /// All further steps follow automatically; the change is over when `GroupStatus.finishedChange`
     /// names it. Refused with `conflict` while another change is in progress that doesn't give way
-    /// to it, or if no majority of the new voters is alive and current (see `objection`). Refused
+    /// to it, or if no majority of the new voters is alive and current (see `rejection`). Refused
     /// with `badChange` if it doesn't fit the current members.
     public mutating func changeMembers(
         _ slot: GroupSlot, _ change: MembershipChange, token: RequestToken, deadline: Instant,
@@ -52,36 +52,36 @@ extension Engine {
     /// Begins the waiting changes, or asks the leader to. Retries until the deadline, because the
     /// leader may be unknown or too new.
     mutating func tryChanges(of slot: Int, now: Instant) {
-        var place = 0
-        while place < groups[slot].changes.count {
-            let waiting = groups[slot].changes[place]
+        var index = 0
+        while index < groups[slot].changes.count {
+            let waiting = groups[slot].changes[index]
             if now >= waiting.deadline {
-                drop(groups[slot].changes.remove(at: place), of: slot, .unavailable)
+                drop(groups[slot].changes.remove(at: index), of: slot, .unavailable)
                 continue
             }
             if now >= waiting.nextTry, !waiting.isAsked {
-                groups[slot].changes.tried(place, now: now)
-                if tryChange(of: slot, place, now: now) { continue }
+                groups[slot].changes.tried(index, now: now)
+                if tryChange(of: slot, index, now: now) { continue }
             }
-            noteDeadline(min(waiting.deadline, groups[slot].changes[place].nextTry), slot)
-            place += 1
+            noteDeadline(min(waiting.deadline, groups[slot].changes[index].nextTry), slot)
+            index += 1
         }
     }
 
     /// True if the change no longer waits.
-    private mutating func tryChange(of slot: Int, _ place: Int, now: Instant) -> Bool {
-        let waiting = groups[slot].changes[place]
+    private mutating func tryChange(of slot: Int, _ index: Int, now: Instant) -> Bool {
+        let waiting = groups[slot].changes[index]
         guard groups[slot].raft.isLeader else {
-            if case .local = waiting.origin { askForChange(of: slot, place) }
+            if case .local = waiting.origin { askForChange(of: slot, index) }
             return false
         }
         guard !groups[slot].dependsOnDamaged(after: waiting.change) else { return false }
         if let voters = voters(after: waiting.change, slot), !voters.haveMajority {
             // A voter may be about to connect. The answer is due before a forwarded change expires.
             let grace = Nanoseconds(configuration.timing.electionTimeout.rawValue / 3 * 2)
-            guard voters.objection != nil, now >= waiting.arrival + grace else { return false }
+            guard voters.rejection != nil, now >= waiting.arrival + grace else { return false }
             let refusal = Completion.Outcome.refused(.conflict, leader: configuration.node)
-            settle(groups[slot].changes.remove(at: place), of: slot, refusal, .start)
+            settle(groups[slot].changes.remove(at: index), of: slot, refusal, .start)
             return true
         }
         var outcome = Completion.Outcome.done(index: .zero, replyStart: 0, replyCount: 0)
@@ -106,7 +106,7 @@ extension Engine {
                 outcome = .refused(.badChange, leader: configuration.node)
             }
         }
-        settle(groups[slot].changes.remove(at: place), of: slot, outcome, position)
+        settle(groups[slot].changes.remove(at: index), of: slot, outcome, position)
         absorb(slot, now: now)
         return true
     }
@@ -119,33 +119,33 @@ extension Engine {
 
     /// Why a change was refused with `conflict`, as far as this node knows. Nil if another change
     /// is the reason.
-    package func objection(to change: MembershipChange, in slot: GroupSlot) -> String? {
+    package func rejection(to change: MembershipChange, in slot: GroupSlot) -> String? {
         guard let voters = voters(after: change, slot.rawValue) else { return nil }
-        if let objection = voters.objection { return objection }
+        if let rejection = voters.rejection { return rejection }
         let raft = groups[slot.rawValue].raft
         guard !raft.isLeader, raft.isMembershipCommitted else { return nil }
         return "the leader finds no majority of the voters after the change up to date"
     }
 
-    private mutating func askForChange(of slot: Int, _ place: Int) {
+    private mutating func askForChange(of slot: Int, _ index: Int) {
         let leader = groups[slot].raft.leader
-        guard let peer = peers.readyPlace(of: leader) else { return }
+        guard let peer = peers.readyPosition(of: leader) else { return }
         rare.changesForwarded += 1
         let request = peers[peer].nextChangeRequest()
-        groups[slot].changes.asked(place, leader, request: request)
+        groups[slot].changes.asked(index, leader, request: request)
         var writer = ByteWriter()
         writer.write(MessageTag.change.rawValue)
         writer.write(request)
         writer.write(groups[slot].id.rawValue)
-        groups[slot].changes[place].change.encode(into: &writer)
+        groups[slot].changes[index].change.encode(into: &writer)
         send(writer, to: peer)
     }
 
     mutating func onForwardedChange(
-        _ place: Int, _ forwarded: NodeMessage.ForwardedChange, now: Instant
+        _ index: Int, _ forwarded: NodeMessage.ForwardedChange, now: Instant
     ) {
         let origin = Origin.peer(
-            peers[place].node, peers[place].connection, request: forwarded.request)
+            peers[index].node, peers[index].connection, request: forwarded.request)
         guard let slot = groups.slot(of: forwarded.group), groups[slot].raft.isLeader,
             groups[slot].isRunning
         else {
@@ -158,10 +158,10 @@ extension Engine {
             deadline: now + configuration.timing.electionTimeout, now: now)
     }
 
-    mutating func onChangeReply(_ place: Int, _ reply: NodeMessage.ChangeReply, now: Instant) {
+    mutating func onChangeReply(_ index: Int, _ reply: NodeMessage.ChangeReply, now: Instant) {
         guard let slot = groups.slot(of: reply.group) else { return }
-        let node = peers[place].node
-        guard let found = groups[slot].changes.place(of: reply.request, to: node) else { return }
+        let node = peers[index].node
+        guard let found = groups[slot].changes.position(of: reply.request, to: node) else { return }
         if reply.code == Completion.Refusal.unavailable.rawValue {
             // The change didn't begin there. The real leader may be known soon.
             noteDeadline(groups[slot].changes.askAgain(found), slot)
@@ -226,7 +226,7 @@ extension Engine {
         _ position: EntryPosition
     ) {
         guard case .peer(let node, let connection, let request) = origin,
-            let place = peers.readyPlace(of: node, on: connection)
+            let index = peers.readyPosition(of: node, on: connection)
         else { return }
         var code: UInt8 = 0
         var leader = NodeID.none
@@ -235,7 +235,7 @@ extension Engine {
         case .unknown, .forgotten: code = NodeMessage.ForwardedOutcome.unknown
         case .refused(let refusal, let hint): (code, leader) = (refusal.rawValue, hint)
         }
-        var out = FieldWriter(reserve(NodeMessage.ChangeReply.size, to: place), .changeReply)
+        var out = FieldWriter(reserve(NodeMessage.ChangeReply.size, to: index), .changeReply)
         out.put(request)
         out.put(group.rawValue)
         out.put(code)

@@ -6,24 +6,24 @@ extension Engine {
     // MARK: To the leader
 
     mutating func forward(
-        _ proposal: ParkedProposal, of slot: Int, to place: Int, now: Instant
+        _ proposal: ParkedProposal, of slot: Int, to index: Int, now: Instant
     ) {
         rare.proposalsForwarded += 1
         counters.requestsForwarded += 1
-        let request = peers[place].forwarded.add(
+        let request = peers[index].forwarded.add(
             ForwardedRequest(slot: slot, serial: groups[slot].serial, proposal: proposal))
         let header = NodeMessage.ForwardedProposal(
             request: request, group: groups[slot].id, timeout: proposal.deadline - now,
             route: proposal.route, kind: proposal.kind,
             commandCount: UInt32(proposal.command.count))
-        proposal.command.withUnsafeBytes { write(header, $0, to: place) }
+        proposal.command.withUnsafeBytes { write(header, $0, to: index) }
         noteDeadline(proposal.deadline, slot)
     }
 
     mutating func write(
-        _ header: NodeMessage.ForwardedProposal, _ command: UnsafeRawBufferPointer, to place: Int
+        _ header: NodeMessage.ForwardedProposal, _ command: UnsafeRawBufferPointer, to index: Int
     ) {
-        let target = reserve(NodeMessage.ForwardedProposal.headerSize + command.count, to: place)
+        let target = reserve(NodeMessage.ForwardedProposal.headerSize + command.count, to: index)
         var out = FieldWriter(target, .proposal)
         out.put(header.request)
         out.put(header.group.rawValue)
@@ -35,17 +35,17 @@ extension Engine {
     }
 
     mutating func onForwardedProposal(
-        _ place: Int, _ header: NodeMessage.ForwardedProposal, _ command: UnsafeRawBufferPointer,
+        _ index: Int, _ header: NodeMessage.ForwardedProposal, _ command: UnsafeRawBufferPointer,
         now: Instant
     ) {
         let origin = Origin.peer(
-            peers[place].node, peers[place].connection, request: header.request)
+            peers[index].node, peers[index].connection, request: header.request)
         guard let slot = groups.slot(of: header.group) else {
             let id = groups.latestID(of: header.group)
             guard id != header.group, header.request & HandOvers.requestBit != 0 else {
                 return refuse(origin, .groupNotFound)
             }
-            return sendSuccessor(id, request: header.request, to: place)
+            return sendSuccessor(id, request: header.request, to: index)
         }
         guard groups[slot].raft.isLeader else {
             return refuse(origin, .unavailable, leader: groups[slot].raft.leader)
@@ -58,7 +58,7 @@ extension Engine {
     // MARK: Back
 
     mutating func sendOutcome(
-        _ outcome: Completion.Outcome, request: UInt64, to place: Int
+        _ outcome: Completion.Outcome, request: UInt64, to position: Int
     ) {
         var code = NodeMessage.ForwardedOutcome.unknown
         var leader = NodeID.none
@@ -76,7 +76,7 @@ extension Engine {
             index = done
             reply = start..<(start + count)
         }
-        let target = reserve(NodeMessage.ForwardedOutcome.headerSize + reply.count, to: place)
+        let target = reserve(NodeMessage.ForwardedOutcome.headerSize + reply.count, to: position)
         var out = FieldWriter(target, .outcome)
         out.put(request)
         out.put(code)
@@ -91,17 +91,17 @@ extension Engine {
     }
 
     /// Refuses an order of a hand-over, and names the id that its receiver has now.
-    private mutating func sendSuccessor(_ id: GroupID, request: UInt64, to place: Int) {
+    private mutating func sendSuccessor(_ id: GroupID, request: UInt64, to index: Int) {
         withUnsafeBytes(of: id.rawValue.littleEndian) {
-            sendRefusal(.groupNotFound, reply: $0, request: request, to: place)
+            sendRefusal(.groupNotFound, reply: $0, request: request, to: index)
         }
     }
 
     mutating func sendRefusal(
-        _ refusal: Completion.Refusal, reply: UnsafeRawBufferPointer, request: UInt64, to place: Int
+        _ refusal: Completion.Refusal, reply: UnsafeRawBufferPointer, request: UInt64, to index: Int
     ) {
         var out = FieldWriter(
-            reserve(NodeMessage.ForwardedOutcome.headerSize + reply.count, to: place), .outcome)
+            reserve(NodeMessage.ForwardedOutcome.headerSize + reply.count, to: index), .outcome)
         out.put(request)
         out.put(refusal.rawValue)
         out.put(NodeID.none.rawValue)
@@ -111,10 +111,10 @@ extension Engine {
     }
 
     mutating func onOutcome(
-        _ place: Int, _ outcome: NodeMessage.ForwardedOutcome, _ reply: UnsafeRawBufferPointer,
+        _ index: Int, _ outcome: NodeMessage.ForwardedOutcome, _ reply: UnsafeRawBufferPointer,
         now: Instant
     ) {
-        guard let request = peers[place].forwarded.take(outcome.request) else {
+        guard let request = peers[index].forwarded.take(outcome.request) else {
             return onHandOverOutcome(outcome, reply, now: now)
         }
         let origin = request.proposal.origin
@@ -199,16 +199,16 @@ extension Engine {
     }
 
     /// The connection to the node is lost.
-    mutating func forwardsLost(_ place: Int) { giveUp(peers[place].forwarded.removeAll()) }
+    mutating func forwardsLost(_ index: Int) { giveUp(peers[index].forwarded.removeAll()) }
 
     mutating func expireForwards(now: Instant) {
-        for place in peers.indices { giveUp(peers[place].forwarded.expire(now: now)) }
+        for index in peers.indices { giveUp(peers[index].forwarded.expire(now: now)) }
     }
 
     mutating func dropForwards(of slot: Int) {
         let serial = groups[slot].serial
-        for place in peers.indices {
-            giveUp(peers[place].forwarded.takeAll { $0.slot == slot && $0.serial == serial })
+        for index in peers.indices {
+            giveUp(peers[index].forwarded.takeAll { $0.slot == slot && $0.serial == serial })
         }
     }
 }

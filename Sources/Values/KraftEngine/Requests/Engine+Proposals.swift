@@ -53,8 +53,8 @@ extension Engine {
                 confineIfDue(slot)
             }
             guard canDecode(command, kind, slot) else {
-                let objection = kind == .shape ? objection(toOrder: command, slot) : nil
-                return refuse(origin, objection ?? .malformed)
+                let rejection = kind == .shape ? rejection(toOrder: command, slot) : nil
+                return refuse(origin, rejection ?? .malformed)
             }
             if isSomeDiskFull || disk.isReadOnly, lacksDiskSpace(for: command, kind, slot) {
                 return refuse(origin, .diskFull)
@@ -66,9 +66,9 @@ extension Engine {
         requests.admit()
         groups[slot].proposals.admit(command.count)
         if isLeading {
-            let place = stage.add(
+            let index = stage.add(
                 kind, command, route: route, origin: origin, deadline: deadline)
-            groups[slot].proposals.stage(place, in: &stage)
+            groups[slot].proposals.stage(index, in: &stage)
         } else {
             rare.proposalsParked += 1
             park(
@@ -85,21 +85,21 @@ extension Engine {
     mutating func takeStaged(of slot: Int, now: Instant) {
         guard groups[slot].proposals.hasStaged else { return }
         let proposals = stage.proposals
-        var place = groups[slot].proposals.takeStaged()
+        var position = groups[slot].proposals.takeStaged()
         let runLimit = min(1 << 20, configuration.log.segmentSizeBytes / 8)
         let stamp = stamp(slot, now: now)
-        while place >= 0 {
-            let first = place
+        while position >= 0 {
+            let first = position
             var count = 0
-            var size = stage.stampSize(of: proposals[Int(place)])
+            var size = stage.stampSize(of: proposals[Int(position)])
             // A shape has no timestamp, so the next command must begin a run.
-            let runLimit = proposals[Int(place)].kind == .shape ? 0 : runLimit
-            while place >= 0 {
-                let entrySize = proposals[Int(place)].entrySize
+            let runLimit = proposals[Int(position)].kind == .shape ? 0 : runLimit
+            while position >= 0 {
+                let entrySize = proposals[Int(position)].entrySize
                 if count > 0, size + entrySize > runLimit { break }
                 count += 1
                 size += entrySize
-                place = proposals[Int(place)].next
+                position = proposals[Int(position)].next
             }
             guard let index = groups[slot].raft.propose(count: count) else {
                 return parkStaged(of: slot, from: first, proposals)
@@ -180,7 +180,7 @@ extension Engine {
         }
         let leader = groups[slot].raft.leader
         guard now >= groups[slot].parkedUntil, !leader.isNone,
-            let place = peers.readyPlace(of: leader)
+            let index = peers.readyPosition(of: leader)
         else { return }
         while let parked = groups[slot].proposals.firstParked {
             if case .peer = parked.origin {
@@ -188,9 +188,9 @@ extension Engine {
                 // leader itself.
                 groups[slot].proposals.removeFirstParked()
                 refuse(parked, of: slot, .unavailable, leader: leader)
-            } else if hasRoom(place) {
+            } else if hasRoom(index) {
                 groups[slot].proposals.removeFirstParked()
-                forward(parked, of: slot, to: place, now: now)
+                forward(parked, of: slot, to: index, now: now)
             } else {
                 // A few large commands fill the queue. `sent` continues when it has room again.
                 return

@@ -120,7 +120,7 @@ extension Engine {
             return
         }
         let leader = groups[slot].raft.leader
-        guard now >= groups[slot].parkedUntil, let peer = peers.readyPlace(of: leader) else {
+        guard now >= groups[slot].parkedUntil, let peer = peers.readyPosition(of: leader) else {
             return
         }
         rare.readsForwarded += 1
@@ -135,13 +135,13 @@ extension Engine {
     }
 
     mutating func onReadIndexRequest(
-        _ place: Int, _ request: NodeMessage.ReadIndexRequest, now: Instant
+        _ index: Int, _ request: NodeMessage.ReadIndexRequest, now: Instant
     ) {
         guard let slot = groups.slot(of: request.group), groups[slot].isRunning,
             groups[slot].raft.isLeader, !isOutvoted, !groups[slot].isDivided
         else {
             sendReadIndex(
-                .zero, request.group, peers[place].node, peers[place].connection,
+                .zero, request.group, peers[index].node, peers[index].connection,
                 request.request)
             return
         }
@@ -151,13 +151,13 @@ extension Engine {
         {
             rare.leaseReads += 1
             return sendReadIndex(
-                groups[slot].raft.commitIndex, request.group, peers[place].node,
-                peers[place].connection, request.request)
+                groups[slot].raft.commitIndex, request.group, peers[index].node,
+                peers[index].connection, request.request)
         }
         // If this node gives up first, it tells the other node, which then asks again.
         addRead(
             slot, .new,
-            origin: .peer(peers[place].node, peers[place].connection, request: request.request),
+            origin: .peer(peers[index].node, peers[index].connection, request: request.request),
             deadline: now + configuration.timing.electionTimeout.extended(for: roundTime))
     }
 
@@ -165,19 +165,19 @@ extension Engine {
         _ index: LogIndex, _ group: GroupID, _ node: NodeID, _ connection: ConnectionID,
         _ request: UInt64
     ) {
-        guard let place = peers.readyPlace(of: node, on: connection) else { return }
+        guard let position = peers.readyPosition(of: node, on: connection) else { return }
         var out = FieldWriter(
-            reserve(NodeMessage.ReadIndexReply.size, to: place), .readIndexReply)
+            reserve(NodeMessage.ReadIndexReply.size, to: position), .readIndexReply)
         out.put(request)
         out.put(group.rawValue)
         out.put(index.rawValue)
     }
 
     mutating func onReadIndexReply(
-        _ place: Int, _ reply: NodeMessage.ReadIndexReply, now: Instant
+        _ index: Int, _ reply: NodeMessage.ReadIndexReply, now: Instant
     ) {
         guard let slot = groups.slot(of: reply.group) else { return }
-        groups[slot].readAnswered(reply.request, by: peers[place].node, reply.index)
+        groups[slot].readAnswered(reply.request, by: peers[index].node, reply.index)
         guard reply.index > .zero else {
             // That node doesn't lead, so ask again soon.
             groups[slot].backOffFromLeader(now: now)

@@ -69,7 +69,7 @@ extension Engine {
             }
             if refusal == .diskFull { return fullDisks(of: slot.rawValue) }
         }
-        return hindrance(of: slot) ?? disksInTheWay(slot.rawValue)
+        return blockingReason(of: slot) ?? disksInTheWay(slot.rawValue)
             ?? ownFault(slot.rawValue, now: now)
     }
 
@@ -85,7 +85,7 @@ extension Engine {
     private func disksInTheWay(_ slot: Int) -> String? {
         func isBurdened(_ node: NodeID) -> Bool {
             guard node != configuration.node else { return disk.isBurdened }
-            return peers.place(of: node).map { peers[$0].report.isBurdened } ?? false
+            return peers.position(of: node).map { peers[$0].report.isBurdened } ?? false
         }
         let membership: Membership = groups[slot].raft.membership
         let nodes: [NodeID] = membership.members.map(\.node).filter(isBurdened)
@@ -105,7 +105,7 @@ extension Engine {
         if groups[slot].isDamaged { return "\(subject) is damaged" }
         if groups[slot].raft.leader.isNone || !peers.isReady(groups[slot].raft.leader) {
             let cut: [NodeID] = unconnectedMembers(of: slot).filter { node in
-                peers.place(of: node).map { isLinkCut(to: $0, now: now) } ?? false
+                peers.position(of: node).map { isLinkCut(to: $0, now: now) } ?? false
             }
             return cut.isEmpty
                 ? nil : "the link from node \(configuration.node) to \(names(cut)) is cut"

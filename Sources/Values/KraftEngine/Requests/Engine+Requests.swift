@@ -31,8 +31,8 @@ extension Engine {
         case .peer(let node, let connection, let request) where !reason.isEmpty:
             requests.settle()
             counters.proposalsRefused += 1
-            guard let place = peers.readyPlace(of: node, on: connection) else { return }
-            sendRefusal(.malformed, reply: reason, request: request, to: place)
+            guard let index = peers.readyPosition(of: node, on: connection) else { return }
+            sendRefusal(.malformed, reply: reason, request: request, to: index)
         default: settle(origin, .malformed)
         }
     }
@@ -53,8 +53,8 @@ extension Engine {
         case .local(let token):
             effects.completions.append(Completion(token: token, outcome: outcome))
         case .peer(let node, let connection, let request):
-            guard let place = peers.readyPlace(of: node, on: connection) else { return }
-            sendOutcome(outcome, request: request, to: place)
+            guard let index = peers.readyPosition(of: node, on: connection) else { return }
+            sendOutcome(outcome, request: request, to: index)
         case .giver(let request): handOverAnswered(request, outcome, now: turnTime)
         }
     }
@@ -75,13 +75,13 @@ extension Engine {
         next = min(next, expireSnapshotWaiters(of: slot, now: now))
         if !groups[slot].changes.isEmpty {
             tryChanges(of: slot, now: now)
-            next = min(next, groups[slot].changes.nextLook)
+            next = min(next, groups[slot].changes.nextCheck)
         }
         next = min(next, expireTransfer(of: slot, now: now))
         if groups[slot].reads.hasNew, groups[slot].parkedUntil > now {
             next = min(next, groups[slot].parkedUntil)
         }
-        for place in peers.indices { next = min(next, peers[place].forwarded.deadline) }
+        for index in peers.indices { next = min(next, peers[index].forwarded.deadline) }
         // Handle many close deadlines together, not one by one.
         groups[slot].setRequestDeadline(
             next == .never ? .never : max(next, now + .milliseconds(5)))

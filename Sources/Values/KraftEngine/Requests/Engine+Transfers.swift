@@ -38,9 +38,9 @@ extension Engine {
         var attempt = WaitingTransfer.Attempt.failed
         if groups[slot].raft.isLeader {
             if startTransfer(slot, to: transfer.target, now: now) { attempt = .begun }
-        } else if let place = peers.readyPlace(of: groups[slot].raft.leader) {
+        } else if let index = peers.readyPosition(of: groups[slot].raft.leader) {
             var out = FieldWriter(
-                reserve(NodeMessage.ForwardedTransfer.size, to: place), .transfer)
+                reserve(NodeMessage.ForwardedTransfer.size, to: index), .transfer)
             out.put(groups[slot].id.rawValue)
             out.put(transfer.target.rawValue)
             attempt = .asked
@@ -130,13 +130,13 @@ extension Engine {
             !groups[slot].isRestoring, !groups[slot].isUnborn
         else { return false }
         let leader = groups[slot].raft.leader
-        if groups[slot].raft.isLeaderSupported, let place = peers.readyPlace(of: leader),
-            now < peers[place].liveness.promisedUntil
+        if groups[slot].raft.isLeaderSupported, let index = peers.readyPosition(of: leader),
+            now < peers[index].liveness.promisedUntil
         {
             // A lease binds this node, and only the leader can end the lease, so ask it to step
             // down.
             var out = FieldWriter(
-                reserve(NodeMessage.ForwardedTransfer.size, to: place), .transfer)
+                reserve(NodeMessage.ForwardedTransfer.size, to: index), .transfer)
             out.put(groups[slot].id.rawValue)
             out.put(NodeID.none.rawValue)
             return true

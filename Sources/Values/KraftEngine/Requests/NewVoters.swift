@@ -17,7 +17,7 @@ struct NewVoters {
     var haveMajority: Bool { voters.count { $0.condition == .current } > voters.count / 2 }
 
     /// Why the change would stop the group. Nil if a majority is current, or may turn out to be.
-    var objection: String? {
+    var rejection: String? {
         let (away, behind) = (nodes(.unreachable), nodes(.behind))
         guard voters.count - away.count - behind.count <= voters.count / 2 else { return nil }
         let causes =
@@ -55,11 +55,11 @@ extension Group {
         else { return nil }
         return NewVoters(
             new.map { member in
-                guard member != raft.replica, let place = old.position(of: member),
-                    old.voters.contains(place)
+                guard member != raft.replica, let index = old.position(of: member),
+                    old.voters.contains(index)
                 else { return (member.node, .current) }
                 guard isAlive(member.node) else { return (member.node, .unreachable) }
-                return (member.node, condition(of: place, lagLimit: lagLimit))
+                return (member.node, condition(of: index, lagLimit: lagLimit))
             })
     }
 

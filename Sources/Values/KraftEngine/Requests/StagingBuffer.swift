@@ -47,7 +47,7 @@ struct StagingBuffer {
         return Int32(proposals.count - 1)
     }
 
-    mutating func link(_ place: Int32, to next: Int32) { proposals[Int(place)].next = next }
+    mutating func link(_ index: Int32, to next: Int32) { proposals[Int(index)].next = next }
 
     func command(of proposal: Proposal) -> UnsafeRawBufferPointer {
         bytes.bytes(proposal.offset..<(proposal.offset + proposal.count))
@@ -82,15 +82,15 @@ struct StagingBuffer {
         target.storeBytes(of: UInt32(payload).littleEndian, as: UInt32.self)
         let kind = proposal.route == 0 ? proposal.kind : .routedCommand
         target.storeBytes(of: kind.rawValue, toByteOffset: 4, as: UInt8.self)
-        var place = target + LogFormat.entryHeaderSize
+        var index = target + LogFormat.entryHeaderSize
         if proposal.route != 0 {
-            place.storeBytes(of: proposal.route.littleEndian, as: UInt64.self)
-            place += 8
+            index.storeBytes(of: proposal.route.littleEndian, as: UInt64.self)
+            index += 8
         }
-        place.copyMemory(from: bytes.base + proposal.offset, byteCount: proposal.count)
-        if kind.isOfSession { EntryStamp.write(stamp, to: place) }
-        if kind == .shape { ShapeOrder.stamp(place, count: proposal.count, stamp) }
-        return place + proposal.count
+        index.copyMemory(from: bytes.base + proposal.offset, byteCount: proposal.count)
+        if kind.isOfSession { EntryStamp.write(stamp, to: index) }
+        if kind == .shape { RangeOrder.stamp(index, count: proposal.count, stamp) }
+        return index + proposal.count
     }
 
     /// Empties the buffer for the next turn. Frees memory beyond the usual size.

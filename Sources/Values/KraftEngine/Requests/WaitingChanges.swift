@@ -20,7 +20,7 @@ struct WaitingChanges {
 
     mutating func add(_ change: WaitingChange) { changes.append(change) }
 
-    mutating func remove(at place: Int) -> WaitingChange { changes.remove(at: place) }
+    mutating func remove(at index: Int) -> WaitingChange { changes.remove(at: index) }
 
     mutating func removeAll() -> [WaitingChange] {
         defer { changes = [] }
@@ -30,25 +30,25 @@ struct WaitingChanges {
     // MARK: Trying
 
     /// The change is tried now. If it can't begin, it is tried again after a pause.
-    mutating func tried(_ place: Int, now: Instant) {
-        changes[place].nextTry = now + WaitingChanges.pause
+    mutating func tried(_ index: Int, now: Instant) {
+        changes[index].nextTry = now + WaitingChanges.pause
     }
 
     /// The leader was asked to begin the change.
-    mutating func asked(_ place: Int, _ leader: NodeID, request: UInt64) {
-        changes[place].request = request
-        changes[place].asked = leader
+    mutating func asked(_ index: Int, _ leader: NodeID, request: UInt64) {
+        changes[index].request = request
+        changes[index].asked = leader
     }
 
     /// The position of the change that this request asked `node` to begin.
-    func place(of request: UInt64, to node: NodeID) -> Int? {
+    func position(of request: UInt64, to node: NodeID) -> Int? {
         changes.firstIndex { $0.request == request && $0.asked == node }
     }
 
     /// The change didn't begin there. Returns when to try again.
-    mutating func askAgain(_ place: Int) -> Instant {
-        changes[place].request = 0
-        return changes[place].nextTry
+    mutating func askAgain(_ index: Int) -> Instant {
+        changes[index].request = 0
+        return changes[index].nextTry
     }
 
     /// Removes and returns the changes that a node was asked for.
@@ -59,7 +59,7 @@ struct WaitingChanges {
     }
 
     /// When one of them must be looked at next.
-    var nextLook: Instant { changes.reduce(.never) { min($0, $1.nextLook) } }
+    var nextCheck: Instant { changes.reduce(.never) { min($0, $1.nextCheck) } }
 }
 
 /// A membership change that hasn't begun.
@@ -84,7 +84,7 @@ struct WaitingChange {
     /// A leader was asked and hasn't answered, so it may have begun the change.
     var isAsked: Bool { request != 0 }
 
-    fileprivate var nextLook: Instant { isAsked ? deadline : min(deadline, nextTry) }
+    fileprivate var nextCheck: Instant { isAsked ? deadline : min(deadline, nextTry) }
 }
 
 /// A request to hand over leadership that hasn't been fulfilled.
@@ -127,7 +127,7 @@ struct WaitingTransfer {
         return nextTry
     }
 
-    var nextLook: Instant { min(deadline, nextTry) }
+    var nextCheck: Instant { min(deadline, nextTry) }
     /// The target may take over even if nobody waits for it any more.
     var hasBegun: Bool { attempts > 0 }
 }

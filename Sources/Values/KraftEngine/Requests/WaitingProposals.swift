@@ -40,13 +40,13 @@ struct WaitingProposals {
 
     /// Adds a proposal that was put into the buffer.
     @inline(__always)
-    mutating func stage(_ place: Int32, in buffer: inout StagingBuffer) {
+    mutating func stage(_ index: Int32, in buffer: inout StagingBuffer) {
         if stagedCount == 0 {
-            firstStaged = place
+            firstStaged = index
         } else {
-            buffer.link(lastStaged, to: place)
+            buffer.link(lastStaged, to: index)
         }
-        lastStaged = place
+        lastStaged = index
         stagedCount += 1
     }
 
@@ -90,11 +90,11 @@ struct WaitingProposals {
         return end(low)
     }
 
-    private mutating func end(_ place: Int) -> Origin {
-        let origin = logged[place].origin
-        release(logged[place].byteCount)
-        logged[place].byteCount = 0
-        logged[place].origin = .gone
+    private mutating func end(_ index: Int) -> Origin {
+        let origin = logged[index].origin
+        release(logged[index].byteCount)
+        logged[index].byteCount = 0
+        logged[index].origin = .gone
         return origin
     }
 
@@ -103,11 +103,11 @@ struct WaitingProposals {
     mutating func expireLogged(now: Instant) -> (ended: [Origin], next: Instant) {
         var ended: [Origin] = []
         var next = Instant.never
-        for place in logged.indices where !logged[place].origin.isGone {
-            if logged[place].deadline <= now {
-                ended.append(end(place))
+        for index in logged.indices where !logged[index].origin.isGone {
+            if logged[index].deadline <= now {
+                ended.append(end(index))
             } else {
-                next = min(next, logged[place].deadline)
+                next = min(next, logged[index].deadline)
             }
         }
         return (ended, next)
@@ -157,10 +157,10 @@ struct WaitingProposals {
     func countBytes(staged buffer: borrowing StagingBuffer) -> Int {
         var count = logged.reduce(0) { $0 + $1.byteCount }
         count += parked.reduce(0) { $0 + $1.command.count }
-        var place = stagedCount > 0 ? firstStaged : -1
-        while place >= 0 {
-            count += buffer.proposals[Int(place)].count
-            place = buffer.proposals[Int(place)].next
+        var index = stagedCount > 0 ? firstStaged : -1
+        while index >= 0 {
+            count += buffer.proposals[Int(index)].count
+            index = buffer.proposals[Int(index)].next
         }
         return count
     }

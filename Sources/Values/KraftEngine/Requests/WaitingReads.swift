@@ -30,7 +30,7 @@ struct WaitingReads {
 
     /// The new reads got a ticket, or the leader was asked for all of them.
     mutating func ask(_ stage: WaitingRead.Stage) {
-        for place in (reads.count - newCount)..<reads.count { reads[place].stage = stage }
+        for index in (reads.count - newCount)..<reads.count { reads[index].stage = stage }
         newCount = 0
     }
 
@@ -38,15 +38,15 @@ struct WaitingReads {
     mutating func answered(
         _ request: UInt64, by node: NodeID, _ index: LogIndex, _ freshness: inout Freshness
     ) {
-        for place in reads.indices {
-            guard case .asked(node, request: request, let since) = reads[place].stage else {
+        for position in reads.indices {
+            guard case .asked(node, request: request, let since) = reads[position].stage else {
                 continue
             }
             // Bounded reads don't rely on other nodes' clocks.
             if index > .zero, request & WaitingRead.leaseBit == 0 {
                 freshness.confirm(index, since: since)
             }
-            reads[place].stage = index == .zero ? .new : .confirmed(index)
+            reads[position].stage = index == .zero ? .new : .confirmed(index)
         }
         if index == .zero { moveNewBack() }
     }
@@ -57,16 +57,16 @@ struct WaitingReads {
         upTo sequence: UInt64, committed: LogIndex, _ freshness: inout Freshness
     ) -> [(origin: Origin, index: LogIndex)] {
         var answers: [(origin: Origin, index: LogIndex)] = []
-        for place in reads.indices {
-            guard case .ticket(let ticket, let since) = reads[place].stage,
+        for position in reads.indices {
+            guard case .ticket(let ticket, let since) = reads[position].stage,
                 ticket.sequence <= sequence, ticket.index <= committed
             else { continue }
             freshness.confirm(ticket.index, since: since)
-            if case .peer = reads[place].origin {
-                answers.append((reads[place].origin, ticket.index))
-                reads[place].origin = .gone
+            if case .peer = reads[position].origin {
+                answers.append((reads[position].origin, ticket.index))
+                reads[position].origin = .gone
             }
-            reads[place].stage = .confirmed(ticket.index)
+            reads[position].stage = .confirmed(ticket.index)
         }
         return answers
     }
@@ -105,18 +105,18 @@ struct WaitingReads {
     /// index; their reads are over.
     mutating func ticketsLost(committed: LogIndex) -> [Origin] {
         var ended: [Origin] = []
-        for place in reads.indices {
-            switch reads[place].stage {
+        for position in reads.indices {
+            switch reads[position].stage {
             case .ticket, .new: break
             // It may wait for an entry that no other node has.
             case .confirmed(let index) where index > committed: break
             case .asked, .confirmed: continue
             }
-            if case .peer = reads[place].origin {
-                ended.append(reads[place].origin)
-                reads[place].origin = .gone
+            if case .peer = reads[position].origin {
+                ended.append(reads[position].origin)
+                reads[position].origin = .gone
             }
-            reads[place].stage = .new
+            reads[position].stage = .new
         }
         moveNewBack()
         return ended
@@ -124,8 +124,8 @@ struct WaitingReads {
 
     /// The connection to a node that was asked is gone.
     mutating func requestsLost(to node: NodeID) {
-        for place in reads.indices {
-            if case .asked(node, _, _) = reads[place].stage { reads[place].stage = .new }
+        for index in reads.indices {
+            if case .asked(node, _, _) = reads[index].stage { reads[index].stage = .new }
         }
         moveNewBack()
     }
@@ -146,12 +146,12 @@ struct WaitingReads {
     mutating func expire(now: Instant) -> (ended: [Origin], next: Instant) {
         var ended: [Origin] = []
         var next = Instant.never
-        for place in reads.indices where !reads[place].origin.isGone {
-            if reads[place].deadline <= now {
-                ended.append(reads[place].origin)
-                reads[place].origin = .gone
+        for index in reads.indices where !reads[index].origin.isGone {
+            if reads[index].deadline <= now {
+                ended.append(reads[index].origin)
+                reads[index].origin = .gone
             } else {
-                next = min(next, reads[place].deadline)
+                next = min(next, reads[index].deadline)
             }
         }
         moveNewBack()

@@ -10,12 +10,12 @@ extension Engine {
 
     /// Whether the sender remembers something that this folder can't be.
     func isReminder(_ hello: Hello) -> Bool {
-        let objection = hello.objection(
+        let rejection = hello.rejection(
             node: configuration.node, clusterID: configuration.clusterID,
             accepted: formats.accepted, isPeer: { _ in true })
         // A node that was given up for lost knows more than the one that was recovered.
-        let hasLeft = roster.place(of: hello.node).map { roster[$0].hasLeft } ?? false
-        guard objection == nil, !hasLeft else { return false }
+        let hasLeft = roster.position(of: hello.node).map { roster[$0].hasLeft } ?? false
+        guard rejection == nil, !hasLeft else { return false }
         guard hello.remembersAnother(than: lives.record.store) else {
             return !lives.include(hello.known)
         }
@@ -49,11 +49,11 @@ extension Engine {
         // Like a life, the id must be durable before others learn of it.
         bootBatch = writeRecord(.boot, lives.record)
         effects.closes += handshakes.removeAll()
-        for place in peers.indices where !peers[place].link.isDown { dropLink(place, now: now) }
+        for index in peers.indices where !peers[index].link.isDown { dropLink(index, now: now) }
     }
 
     /// Why this node connects to nobody; nil if it does.
-    var objectionToAll: String? {
+    var rejectionOfAll: String? {
         guard roster.succession.staysApart else { return nil }
         return "node \(configuration.node) has lost its data folder and begun another cluster; "
             + "to let it back in, move its folder aside and start it with --join"
@@ -72,20 +72,20 @@ extension Engine {
 
     /// Tells a peer how far the log is durable. This goes ahead of any message that relies on it.
     @inline(never)
-    mutating func tellDurable(to place: Int) {
-        peers[place].toldDurable = log.promised
-        var out = FieldWriter(peers.reserve(1 + 8, to: place), .durable)
+    mutating func tellDurable(to index: Int) {
+        peers[index].toldDurable = log.promised
+        var out = FieldWriter(peers.reserve(1 + 8, to: index), .durable)
         out.put(log.promised)
     }
 
     // MARK: What this node remembers of others
 
     /// Logs how far a peer's log is durable, if that has changed.
-    mutating func recordDurable(of place: Int, now: Instant) {
+    mutating func recordDurable(of index: Int, now: Instant) {
         guard formats.inUse >= .withDurableBatches, hasLogRoom, !disk.isBurdened,
-            let news = roster.takeDurableNews(at: place)
+            let news = roster.recordDurableUpdate(at: index)
         else { return }
-        peers[place].nextDurableRecord = now + .seconds(1)
+        peers[index].nextDurableRecord = now + .seconds(1)
         var lists = NodeLists()
         lists.neighbours = [news]
         _ = writeRecord(.nodeLists, lists)
@@ -93,12 +93,12 @@ extension Engine {
 
     /// A stranger has answered this node. If it is an older copy of the peer's folder, it is let in once
     /// the true folder has been away for a while, and all others serve the groups without it.
-    mutating func considerCopy(_ hello: Hello, at place: Int, now: Instant) {
-        guard hello.copyOf != 0, !roster.isStranger(hello.copyOf, at: place) else { return }
-        peers[place].report.copySince = min(peers[place].report.copySince, now)
-        let patience = Nanoseconds(10 * configuration.timing.electionTimeout.rawValue)
-        let others = peers.indices.filter { $0 != place && !roster[$0].hasLeft }
-        guard now >= peers[place].report.copySince + patience, !others.isEmpty,
+    mutating func considerCopy(_ hello: Hello, at index: Int, now: Instant) {
+        guard hello.copyOf != 0, !roster.isStranger(hello.copyOf, at: index) else { return }
+        peers[index].report.copySince = min(peers[index].report.copySince, now)
+        let timeLimit = Nanoseconds(10 * configuration.timing.electionTimeout.rawValue)
+        let others = peers.indices.filter { $0 != index && !roster[$0].hasLeft }
+        guard now >= peers[index].report.copySince + timeLimit, !others.isEmpty,
             others.allSatisfy({ peers[$0].isReady })
         else { return }
         for slot in groups.indices where groups.isLive(slot) {
@@ -118,10 +118,10 @@ extension Engine {
     /// Whether a peer is one of the first nodes, and so many of them are away that they could begin
     /// another cluster without this one, if they came back empty. They don't know this node, so it must
     /// reach them while they listen.
-    func mayBeginAgain(_ place: Int) -> Bool {
+    func mayBeginAgain(_ index: Int) -> Bool {
         let first = peers.indices.filter { isFirst(roster[$0].node) }
-        guard !isFirst(configuration.node), first.contains(place) else { return false }
-        return first.count { $0 == place || !peers[$0].isReady } * 2 > first.count
+        guard !isFirst(configuration.node), first.contains(index) else { return false }
+        return first.count { $0 == index || !peers[$0].isReady } * 2 > first.count
     }
 
     private func isFirst(_ node: NodeID) -> Bool {
@@ -130,27 +130,27 @@ extension Engine {
     }
 
     /// Whether a peer hasn't yet said by which data folder it knows this node.
-    func mayRememberAnother(_ place: Int) -> Bool {
-        roster[place].identity.store == 0 && !roster.isSuccessor
+    func mayRememberAnother(_ index: Int) -> Bool {
+        roster[index].identity.store == 0 && !roster.isSuccessor
     }
 
     /// Others have met nodes that this one may never have met.
     mutating func onFolders(_ folders: [KnownFolder]) {
         for folder in folders {
-            guard let place = roster.place(of: folder.node), roster[place].identity.store == 0
+            guard let index = roster.position(of: folder.node), roster[index].identity.store == 0
             else { continue }
-            recognise(PeerIdentity(store: folder.store), at: place)
+            recognise(PeerIdentity(store: folder.store), at: index)
         }
     }
 
     /// Remembers who gives the id of a member, but has another data folder. Returns whether it is so.
     @discardableResult
-    mutating func noteStranger(_ hello: Hello, now: Instant) -> Bool {
+    mutating func noteUnknownPeer(_ hello: Hello, now: Instant) -> Bool {
         guard hello.clusterID == configuration.clusterID, roster.isMember(hello.node),
-            let place = peers.place(of: hello.node), roster.isStranger(hello.store, at: place)
+            let index = peers.position(of: hello.node), roster.isStranger(hello.store, at: index)
         else { return false }
-        peers[place].report.stranger = Stranger(store: hello.store, address: hello.address)
-        peers[place].report.strangerRefusedAt = now
+        peers[index].report.stranger = UnknownPeer(store: hello.store, address: hello.address)
+        peers[index].report.unknownPeerRefusedAt = now
         return true
     }
 }

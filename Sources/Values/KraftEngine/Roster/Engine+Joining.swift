@@ -51,25 +51,25 @@ extension Engine {
     // MARK: The seed
 
     /// Why a node that asks to join can't be admitted; nil if it can.
-    func objection(toJoining hello: Hello) -> String? {
+    func rejection(toJoining hello: Hello) -> String? {
         let onlyFinds = hello.expected == hello.node
-        let objection = hello.objection(
+        let rejection = hello.rejection(
             node: configuration.node, clusterID: configuration.clusterID,
             accepted: formats.accepted, expected: onlyFinds ? hello.node : NodeID.none,
             isPeer: { _ in true })
-        if let objection { return objection }
+        if let rejection { return rejection }
         if onlyFinds, !roster.isMember(hello.node) {
             return
                 "node \(hello.node) is not a member, and its folder has founded a cluster; "
                 + "move the folder aside, and start the node with --join"
         }
         if roster.hasLeft { return "this node has left the cluster itself" }
-        if let objection = roster.objection(
+        if let rejection = roster.rejection(
             toJoining: hello.node, address: hello.address, store: hello.store)
         {
-            return objection
+            return rejection
         }
-        if let objection = roster.identity(of: hello.node).objection(hello) { return objection }
+        if let rejection = roster.identity(of: hello.node).rejection(hello) { return rejection }
         return (1...RosterEntry.addressLimit).contains(hello.address.utf8.count)
             ? nil : "it doesn't say where it can be reached"
     }

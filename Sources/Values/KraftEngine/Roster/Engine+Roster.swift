@@ -20,8 +20,8 @@ extension Engine {
             throw KraftError(
                 .badRequest, "addr: must have 1 to \(RosterEntry.addressLimit) bytes")
         }
-        if let objection = roster.objection(toJoining: node, address: address, store: nil) {
-            throw KraftError(.conflict, objection)
+        if let rejection = roster.rejection(toJoining: node, address: address, store: nil) {
+            throw KraftError(.conflict, rejection)
         }
         if node == configuration.node || roster.isMember(node) {
             complete(.local(token), .done(index: .zero, replyStart: 0, replyCount: 0))
@@ -79,12 +79,12 @@ extension Engine {
         for entry in lists.roster { take(entry, now: now) }
         roster.hadFolder(Succession(of: configuration.node, in: lists))
         for neighbour in lists.neighbours {
-            guard let place = roster.place(of: neighbour.node) else { continue }
-            _ = roster.recognise(neighbour.identity, at: place)
+            guard let index = roster.position(of: neighbour.node) else { continue }
+            _ = roster.recognise(neighbour.identity, at: index)
         }
         // Those that this folder has never met are called at once: they may remember another one.
-        for place in peers.indices where mayRememberAnother(place) || mayBeginAgain(place) {
-            peers[place].link.postponeDial(until: now)
+        for index in peers.indices where mayRememberAnother(index) || mayBeginAgain(index) {
+            peers[index].link.postponeDial(until: now)
         }
         // A node that knows others asks the seeds only if it can't reach enough of them.
         if roster.count > 0 { joining.seekMajority(from: now + .seconds(5)) }
@@ -112,9 +112,9 @@ extension Engine {
             return
         case .details: return
         case .added: addPeer(entry.node, now: now)
-        case .changed(let place, let isBack, let isMoved):
-            peers[place].report.stranger = nil
-            if isBack || isMoved, !isCall(place) { peers[place].link.postponeDial(until: now) }
+        case .changed(let index, let isBack, let isMoved):
+            peers[index].report.stranger = nil
+            if isBack || isMoved, !isCall(index) { peers[index].link.postponeDial(until: now) }
         }
         effects.notices.append(.rosterChanged(entry.node, hasLeft: entry.hasLeft))
     }
@@ -122,37 +122,37 @@ extension Engine {
     /// Adds the peer for a new node at the end of the roster.
     mutating func addPeer(_ node: NodeID, now: Instant) {
         peers.add(Peer(node, now: now, pause: configuration.timing.reconnectMinimum))
-        let place = peers.indices.count - 1
-        precondition(roster[place].node == node, "peers and roster are inconsistent")
-        if isCall(place) { peers[place].link.postponeDial(until: now + Engine.callPause) }
+        let index = peers.indices.count - 1
+        precondition(roster[index].node == node, "peers and roster are inconsistent")
+        if isCall(index) { peers[index].link.postponeDial(until: now + Engine.callPause) }
     }
 
     /// Logs the identity by which a peer will be recognised.
-    mutating func recognise(_ identity: PeerIdentity, at place: Int) {
-        guard roster.recognise(identity, at: place) else { return }
-        _ = writeRecord(.identity, identity, about: peers[place].node)
+    mutating func recognise(_ identity: PeerIdentity, at index: Int) {
+        guard roster.recognise(identity, at: index) else { return }
+        _ = writeRecord(.identity, identity, about: peers[index].node)
     }
 
     // MARK: Finding
 
     /// A node that isn't connected says where it is.
     mutating func located(_ hello: Hello, now: Instant) {
-        guard let place = peers.place(of: hello.node), !peers[place].isReady else { return }
-        let dialled = roster[place].reachableAddress
-        if roster.announced(hello.address, at: place, isReached: false) {
-            _ = writeRecord(.roster, roster[place].record)
+        guard let index = peers.position(of: hello.node), !peers[index].isReady else { return }
+        let dialled = roster[index].reachableAddress
+        if roster.announced(hello.address, at: index, isReached: false) {
+            _ = writeRecord(.roster, roster[index].record)
         }
-        redial(place, insteadOf: dialled, now: now)
+        redial(index, insteadOf: dialled, now: now)
     }
 
     /// Dials at once, unless this node is dialling the right address already.
-    private mutating func redial(_ place: Int, insteadOf dialled: String, now: Instant) {
-        if !peers[place].link.isDown {
-            guard roster[place].reachableAddress != dialled else { return }
+    private mutating func redial(_ index: Int, insteadOf dialled: String, now: Instant) {
+        if !peers[index].link.isDown {
+            guard roster[index].reachableAddress != dialled else { return }
             // The other address may never answer.
-            effects.closes.append(peers[place].connection)
+            effects.closes.append(peers[index].connection)
         }
-        peers[place].link.reset(nextDial: now)
+        peers[index].link.reset(nextDial: now)
         updateNodeDeadline()
     }
 
@@ -160,26 +160,26 @@ extension Engine {
 
     /// Sends news to all connected peers, including a node that has just left.
     private mutating func broadcastRoster(_ entries: [RosterEntry]) {
-        for place in peers.indices where peers[place].isReady { sendRoster(entries, to: place) }
+        for index in peers.indices where peers[index].isReady { sendRoster(entries, to: index) }
     }
 
     /// Sends a peer the whole roster, because a new node may know only the node that it has asked.
-    mutating func sendRoster(to place: Int) {
-        sendRoster(currentRoster, to: place)
+    mutating func sendRoster(to index: Int) {
+        sendRoster(currentRoster, to: index)
         var writer = ByteWriter()
         writer.write(MessageTag.folders.rawValue)
         KnownFolder.writeAll(roster.knownFolders, into: &writer)
-        send(writer, to: place)
+        send(writer, to: index)
     }
 
     /// The whole roster, and where the nodes are that are connected to this one.
     var currentRoster: [RosterEntry] { roster.entries { peers[$0].isReady } }
 
-    private mutating func sendRoster(_ entries: [RosterEntry], to place: Int) {
+    private mutating func sendRoster(_ entries: [RosterEntry], to index: Int) {
         var writer = ByteWriter()
         writer.write(MessageTag.roster.rawValue)
         RosterEntry.writeAll(entries, into: &writer)
-        send(writer, to: place)
+        send(writer, to: index)
     }
 
     mutating func onRoster(_ entries: [RosterEntry], now: Instant) {
@@ -187,10 +187,12 @@ extension Engine {
         let news = entries.filter { learn($0, now: now) != nil }.map { roster.record(of: $0.node) }
         if !news.isEmpty { broadcastRoster(news) }
         for entry in entries where !entry.movedTo.isEmpty {
-            guard let place = peers.place(of: entry.node), !peers[place].isReady else { continue }
-            let dialled = roster[place].reachableAddress
-            guard roster.isSeen(place, at: entry.movedTo) else { continue }
-            redial(place, insteadOf: dialled, now: now)
+            guard let index = peers.position(of: entry.node), !peers[index].isReady else {
+                continue
+            }
+            let dialled = roster[index].reachableAddress
+            guard roster.isSeen(index, at: entry.movedTo) else { continue }
+            redial(index, insteadOf: dialled, now: now)
         }
     }
 

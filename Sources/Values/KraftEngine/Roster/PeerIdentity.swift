@@ -14,7 +14,7 @@ struct PeerIdentity: Hashable, BinaryCodable {
 
     /// Why the sender of `hello`, if it has this folder, isn't the node that was known here. Nil if it
     /// may be.
-    func objection(_ hello: Hello) -> String? {
+    func rejection(_ hello: Hello) -> String? {
         guard store != 0, hello.store == store else { return nil }
         if hello.lives < lives || (hello.lives == lives && hello.boot != boot) {
             return PeerIdentity.olderCopy(hello.node)

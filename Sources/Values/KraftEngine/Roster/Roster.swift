@@ -24,7 +24,7 @@ struct Roster {
         fileprivate(set) var folder = AdmittedFolder.unnamed
         fileprivate(set) var identity = PeerIdentity()
         /// `identity.durable` has risen since it was logged.
-        fileprivate var isDurableNews = false
+        fileprivate var isDurableUpdate = false
         /// The address that the node itself announced first; empty before the first handshake.
         fileprivate var announcedAddress = ""
         /// Where the node says that it is, if it has moved.
@@ -126,27 +126,27 @@ struct Roster {
     var count: Int { members.count }
     subscript(place: Int) -> Member { members[place] }
 
-    func place(of node: NodeID) -> Int? { members.firstIndex { $0.node == node } }
+    func position(of node: NodeID) -> Int? { members.firstIndex { $0.node == node } }
 
     /// Whether another node is in the cluster.
     func isMember(_ node: NodeID) -> Bool {
-        place(of: node).map { !members[$0].hasLeft } ?? false
+        position(of: node).map { !members[$0].hasLeft } ?? false
     }
 
     /// Whether a node is let in: either a member, or a former member that must still be told that
     /// it isn't one any more.
     func isLetIn(_ node: NodeID) -> Bool {
-        place(of: node).map { !members[$0].hasLeft || needsRemovalNotice(at: $0) } ?? false
+        position(of: node).map { !members[$0].hasLeft || needsRemovalNotice(at: $0) } ?? false
     }
 
     /// What is known about a node's data folder.
     func identity(of node: NodeID) -> PeerIdentity {
-        place(of: node).map { members[$0].identity } ?? PeerIdentity()
+        position(of: node).map { members[$0].identity } ?? PeerIdentity()
     }
 
     func generation(of node: NodeID) -> UInt64 {
         if node == self.node { return own.generation }
-        return place(of: node).map { members[$0].generation } ?? 0
+        return position(of: node).map { members[$0].generation } ?? 0
     }
 
     // MARK: Entries
@@ -160,27 +160,27 @@ struct Roster {
 
     /// What the log says about a node.
     func record(of node: NodeID) -> RosterEntry {
-        place(of: node).map { members[$0].record } ?? own
+        position(of: node).map { members[$0].record } ?? own
     }
 
     /// What is known about a node once `entry` has been heard; nil if that is no news.
     func news(in entry: RosterEntry) -> RosterEntry? {
         var entry = entry
         entry.movedTo = ""
-        let place = place(of: entry.node)
-        guard place != nil || entry.node == node else {
+        let index = position(of: entry.node)
+        guard index != nil || entry.node == node else {
             return count < RosterEntry.countLimit ? entry : nil
         }
         // This node's own configuration applies until the cluster says something newer.
         guard entry.generation > 0 else { return nil }
-        let known = place.map { members[$0].entry } ?? own
+        let known = index.map { members[$0].entry } ?? own
         var news = known.merged(with: entry)
-        if let place, known.hasLeft, !news.hasLeft, !entry.folder.isNamed {
+        if let index, known.hasLeft, !news.hasLeft, !entry.folder.isNamed {
             // It was admitted by a node of an earlier version.
-            news.folder = members[place].lastFolder.awaitingNext
-        } else if let place, !known.folder.isNamed, news.folder.isNamed {
+            news.folder = members[index].lastFolder.awaitingNext
+        } else if let index, !known.folder.isNamed, news.folder.isNamed {
             // Groups here may still count on the folder that only this node remembers.
-            news.folder = news.folder.following(members[place].lastFolder)
+            news.folder = news.folder.following(members[index].lastFolder)
         }
         return news == known ? nil : news
     }
@@ -191,7 +191,7 @@ struct Roster {
             own = entry
             return .own
         }
-        guard let place = place(of: entry.node) else {
+        guard let index = position(of: entry.node) else {
             var member = Member(node: entry.node, address: entry.address)
             member.generation = entry.generation
             member.hasLeft = entry.hasLeft
@@ -204,27 +204,27 @@ struct Roster {
         }
         if entry.generation == 0 {
             // From this node's own log. The configuration may say something newer.
-            members[place].announcedAddress = entry.address
-            members[place].newAddress = entry.movedTo
+            members[index].announcedAddress = entry.address
+            members[index].newAddress = entry.movedTo
             return .details
         }
-        var known = members[place].entry
+        var known = members[index].entry
         known.folder = entry.folder
-        members[place].folder = entry.folder
+        members[index].folder = entry.folder
         guard entry != known else { return .details }
-        let isBack = members[place].hasLeft && !entry.hasLeft
-        let isMoved = members[place].address != entry.address
-        if members[place].generation == 0 {
-            members[place].configuredAddress = members[place].address
+        let isBack = members[index].hasLeft && !entry.hasLeft
+        let isMoved = members[index].address != entry.address
+        if members[index].generation == 0 {
+            members[index].configuredAddress = members[index].address
         }
-        members[place].generation = entry.generation
+        members[index].generation = entry.generation
         // A node that was given up for lost may still be reachable at its configured address.
-        if !entry.address.isEmpty || !entry.hasLeft { members[place].address = entry.address }
-        members[place].newAddress = entry.movedTo
-        members[place].attempt = 0
-        members[place].hasLeft = entry.hasLeft
-        members[place].needsRemovalNotice = entry.hasLeft && !isConnected
-        return .changed(place: place, isBack: isBack, isMoved: isMoved)
+        if !entry.address.isEmpty || !entry.hasLeft { members[index].address = entry.address }
+        members[index].newAddress = entry.movedTo
+        members[index].attempt = 0
+        members[index].hasLeft = entry.hasLeft
+        members[index].needsRemovalNotice = entry.hasLeft && !isConnected
+        return .changed(place: index, isBack: isBack, isMoved: isMoved)
     }
 
     // MARK: Leaving
@@ -234,10 +234,10 @@ struct Roster {
     func removal(of node: NodeID) throws(KraftError) -> RosterEntry {
         var entry = own
         if node != self.node {
-            guard let place = place(of: node), !members[place].hasLeft else {
+            guard let index = position(of: node), !members[index].hasLeft else {
                 throw KraftError(.notFound, "node \(node) is not a member")
             }
-            entry = members[place].entry
+            entry = members[index].entry
         }
         try checkGeneration(of: node)
         entry.generation += 1
@@ -252,12 +252,12 @@ struct Roster {
     }
 
     /// Whether a node has left the cluster and must still be told.
-    func needsRemovalNotice(at place: Int) -> Bool {
-        members[place].needsRemovalNotice && !members[place].address.isEmpty && !hasLeft
+    func needsRemovalNotice(at index: Int) -> Bool {
+        members[index].needsRemovalNotice && !members[index].address.isEmpty && !hasLeft
     }
 
     /// The node was connected long enough to learn that it has left.
-    mutating func removalNoticed(at place: Int) { members[place].needsRemovalNotice = false }
+    mutating func removalNoticed(at index: Int) { members[index].needsRemovalNotice = false }
 
     // MARK: Joining
 
@@ -267,8 +267,8 @@ struct Roster {
     func admission(of node: NodeID, address: String, store: UInt64 = 0) -> RosterEntry {
         var entry = RosterEntry(
             node: node, address: address, generation: generation(of: node) + 1)
-        if let place = place(of: node) {
-            let next = members[place].lastFolder.awaitingNext
+        if let index = position(of: node) {
+            let next = members[index].lastFolder.awaitingNext
             entry.folder = store == 0 ? next : next.met(store)
         }
         return entry
@@ -279,26 +279,26 @@ struct Roster {
     func readmission(
         of node: NodeID, address: String, store: UInt64
     ) throws(KraftError) -> RosterEntry? {
-        guard let place = place(of: node), !members[place].hasLeft else {
+        guard let index = position(of: node), !members[index].hasLeft else {
             throw KraftError(.notFound, "node \(node) is not a member")
         }
-        guard !members[place].admits(store) else { return nil }
+        guard !members[index].admits(store) else { return nil }
         try checkGeneration(of: node)
-        let address = address.isEmpty ? members[place].address : address
+        let address = address.isEmpty ? members[index].address : address
         return admission(of: node, address: address, store: store)
     }
 
     /// The entry that says with which folder a node has come that was admitted again; nil if that
     /// is known.
-    func arrival(of store: UInt64, at place: Int) -> RosterEntry? {
-        let member = members[place]
+    func arrival(of store: UInt64, at index: Int) -> RosterEntry? {
+        let member = members[index]
         // Earlier versions didn't name it. Who has met that folder before does so for the others.
         let isUnnamed =
             member.generation > 1 && !member.folder.isNamed && member.identity.store == store
         guard member.folder.isAwaited || isUnnamed, !member.hasLeft, store != 0 else {
             return nil
         }
-        var entry = members[place].entry
+        var entry = members[index].entry
         entry.folder = entry.folder.met(store)
         return entry
     }
@@ -306,15 +306,15 @@ struct Roster {
     /// Why a node can't be admitted; nil if it can.
     ///
     /// - `store`: the node's data folder, if the node itself is asking.
-    func objection(toJoining node: NodeID, address: String, store: UInt64?) -> String? {
+    func rejection(toJoining node: NodeID, address: String, store: UInt64?) -> String? {
         if node == self.node {
             return address == self.address && store == nil && !hasLeft
                 ? nil : "node \(node) is this node"
         }
-        guard let place = place(of: node) else {
+        guard let index = position(of: node) else {
             return count < RosterEntry.countLimit ? nil : "the cluster is full"
         }
-        let member = members[place]
+        let member = members[index]
         guard member.generation < RosterEntry.generationLimit else {
             return "node \(node) has joined and left too often"
         }
@@ -335,47 +335,47 @@ struct Roster {
     /// A node says where it can be reached. Returns whether the log should say so.
     ///
     /// - `isReached`: whether this node has just reached it where it dialled.
-    mutating func announced(_ address: String, at place: Int, isReached: Bool) -> Bool {
+    mutating func announced(_ address: String, at index: Int, isReached: Bool) -> Bool {
         guard !address.isEmpty else { return false }
-        let isConfigured = members[place].generation == 0
+        let isConfigured = members[index].generation == 0
         // A configuration may have another address for the same place. So what counts is what the
         // node said when it was met first.
-        let before = isConfigured ? members[place].announcedAddress : members[place].address
-        if before.isEmpty || !isConfigured { members[place].announcedAddress = address }
+        let before = isConfigured ? members[index].announcedAddress : members[index].address
+        if before.isEmpty || !isConfigured { members[index].announcedAddress = address }
         guard !before.isEmpty else { return true }
         if address != before {
-            members[place].newAddress = address
-            if !isReached { members[place].attempt = 1 }
+            members[index].newAddress = address
+            if !isReached { members[index].attempt = 1 }
             return true
         }
-        guard !isReached || members[place].attempt == 0 else { return false }
-        let hadMoved = !members[place].newAddress.isEmpty
-        members[place].newAddress = ""
-        members[place].attempt = 0
+        guard !isReached || members[index].attempt == 0 else { return false }
+        let hadMoved = !members[index].newAddress.isEmpty
+        members[index].newAddress = ""
+        members[index].attempt = 0
         return hadMoved
     }
 
     /// Another node is connected to this one at `address`. Returns whether that is news.
-    mutating func isSeen(_ place: Int, at address: String) -> Bool {
-        guard ![members[place].address, members[place].newAddress].contains(address) else {
+    mutating func isSeen(_ index: Int, at address: String) -> Bool {
+        guard ![members[index].address, members[index].newAddress].contains(address) else {
             return false
         }
-        members[place].newAddress = address
-        members[place].attempt = 1
+        members[index].newAddress = address
+        members[index].attempt = 1
         return true
     }
 
     /// The node wasn't reached where it was dialled.
-    mutating func notReached(at place: Int) {
-        members[place].attempt = (members[place].attempt + 1) % members[place].addresses.count
+    mutating func notReached(at index: Int) {
+        members[index].attempt = (members[index].attempt + 1) % members[index].addresses.count
     }
 
     /// Why the sender of `hello` isn't the node that is known here. Nil if it may be.
-    func objection(to hello: Hello) -> String? {
-        guard let place = place(of: hello.node) else { return nil }
-        let member = members[place]
+    func rejection(to hello: Hello) -> String? {
+        guard let index = position(of: hello.node) else { return nil }
+        let member = members[index]
         guard member.admits(hello.store) else { return PeerIdentity.otherFolder(hello.node) }
-        return member.identity.objection(hello)
+        return member.identity.rejection(hello)
     }
 
     /// Others remember that this node had another data folder.
@@ -385,14 +385,14 @@ struct Roster {
     }
 
     /// Whether a data folder isn't the one that a node has.
-    func isStranger(_ store: UInt64, at place: Int) -> Bool {
-        store != 0 && !members[place].admits(store)
+    func isStranger(_ store: UInt64, at index: Int) -> Bool {
+        store != 0 && !members[index].admits(store)
     }
 
     /// Whether a connected node isn't a member any more, or another folder has taken its place. It
     /// is told so, and then let go.
-    func isExpelled(at place: Int) -> Bool {
-        members[place].hasLeft || !members[place].admits(members[place].identity.store)
+    func isExpelled(at index: Int) -> Bool {
+        members[index].hasLeft || !members[index].admits(members[index].identity.store)
     }
 
     /// The folders of other nodes, for those that have never met them.
@@ -405,27 +405,27 @@ struct Roster {
     }
 
     /// Records how to recognise a node. Returns whether that is new.
-    mutating func recognise(_ identity: PeerIdentity, at place: Int) -> Bool {
-        var known = members[place].identity
+    mutating func recognise(_ identity: PeerIdentity, at index: Int) -> Bool {
+        var known = members[index].identity
         known.durable = identity.durable
         defer {
-            if known != identity || identity.durable > 0 { members[place].identity = identity }
+            if known != identity || identity.durable > 0 { members[index].identity = identity }
         }
         return known != identity
     }
 
     /// A connected node says how far its log is durable.
-    mutating func heard(durable: UInt64, at place: Int) {
-        guard durable > members[place].identity.durable else { return }
-        members[place].identity.durable = durable
-        members[place].isDurableNews = true
+    mutating func heard(durable: UInt64, at index: Int) {
+        guard durable > members[index].identity.durable else { return }
+        members[index].identity.durable = durable
+        members[index].isDurableUpdate = true
     }
 
     /// The node's identity, if what it has said about its log isn't logged yet.
-    mutating func takeDurableNews(at place: Int) -> NodeLists.Neighbour? {
-        guard members[place].isDurableNews else { return nil }
-        members[place].isDurableNews = false
-        return .init(node: members[place].node, identity: members[place].identity)
+    mutating func recordDurableUpdate(at index: Int) -> NodeLists.Neighbour? {
+        guard members[index].isDurableUpdate else { return nil }
+        members[index].isDurableUpdate = false
+        return .init(node: members[index].node, identity: members[index].identity)
     }
 
     // MARK: The log

@@ -54,31 +54,31 @@ struct BriefSessions: Sendable {
 
     func fate(of command: Command) -> SessionTable.Fate {
         guard command.key > horizon else { return .expired }
-        guard let place = place(of: command.key) else { return .new }
-        return entries[place].session.fate(of: command.number)
+        guard let index = position(of: command.key) else { return .new }
+        return entries[index].session.fate(of: command.number)
     }
 
     /// Records a command whose fate is `new`.
     mutating func record(_ command: Command, at index: LogIndex, clock: UInt64) {
-        let place = lowerBound(command.key)
-        if place == count || entries[place].key != command.key {
+        let position = lowerBound(command.key)
+        if position == count || entries[position].key != command.key {
             let life = BriefSessions.lifeMilliseconds
             entries.insert(
-                (command.key, Session(openedAt: index, ttl: life, lastUse: clock)), at: place)
+                (command.key, Session(openedAt: index, ttl: life, lastUse: clock)), at: position)
         }
-        entries[place].session.insert(.init(sequence: command.number, index: index))
+        entries[position].session.insert(.init(sequence: command.number, index: index))
         makeRoom()
     }
 
     mutating func finish(_ command: Command, reply: UnsafeRawBufferPointer?) {
         // The session may have ended during the same run of commands.
-        guard let place = place(of: command.key) else { return }
-        entries[place].session.finish(command.number, reply: reply)
+        guard let index = position(of: command.key) else { return }
+        entries[index].session.finish(command.number, reply: reply)
     }
 
-    private func place(of key: Key) -> Int? {
-        let place = lowerBound(key)
-        return place < count && entries[place].key == key ? place : nil
+    private func position(of key: Key) -> Int? {
+        let index = lowerBound(key)
+        return index < count && entries[index].key == key ? index : nil
     }
 
     private func lowerBound(_ key: Key) -> Int {
@@ -108,8 +108,8 @@ struct BriefSessions: Sendable {
         while count > BriefSessions.limit { horizon = entries.removeFirst().key }
     }
 
-    mutating func extendLives(by span: UInt64) {
-        for place in entries.indices { entries[place].session.lastUse += span }
+    mutating func extendBootEpochs(by span: UInt64) {
+        for index in entries.indices { entries[index].session.lastUse += span }
     }
 
     /// Merges another group's sessions into these. The higher horizon wins, because one of the

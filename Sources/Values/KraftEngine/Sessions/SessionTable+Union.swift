@@ -34,7 +34,7 @@ extension SessionTable {
         upgrade()
         catchUp(to: time.milliseconds)
         clock += lag
-        extendLives(by: lag)
+        extendBootEpochs(by: lag)
     }
 
     /// Merges in the sessions that arrived with a key range. Both tables must have jumped to the
@@ -47,7 +47,7 @@ extension SessionTable {
         let own = Set(ids)  // ordered: only for look-ups
         clock = max(clock, other.clock)
         add(other)
-        for place in ids.indices where !own.contains(ids[place]) { sessions[place].lastUse = clock }
+        for index in ids.indices where !own.contains(ids[index]) { sessions[index].lastUse = clock }
         findQuietTime()
     }
 
@@ -127,12 +127,12 @@ extension SessionTable.Session {
     /// old.
     private mutating func countReplies() {
         replyBytes = SessionTable.replyLimitBytes + 1
-        for place in records.indices {
-            guard case .kept(let reply) = records[place].reply else {
-                records[place].replyStart = 0
+        for index in records.indices {
+            guard case .kept(let reply) = records[index].reply else {
+                records[index].replyStart = 0
                 continue
             }
-            records[place].replyStart = replyBytes
+            records[index].replyStart = replyBytes
             replyBytes += UInt64(reply.count)
         }
         dropReplies()

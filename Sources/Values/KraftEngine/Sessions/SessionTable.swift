@@ -114,15 +114,15 @@ struct SessionTable: Sendable {
         guard clock > quietUntil else { return 0 }
         var kept = 0
         quietUntil = .max
-        for place in ids.indices {
-            guard clock <= sessions[place].expiry else {
-                remember(ended: ids[place])
+        for index in ids.indices {
+            guard clock <= sessions[index].expiry else {
+                remember(ended: ids[index])
                 continue
             }
-            quietUntil = min(quietUntil, sessions[place].expiry)
-            if kept < place {
-                ids[kept] = ids[place]
-                sessions.swapAt(kept, place)
+            quietUntil = min(quietUntil, sessions[index].expiry)
+            if kept < index {
+                ids[kept] = ids[index]
+                sessions.swapAt(kept, index)
             }
             kept += 1
         }
@@ -146,20 +146,20 @@ struct SessionTable: Sendable {
         guard isRenewalDue else { return }
         guard brief != nil else { return renewAll() }
         isRenewalDue = false
-        extendLives(by: clock - before)
+        extendBootEpochs(by: clock - before)
     }
 
     /// Delays every session's expiry by `span`. The caller has advanced `clock` by at least `span`.
-    mutating func extendLives(by span: UInt64) {
+    mutating func extendBootEpochs(by span: UInt64) {
         guard span > 0 else { return }
-        for place in sessions.indices { sessions[place].lastUse += span }
-        brief?.extendLives(by: span)
+        for index in sessions.indices { sessions[index].lastUse += span }
+        brief?.extendBootEpochs(by: span)
         findQuietTime()
     }
 
     mutating func renewAll() {
         isRenewalDue = false
-        for place in sessions.indices { sessions[place].lastUse = clock }
+        for index in sessions.indices { sessions[index].lastUse = clock }
         findQuietTime()
     }
 
@@ -185,39 +185,39 @@ struct SessionTable: Sendable {
     }
 
     mutating func open(_ id: SessionID, ttl: UInt64, at index: LogIndex) -> Opening {
-        let place = lowerBound(id)
-        if place < ids.count, ids[place] == id {
-            guard sessions[place].ttl == ttl else { return .taken }
-            sessions[place].lastUse = clock
-            return .opened(sessions[place].openedAt)
+        let position = lowerBound(id)
+        if position < ids.count, ids[position] == id {
+            guard sessions[position].ttl == ttl else { return .taken }
+            sessions[position].lastUse = clock
+            return .opened(sessions[position].openedAt)
         }
         // A late duplicate of an opening must not restart a session's sequences.
         guard !ended.contains(id) else { return .ended }
         guard ids.count < SessionTable.sessionLimit else { return .full }
         let session = Session(openedAt: index, ttl: ttl, lastUse: clock)
-        ids.insert(id, at: place)
-        sessions.insert(session, at: place)
+        ids.insert(id, at: position)
+        sessions.insert(session, at: position)
         quietUntil = min(quietUntil, session.expiry)
         return .opened(index)
     }
 
     /// Restarts the session's time to live. Returns false if the session isn't open.
     mutating func touch(_ id: SessionID) -> Bool {
-        guard let place = place(of: id) else { return false }
-        sessions[place].lastUse = clock
+        guard let index = position(of: id) else { return false }
+        sessions[index].lastUse = clock
         return true
     }
 
     mutating func close(_ id: SessionID) {
-        guard let place = place(of: id) else { return }
-        ids.remove(at: place)
-        sessions.remove(at: place)
+        guard let index = position(of: id) else { return }
+        ids.remove(at: index)
+        sessions.remove(at: index)
         remember(ended: id)
     }
 
-    private func place(of id: SessionID) -> Int? {
-        let place = lowerBound(id)
-        return place < ids.count && ids[place] == id ? place : nil
+    private func position(of id: SessionID) -> Int? {
+        let index = lowerBound(id)
+        return index < ids.count && ids[index] == id ? index : nil
     }
 
     private func lowerBound(_ id: SessionID) -> Int {
@@ -235,9 +235,9 @@ struct SessionTable: Sendable {
     /// changes nothing else yet, because it may still be refused and retried.
     mutating func fate(of tag: SessionTag) -> Fate {
         if let command = BriefSessions.Command(tag) { return brief?.fate(of: command) ?? .new }
-        guard let place = place(of: tag.session) else { return .expired }
-        sessions[place].lastUse = clock
-        return sessions[place].fate(of: tag.sequence)
+        guard let index = position(of: tag.session) else { return .expired }
+        sessions[index].lastUse = clock
+        return sessions[index].fate(of: tag.sequence)
     }
 
     /// Records a new command that is about to be executed. Pass the ticket to `finish`.
@@ -247,11 +247,11 @@ struct SessionTable: Sendable {
             brief?.record(command, at: index, clock: clock)
             return Ticket(tag: tag, openedAt: index)
         }
-        guard let place = place(of: tag.session) else {
+        guard let offset = position(of: tag.session) else {
             preconditionFailure("records a command of an unknown session")
         }
-        sessions[place].insert(Record(sequence: tag.sequence, index: index))
-        return Ticket(tag: tag, openedAt: sessions[place].openedAt)
+        sessions[offset].insert(Record(sequence: tag.sequence, index: index))
+        return Ticket(tag: tag, openedAt: sessions[offset].openedAt)
     }
 
     struct Ticket: Hashable {
@@ -266,10 +266,10 @@ struct SessionTable: Sendable {
             return
         }
         // A later entry of the same run may have ended the session.
-        guard let place = place(of: ticket.tag.session),
-            sessions[place].openedAt == ticket.openedAt
+        guard let index = position(of: ticket.tag.session),
+            sessions[index].openedAt == ticket.openedAt
         else { return }
-        sessions[place].finish(ticket.tag.sequence, reply: reply)
+        sessions[index].finish(ticket.tag.sequence, reply: reply)
     }
 }
 
@@ -326,12 +326,12 @@ extension SessionTable.Session {
 
     mutating func dropReplies() {
         oldestKept = replyBytes
-        for place in records.indices {
-            guard case .kept = records[place].reply else { continue }
-            if replyBytes - records[place].replyStart > SessionTable.replyLimitBytes {
-                records[place].reply = .dropped
+        for index in records.indices {
+            guard case .kept = records[index].reply else { continue }
+            if replyBytes - records[index].replyStart > SessionTable.replyLimitBytes {
+                records[index].reply = .dropped
             } else {
-                oldestKept = min(oldestKept, records[place].replyStart)
+                oldestKept = min(oldestKept, records[index].replyStart)
             }
         }
     }

@@ -8,7 +8,7 @@ import RaftCore
 /// work from cached tables that may be stale, so the group itself has the last word. Its epoch
 /// rises whenever its keys change, and it refuses requests that were routed at another epoch.
 ///
-/// Only entries of the group's log change the descriptor (see `ShapeOrder`). Each entry names the
+/// Only entries of the group's log change the descriptor (see `RangeOrder`). Each entry names the
 /// epoch or the hand-over that it expects. An entry therefore has no effect if it arrives late,
 /// twice, or from a coordinator that has been replaced.
 ///
@@ -77,7 +77,7 @@ struct Descriptor: Hashable, Sendable {
     enum Settlement: UInt8, Hashable, Sendable { case forget, takeBack }
 
     /// Why an order has no effect.
-    enum Obstacle: Error, Hashable, Sendable {
+    enum Rejection: Error, Hashable, Sendable {
         /// The group isn't at the epoch that the order expects.
         case stale
         /// Another change, such as a hand-over or a split, is in progress.
@@ -92,7 +92,7 @@ struct Descriptor: Hashable, Sendable {
     }
 
     /// Jumps to a later epoch, with the same keys.
-    mutating func raise(to later: Epoch) throws(Obstacle) {
+    mutating func raise(to later: Epoch) throws(Rejection) {
         guard outgoing == nil, incoming == nil else { throw .busy }
         epoch = max(epoch, later)
     }
@@ -101,7 +101,7 @@ struct Descriptor: Hashable, Sendable {
     /// the group no longer owns.
     mutating func reassign(
         _ part: KeyPart, at expected: Epoch, to later: Epoch
-    ) throws(Obstacle) -> KeyPart {
+    ) throws(Rejection) -> KeyPart {
         guard epoch == expected else { throw .stale }
         guard outgoing == nil else { throw .busy }
         guard part.placement == owned.placement else { throw .notOwned }
@@ -112,14 +112,14 @@ struct Descriptor: Hashable, Sendable {
     // MARK: Splitting
 
     /// Cuts off a part that becomes a new group. Returns that group's descriptor.
-    mutating func split(off part: KeyPart, at expected: Epoch) throws(Obstacle) -> Descriptor {
+    mutating func split(off part: KeyPart, at expected: Epoch) throws(Rejection) -> Descriptor {
         try cut(part, at: expected)
         var child = Descriptor(owned: part, epoch: epoch)
         child.versionBase = versionBase
         return child
     }
 
-    private mutating func cut(_ part: KeyPart, at expected: Epoch) throws(Obstacle) {
+    private mutating func cut(_ part: KeyPart, at expected: Epoch) throws(Rejection) {
         guard epoch == expected else { throw .stale }
         guard outgoing == nil else { throw .busy }
         guard part.placement == owned.placement, !part.isEmpty, part.isSubset(of: owned) else {
@@ -140,7 +140,7 @@ struct Descriptor: Hashable, Sendable {
     mutating func give(
         _ part: KeyPart, by giver: GroupID, at expected: Epoch, to receiver: GroupID,
         at receiverEpoch: Epoch, version: UInt64
-    ) throws(Obstacle) {
+    ) throws(Rejection) {
         try cut(part, at: expected)
         outgoing = Outgoing(
             id: HandOverID(giver: giver, epoch: epoch), part: part, receiver: receiver,
@@ -164,7 +164,7 @@ struct Descriptor: Hashable, Sendable {
     /// - `number`: from 0.
     mutating func stage(
         _ number: Int, of id: HandOverID, stream: Term, at expected: Epoch
-    ) throws(Obstacle) -> Bool {
+    ) throws(Rejection) -> Bool {
         guard epoch == expected else { throw .stale }
         guard outgoing == nil, incoming.map({ $0.id == id }) ?? hasRoom(for: id) else {
             throw .busy

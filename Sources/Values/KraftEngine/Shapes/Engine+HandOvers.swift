@@ -39,7 +39,7 @@ extension Engine {
     mutating func give(
         _ slot: Int, _ index: LogIndex, _ part: KeyPart, of giver: GroupID, to receiver: GroupID,
         at receiverEpoch: Epoch, from epoch: Epoch
-    ) throws(Descriptor.Obstacle) -> PartExchange {
+    ) throws(Descriptor.Rejection) -> PartExchange {
         guard var shape = groups[slot].shape else { throw .notOwned }
         guard shape.child == nil else { throw .busy }
         try shape.descriptor.give(
@@ -85,7 +85,7 @@ extension Engine {
     mutating func stagePiece(
         _ slot: Int, _ number: Int, _ bytes: [UInt8], of id: HandOverID, stream: Term,
         at epoch: Epoch
-    ) throws(Descriptor.Obstacle) -> Int {
+    ) throws(Descriptor.Rejection) -> Int {
         guard var shape = groups[slot].shape else { throw .notOwned }
         if try shape.descriptor.stage(number, of: id, stream: stream, at: epoch) {
             if number == 0 { shape.staged = [] }
@@ -100,8 +100,8 @@ extension Engine {
     }
 
     mutating func absorb(
-        _ slot: Int, _ index: LogIndex, _ order: ShapeOrder.Absorption
-    ) throws(Descriptor.Obstacle) -> (Descriptor.Answer, PartExchange?) {
+        _ slot: Int, _ index: LogIndex, _ order: RangeOrder.Absorption
+    ) throws(Descriptor.Rejection) -> (Descriptor.Answer, PartExchange?) {
         guard var shape = groups[slot].shape else { throw .notOwned }
         let epoch = shape.descriptor.epoch
         let answer = shape.descriptor.absorb(
@@ -145,7 +145,7 @@ extension Engine {
 
     mutating func decline(
         _ slot: Int, _ id: HandOverID, at epoch: Epoch
-    ) throws(Descriptor.Obstacle) -> Descriptor.Answer {
+    ) throws(Descriptor.Rejection) -> Descriptor.Answer {
         guard var shape = groups[slot].shape else { throw .notOwned }
         let answer = shape.descriptor.decline(id, at: epoch)
         if shape.descriptor.incoming == nil { shape.staged = [] }
@@ -155,8 +155,8 @@ extension Engine {
 
     /// Why the group's state machine can't take the part that an order is about; nil if it can. The
     /// receiver's leader checks this before the order goes into the log.
-    func objection(toOrder order: UnsafeRawBufferPointer, _ slot: Int) -> Completion.Refusal? {
-        guard case .absorb(let absorption) = ShapeOrder.decode(order) else { return nil }
+    func rejection(toOrder order: UnsafeRawBufferPointer, _ slot: Int) -> Completion.Refusal? {
+        guard case .absorb(let absorption) = RangeOrder.decode(order) else { return nil }
         let machine = checks.machine(slot)
         guard machine.isEmpty || absorption.machine.isEmpty || machine == absorption.machine else {
             return .malformed
@@ -217,7 +217,7 @@ extension Engine {
     ) {
         let size = pieceSizeBytes
         let stream = groups[slot].raft.term
-        let order: ShapeOrder
+        let order: RangeOrder
         if case .deliver(let count) = next.step {
             // Another node sent the count, so multiplying it before the check could overflow.
             if count < (parcel.count + size - 1) / size {
@@ -268,18 +268,18 @@ extension Engine {
         var node = next.target
         // After a failure, ask another node every other time.
         if node.isNone, next.failureCount % 2 == 0, let slot { node = groups[slot].raft.leader }
-        var place = peers.readyPlace(of: node)
-        if place == nil, !peers.indices.isEmpty {
-            place = (next.failureCount / 2) % peers.indices.count
+        var index = peers.readyPosition(of: node)
+        if index == nil, !peers.indices.isEmpty {
+            index = (next.failureCount / 2) % peers.indices.count
         }
-        guard let place, peers[place].isReady, hasRoom(place) else {
+        guard let index, peers[index].isReady, hasRoom(index) else {
             return handOvers.answered(next.request, .unknown, now: now)
         }
         write(
             .init(
                 request: next.request, group: receiver, timeout: handOverTimeout, route: 0,
                 kind: .shape, commandCount: UInt32(order.count)),
-            order, to: place)
+            order, to: index)
     }
 
     private var handOverTimeout: Nanoseconds { HandOvers.timeout.extended(for: roundTime) }

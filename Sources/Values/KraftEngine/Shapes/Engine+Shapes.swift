@@ -58,7 +58,7 @@ extension Engine {
     }
 
     mutating func order(
-        _ order: ShapeOrder, _ slot: GroupSlot, _ origin: Origin, deadline: Instant
+        _ order: RangeOrder, _ slot: GroupSlot, _ origin: Origin, deadline: Instant
     ) {
         var writer = ByteWriter()
         order.encode(into: &writer)
@@ -69,19 +69,19 @@ extension Engine {
 
     // MARK: Applying
 
-    /// Applies an entry that holds a `ShapeOrder`, and answers its proposer. Returns what the state
+    /// Applies an entry that holds a `RangeOrder`, and answers its proposer. Returns what the state
     /// machine has to do, if anything.
-    mutating func applyShape(
+    mutating func applyRangeOrder(
         _ slot: Int, _ index: LogIndex, _ payload: UnsafeRawBufferPointer
     ) -> ApplyWork.Division? {
-        guard let order = ShapeOrder.decode(payload) else {
+        guard let order = RangeOrder.decode(payload) else {
             preconditionFailure("a shape that was let into the log can't be read")
         }
-        do throws(Descriptor.Obstacle) {
+        do throws(Descriptor.Rejection) {
             var reply: [UInt8] = []
             let before = groups[slot].shape
             let refusal = handOvers.refusal(of: groups[slot].id)
-            let work = try carryOut(order, slot, index, reply: &reply)
+            let work = try perform(order, slot, index, reply: &reply)
             if let origin = takePending(slot, at: index) {
                 // Only the leader that appended the entry has a pending request for it.
                 let change = KeyChange(
@@ -104,9 +104,9 @@ extension Engine {
         }
     }
 
-    private mutating func carryOut(
-        _ order: ShapeOrder, _ slot: Int, _ index: LogIndex, reply: inout [UInt8]
-    ) throws(Descriptor.Obstacle) -> ApplyWork.Division? {
+    private mutating func perform(
+        _ order: RangeOrder, _ slot: Int, _ index: LogIndex, reply: inout [UInt8]
+    ) throws(Descriptor.Rejection) -> ApplyWork.Division? {
         guard !order.movesKeys || !groups[slot].isClosed else { throw .busy }
         switch order {
         case .restore(let order): return try applyRestore(order, slot, index).map { .exchange($0) }
@@ -126,7 +126,9 @@ extension Engine {
             return .split(
                 try split(slot, index, part, of: parent, into: (name, incarnation), at: epoch))
         case .safe(let child):
-            let split = births.splits.first { $0.parent == groups[slot].id && $0.here == child }
+            let split = pendingSplits.splits.first {
+                $0.parent == groups[slot].id && $0.here == child
+            }
             if groups[slot].shape?.child == split?.child ?? child {
                 groups[slot].forgetChild()
             }
@@ -152,19 +154,19 @@ extension Engine {
 
     private mutating func own(
         _ slot: Int, _ part: KeyPart, at epoch: Epoch
-    ) throws(Descriptor.Obstacle) {
+    ) throws(Descriptor.Rejection) {
         guard groups[slot].epoch == epoch else { throw .stale }
         if let shape = groups[slot].shape {
             guard shape.descriptor.owned == part else { throw .notOwned }
         } else {
-            groups[slot].reshaped(Shape(descriptor: Descriptor(owned: part, epoch: epoch)))
+            groups[slot].reshaped(KeyRangeState(descriptor: Descriptor(owned: part, epoch: epoch)))
         }
     }
 
     private mutating func split(
         _ slot: Int, _ index: LogIndex, _ part: KeyPart, of parent: GroupID,
         into new: (name: GroupName, incarnation: UInt64), at epoch: Epoch
-    ) throws(Descriptor.Obstacle) -> ApplyWork.Parting {
+    ) throws(Descriptor.Rejection) -> ApplyWork.Parting {
         guard var shape = groups[slot].shape, shape.descriptor.owned != part else {
             throw .notOwned
         }
@@ -181,14 +183,14 @@ extension Engine {
         groups[slot].reshaped(shape)
         withdrawReads(slot)
         rare.splits += 1
-        births.watch(
+        pendingSplits.watch(
             .init(parent: groups[slot].id, child: id, here: child, index: index), now: turnTime)
         updateNodeDeadline()
         var name: SnapshotName?
         if membership.position(of: groups[slot].raft.replica) != nil,
-            isBirthDue(child, record, now: turnTime)
+            isPendingSplitDue(child, record, now: turnTime)
         {
-            var first = Shape(descriptor: descriptor)
+            var first = KeyRangeState(descriptor: descriptor)
             // A repeated restore must see that these keys were already loaded from the backup.
             first.restoration = shape.restoration
             let state = EngineState(
@@ -197,7 +199,7 @@ extension Engine {
                 configuration: .init(index: .zero, membership: firstMembers(of: child) ?? members),
                 sessions: groups[slot].sessions?.table, shape: first,
                 rules: groups[slot].rules)
-            name = beginBirth(child, index, state, slot)
+            name = beginPendingSplit(child, index, state, slot)
         }
         return ApplyWork.Parting(part: part, child: child, name: name)
     }
@@ -218,14 +220,15 @@ extension Engine {
 
     /// Whether this node needs the first state of a child. Creates the child's replica if
     /// necessary.
-    private mutating func isBirthDue(
+    private mutating func isPendingSplitDue(
         _ child: GroupID, _ record: GroupRecord, now: Instant
     ) -> Bool {
         // The child was removed from this node. A restart has repeated the split.
         guard groups.formerReplica(of: child) == nil else { return false }
         if let slot = groups.slot(of: child) {
             return (groups[slot].isUnborn || groups[slot].isStateAwaited)
-                && !groups[slot].isDamaged && !groups[slot].isLeaving && !births.isUnderWay(child)
+                && !groups[slot].isDamaged && !groups[slot].isLeaving
+                && !pendingSplits.isUnderWay(child)
         }
         if groups.slot(named: record.name) != nil {
             // Another group has taken the name in the meantime. The child runs on other nodes, and
@@ -239,16 +242,16 @@ extension Engine {
         return true
     }
 
-    private mutating func beginBirth(
+    private mutating func beginPendingSplit(
         _ child: GroupID, _ index: LogIndex, _ state: EngineState, _ slot: Int
     ) -> SnapshotName? {
-        guard let place = groups.slot(of: child) else { return nil }
+        guard let offset = groups.slot(of: child) else { return nil }
         let position = EntryPosition(index: index, term: .zero)
         let name = SnapshotName(group: child, position: position, nonce: dice.next())
-        births.begin(.init(name: name, state: state))
-        births.watch(.init(id: child, parent: groups[slot].id), now: turnTime)
+        pendingSplits.begin(.init(name: name, state: state))
+        pendingSplits.watch(.init(id: child, parent: groups[slot].id), now: turnTime)
         effects.snapshotRestores.append(
-            SnapshotRestore(slot: GroupSlot(rawValue: place), name: name, isOfPart: true))
+            SnapshotRestore(slot: GroupSlot(rawValue: offset), name: name, isOfPart: true))
         return name
     }
 
@@ -256,7 +259,7 @@ extension Engine {
 
     /// The child's state machine has its first state, and the child serves from now on. Until a
     /// snapshot is durable, a restart must rebuild that state.
-    mutating func begin(_ birth: Births.Birth, deadline: GroupTime?, now: Instant) {
+    mutating func begin(_ birth: PendingSplits.PendingSplit, deadline: GroupTime?, now: Instant) {
         // The child may have been removed meanwhile.
         guard let slot = groups.slot(of: birth.name.group), groups[slot].isOpened,
             !groups[slot].isLeaving, !groups[slot].isDamaged
@@ -283,14 +286,14 @@ extension Engine {
     /// While that is so, this replica takes and installs no snapshot, and stays on the node.
     /// Whatever the child acknowledges can therefore be restored from the node's own disk.
     func keepsForChild(_ slot: Int) -> Bool {
-        guard !births.children.isEmpty, !groups[slot].isDamaged else { return false }
+        guard !pendingSplits.children.isEmpty, !groups[slot].isDamaged else { return false }
         let id = groups[slot].id
-        return births.children.contains { $0.parent == id && isUnsaved($0.id) }
+        return pendingSplits.children.contains { $0.parent == id && isUnsaved($0.id) }
     }
 
     private func isUnsaved(_ child: GroupID) -> Bool {
         guard let slot = groups.slot(of: child), !groups[slot].isDamaged else { return false }
-        return groups[slot].isUnsaved || births.isUnderWay(child)
+        return groups[slot].isUnsaved || pendingSplits.isUnderWay(child)
     }
 
     /// Finds the children whose states were only in memory when the node stopped. Their parents
@@ -300,7 +303,7 @@ extension Engine {
             guard let origin = groups[slot].beginning.origin, !groups[slot].isDamaged else {
                 continue
             }
-            births.watch(.init(id: groups[slot].id, parent: origin.parent), now: now)
+            pendingSplits.watch(.init(id: groups[slot].id, parent: origin.parent), now: now)
             // A parent that was recovered from one replica has another id.
             guard let parent = groups.slot(of: origin.parent) else { continue }
             guard !groups[parent].isDamaged,
@@ -317,40 +320,40 @@ extension Engine {
     /// from a snapshot.
     mutating func watchSplit(_ slot: Int, now: Instant) {
         guard let child = groups[slot].shape?.child else { return }
-        births.watch(
+        pendingSplits.watch(
             .init(parent: groups[slot].id, child: child, here: child, index: .zero), now: now)
         updateNodeDeadline()
     }
 
-    mutating func tickBirths(now: Instant) {
-        guard births.deadline <= now else { return }
-        for child in births.children where !isUnsaved(child.id) {
-            births.forget(child)
+    mutating func tickPendingSplits(now: Instant) {
+        guard pendingSplits.deadline <= now else { return }
+        for child in pendingSplits.children where !isUnsaved(child.id) {
+            pendingSplits.forget(child)
             guard let parent = groups.slot(of: child.parent) else { continue }
             persistLater(parent)
             considerCapture(parent)
             touch(parent)
         }
-        for split in births.splits {
+        for split in pendingSplits.splits {
             guard let parent = groups.slot(of: split.parent),
                 groups[parent].shape?.child == split.child
             else {
-                births.forget(split)
+                pendingSplits.forget(split)
                 continue
             }
             let isKnown = groups[parent].shape?.isChildSafe == true
-            guard split.nextLook <= now, isKnown || isSafe(split) else { continue }
+            guard split.nextCheck <= now, isKnown || isSafe(split) else { continue }
             if !isKnown, format >= .withGroupRules {
                 groups[parent].markChildSafe()
                 considerCapture(parent)
                 touch(parent)
             }
-            births.postpone(split, until: now + Engine.safetyPause)
+            pendingSplits.postpone(split, until: now + Engine.safetyPause)
             order(
                 .safe(child: split.child), GroupSlot(rawValue: parent), .engine,
                 deadline: now + Engine.safetyPause)
         }
-        births.updateDeadline(now: now)
+        pendingSplits.updateDeadline(now: now)
     }
 
     /// How long to wait for the entry that ends a split before proposing it again.
@@ -398,7 +401,7 @@ extension Engine {
     ///
     /// A committed entry of the child proves this, because a replica without the first state
     /// acknowledges nothing. A child that was removed no longer needs its first state.
-    private func isSafe(_ split: Births.Split) -> Bool {
+    private func isSafe(_ split: PendingSplits.Split) -> Bool {
         guard let child = groups.slot(of: split.here) else {
             return groups.formerReplica(of: split.here) != nil
         }

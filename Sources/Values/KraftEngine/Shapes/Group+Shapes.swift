@@ -10,7 +10,7 @@ extension Group {
     }
 
     /// Stores `shape`, in which the receiver has staged another piece of an incoming parcel.
-    mutating func piecesStaged(in shape: Shape) { self.shape = shape }
+    mutating func piecesStaged(in shape: KeyRangeState) { self.shape = shape }
 
     /// Commands may write only the group's own keys, which are `part` until it has a descriptor.
     mutating func confine(to part: KeyPart) { rules.confinement = part }

@@ -46,7 +46,7 @@ struct HandOverClocks: Hashable {
     }
 }
 
-/// The stamp comes last: see `ShapeOrder.stamp`.
+/// The stamp comes last: see `RangeOrder.stamp`.
 extension HandOverClocks: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(deadlines.rawValue)

@@ -54,7 +54,7 @@ struct HandOvers {
         var failureCount = 0
         /// When to stop waiting for a receiver that is busy with another part. Nil until the
         /// receiver is first found busy.
-        var patience: Instant?
+        var timeLimit: Instant?
         /// Why the hand-over is being abandoned, if it is.
         var refusal: Completion.Refusal?
         /// The receiver's id, if another node has said that it has a new one.
@@ -72,7 +72,7 @@ struct HandOvers {
     /// How long to wait after a refusal, and how often followers check whether they lead now.
     static let pause = Nanoseconds.milliseconds(50)
     /// How long to wait for a receiver that is busy. Meanwhile, nobody serves the keys.
-    static let patience = Nanoseconds.seconds(1)
+    static let timeLimit = Nanoseconds.seconds(1)
 
     /// A group on this node has just cut off a part. Forgets the progress of its previous
     /// hand-over.
@@ -108,9 +108,9 @@ struct HandOvers {
 
     /// This node doesn't lead the group at the moment.
     mutating func postpone(_ giver: GroupID, now: Instant) {
-        guard let place = all.firstIndex(where: { $0.giver == giver }) else { return }
-        all[place].request = 0
-        all[place].due = now + HandOvers.pause
+        guard let index = all.firstIndex(where: { $0.giver == giver }) else { return }
+        all[index].request = 0
+        all[index].due = now + HandOvers.pause
     }
 
     /// The group's next order, if it is due.
@@ -122,38 +122,38 @@ struct HandOvers {
         _ giver: GroupID, stream: Term, byteCount: Int, limitBytes: Int = Parcel.sizeLimitBytes,
         timeout: Nanoseconds = HandOvers.timeout, now: Instant
     ) -> Order? {
-        guard let place = all.firstIndex(where: { $0.giver == giver }) else { return nil }
-        if all[place].stream != stream {
-            all[place] = HandOver(
-                giver: giver, mayHaveDeadlines: all[place].mayHaveDeadlines, stream: stream,
+        guard let index = all.firstIndex(where: { $0.giver == giver }) else { return nil }
+        if all[index].stream != stream {
+            all[index] = HandOver(
+                giver: giver, mayHaveDeadlines: all[index].mayHaveDeadlines, stream: stream,
                 due: now)
             if byteCount > limitBytes {
                 // No receiver in any format takes more than `Parcel.sizeLimitBytes`, so the giver
                 // takes such a part back without asking. A smaller part must be declined first,
                 // because a leader that knows a later format may have delivered it.
-                all[place].step = byteCount > Parcel.sizeLimitBytes ? .settle(.takeBack) : .decline
-                all[place].refusal = .tooLarge
+                all[index].step = byteCount > Parcel.sizeLimitBytes ? .settle(.takeBack) : .decline
+                all[index].refusal = .tooLarge
             }
         }
-        guard all[place].due <= now else { return nil }
-        if all[place].request != 0 {
+        guard all[index].due <= now else { return nil }
+        if all[index].request != 0 {
             // The last order got no answer.
-            all[place].failureCount += 1
-            all[place].target = .none
+            all[index].failureCount += 1
+            all[index].target = .none
         }
         lastRequest += 1
-        all[place].request = HandOvers.requestBit | lastRequest
-        all[place].due = now + timeout
+        all[index].request = HandOvers.requestBit | lastRequest
+        all[index].due = now + timeout
         return Order(
-            step: all[place].step, request: all[place].request, target: all[place].target,
-            failureCount: all[place].failureCount)
+            step: all[index].step, request: all[index].request, target: all[index].target,
+            failureCount: all[index].failureCount)
     }
 
     /// Handles the answer to the order in flight. Ignores answers to earlier orders.
     mutating func answered(_ request: UInt64, _ answer: Answer, now: Instant) {
-        guard let place = all.firstIndex(where: { $0.request == request }) else { return }
-        all[place].take(answer, now: now)
-        deadline = min(deadline, all[place].due)
+        guard let index = all.firstIndex(where: { $0.request == request }) else { return }
+        all[index].take(answer, now: now)
+        deadline = min(deadline, all[index].due)
     }
 }
 
@@ -207,8 +207,8 @@ extension HandOvers.HandOver {
     /// The receiver can't take the next piece now. Retries until the timeout, then declines.
     private mutating func wait(now: Instant) {
         due = now + HandOvers.pause
-        let end = patience ?? now + HandOvers.patience
-        patience = end
+        let end = timeLimit ?? now + HandOvers.timeLimit
+        timeLimit = end
         guard end <= now else { return }
         step = .decline
         refusal = .conflict

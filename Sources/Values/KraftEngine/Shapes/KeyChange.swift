@@ -24,11 +24,11 @@ extension KeyChange {
     /// Describes what an applied order has changed. Nil if the order changed nothing worth
     /// reporting, such as an intermediate step of a hand-over.
     ///
-    /// - `before`: the group's `Shape` before the order was applied.
+    /// - `before`: the group's `KeyRangeState` before the order was applied.
     /// - `hasTaken`: whether keys have arrived.
     /// - `refusal`: why the receiver didn't take the part, if that is known.
     init?(
-        _ order: ShapeOrder, before: Shape?, hasTaken: Bool, refusal: Completion.Refusal?
+        _ order: RangeOrder, before: KeyRangeState?, hasTaken: Bool, refusal: Completion.Refusal?
     ) {
         switch order {
         case .split(let part, _, let name, _, _): self = .split(part, into: name)

@@ -18,7 +18,7 @@ extension Engine {
         }
         // The replica is about to get its first state here, or another group needs its log. The leader will
         // make another offer.
-        if births.isUnderWay(groups[slot].id) || keepsForChild(slot) { return }
+        if pendingSplits.isUnderWay(groups[slot].id) || keepsForChild(slot) { return }
         // Fetching it again would give the same unusable snapshot.
         guard let reference, reference.name != groups[slot].unusable, !reference.name.isStub
         else { return }
@@ -71,15 +71,15 @@ extension Engine {
 
     private mutating func continueFetch(_ number: Int, now: Instant) {
         guard snapshots.fetches[number].mayRequest(now: now),
-            let place = peers.readyPlace(of: snapshots.fetches[number].source)
+            let index = peers.readyPosition(of: snapshots.fetches[number].source)
         else { return }
-        if !peers[place].bulk.isReady {
-            openBulk(place, now: now)
+        if !peers[index].bulk.isReady {
+            openBulk(index, now: now)
             // If the other side has to dial, the request makes it do so.
-            guard configuration.node > peers[place].node else { return }
+            guard configuration.node > peers[index].node else { return }
         }
         while let (offset, count) = snapshots.fetches[number].nextRequest() {
-            var out = FieldWriter(reserve(NodeMessage.Fetch.size, to: place), .fetch)
+            var out = FieldWriter(reserve(NodeMessage.Fetch.size, to: index), .fetch)
             out.put(snapshots.fetches[number].reference.name)
             out.put(offset)
             out.put(UInt32(count))
@@ -102,10 +102,10 @@ extension Engine {
     // MARK: Receiving
 
     mutating func onChunk(
-        _ place: Int, _ name: SnapshotName, _ offset: UInt64, _ bytes: UnsafeRawBufferPointer,
+        _ index: Int, _ name: SnapshotName, _ offset: UInt64, _ bytes: UnsafeRawBufferPointer,
         now: Instant
     ) {
-        let node = peers[place].node
+        let node = peers[index].node
         guard let number = snapshots.fetches.number(of: name, from: node),
             snapshots.fetches[number].expects(offset, count: bytes.count)
         else { return }
@@ -123,7 +123,7 @@ extension Engine {
                 if groups.holds(slot, serial) { groups[slot].noteUnusableSnapshot(name) }
             } else {
                 rare.fetchesDamaged += 1
-                sendFetchEnd(name, .damaged, to: place)
+                sendFetchEnd(name, .damaged, to: index)
             }
             return abandon(number, reason: "node \(node) has it \(error)", now: now)
         }
@@ -142,7 +142,7 @@ extension Engine {
             groups[slot].incarnation == state.incarnation
         else {
             // The checksums are valid, so another version of this program must have written it.
-            var damage = EngineState.objection(to: bytes)
+            var damage = EngineState.rejection(to: bytes)
             damage.isOfAnotherVersion = true
             throw damage
         }
@@ -181,9 +181,9 @@ extension Engine {
 
     // MARK: Giving up
 
-    mutating func onFetchEnd(_ place: Int, _ end: NodeMessage.FetchEnd, now: Instant) {
-        if end.reason == .damaged { return onDamagedSnapshot(place, end.name) }
-        let node = peers[place].node
+    mutating func onFetchEnd(_ index: Int, _ end: NodeMessage.FetchEnd, now: Instant) {
+        if end.reason == .damaged { return onDamagedSnapshot(index, end.name) }
+        let node = peers[index].node
         guard let number = snapshots.fetches.number(of: end.name, from: node) else {
             return endServes(to: node, of: end.name, now: now)
         }
@@ -216,8 +216,8 @@ extension Engine {
 
     /// Tells the node that sent the snapshot, so that it can serve others instead.
     private mutating func endAtSource(_ fetch: SnapshotFetch) {
-        guard let place = peers.readyPlace(of: fetch.source) else { return }
-        sendFetchEnd(fetch.reference.name, .gone, to: place)
+        guard let index = peers.readyPosition(of: fetch.source) else { return }
+        sendFetchEnd(fetch.reference.name, .gone, to: index)
     }
 
     /// Called when nothing more will be written to the file.
@@ -238,7 +238,7 @@ extension Engine {
         var number = 0
         while number < snapshots.fetches.indices.count {
             let fetch = snapshots.fetches[number]
-            guard !fetch.isAbandoned, now >= fetch.nextLook else {
+            guard !fetch.isAbandoned, now >= fetch.nextCheck else {
                 number += 1
                 continue
             }

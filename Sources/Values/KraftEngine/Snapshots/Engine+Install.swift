@@ -13,7 +13,7 @@ extension Engine {
     ) {
         let position = reference.name.position
         guard !groups[slot].isStopped, !groups[slot].isLeaving,
-            !births.isUnderWay(groups[slot].id), !keepsForChild(slot)
+            !pendingSplits.isUnderWay(groups[slot].id), !keepsForChild(slot)
         else {
             release(reference.name)
             return
@@ -108,7 +108,7 @@ extension Engine {
     ) {
         let slot = slot.rawValue
         guard !isFenced else { return }
-        if let birth = births.end(name) { return begin(birth, deadline: deadline, now: now) }
+        if let birth = pendingSplits.end(name) { return begin(birth, deadline: deadline, now: now) }
         guard groups.isLive(slot), groups[slot].restoring == name else { return }
         groups[slot].restoreEnded()
         // Another snapshot was installed in the meantime.
@@ -150,7 +150,7 @@ extension Engine {
     ) {
         let slot = slot.rawValue
         guard !isFenced else { return }
-        if births.end(name) != nil {
+        if pendingSplits.end(name) != nil {
             // A replica without a state gets one from its leader.
             effects.notices.append(.restoreFailed(slot: GroupSlot(rawValue: slot), reason: reason))
             return
@@ -193,7 +193,7 @@ extension Engine {
         groups[slot].stateLost()
         writeCheckpoint(of: slot, isReset: false)
         touch(slot)
-        for place in peers.indices where peers[place].isReady { reportDamage(slot, to: place) }
+        for index in peers.indices where peers[index].isReady { reportDamage(slot, to: index) }
         for child in awaitingChildren(of: slot) {
             stateLost(child, reason: "the group that it was split off is damaged", now: now)
         }
@@ -201,7 +201,7 @@ extension Engine {
 
     /// The replicas here that have no state until this one repeats a split.
     func awaitingChildren(of slot: Int) -> [Int] {
-        births.children.filter { $0.parent == groups[slot].id }
+        pendingSplits.children.filter { $0.parent == groups[slot].id }
             .compactMap { groups.slot(of: $0.id) }
             .filter { groups[$0].isStateAwaited && !groups[$0].isDamaged }
     }
@@ -231,13 +231,13 @@ extension Engine {
         tickServes(now: now)
         tickFetches(now: now)
         tickBulk(now: now)
-        tickBirths(now: now)
+        tickPendingSplits(now: now)
         tickHandOvers(now: now)
     }
 
     /// When the next tick for snapshots is due.
     var snapshotDeadline: Instant {
-        let shapes = min(births.deadline, handOvers.deadline)
+        let shapes = min(pendingSplits.deadline, handOvers.deadline)
         let transfers = min(serveDeadline, min(snapshots.fetches.deadline, shapes))
         return min(
             transfers, min(snapshots.retired.deadline(upTo: log.completed), bulkDeadline))

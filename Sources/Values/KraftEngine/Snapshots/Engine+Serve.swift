@@ -17,14 +17,14 @@ extension Engine {
         snapshots.serves.limitMigrations(bytesPerSecond: bytesPerSecond)
     }
 
-    mutating func onFetch(_ place: Int, _ fetch: NodeMessage.Fetch, now: Instant) {
-        let node = peers[place].node
+    mutating func onFetch(_ index: Int, _ fetch: NodeMessage.Fetch, now: Instant) {
+        let node = peers[index].node
         guard let reference = heldSnapshot(fetch.name), fetch.count > 0,
             fetch.count <= Engine.chunkLimit,
             fetch.offset + UInt64(fetch.count) <= reference.byteCount
-        else { return sendFetchEnd(fetch.name, .gone, to: place) }
+        else { return sendFetchEnd(fetch.name, .gone, to: index) }
         let number = transfer(of: reference, to: node, now: now)
-        guard let number else { return sendFetchEnd(fetch.name, .busy, to: place) }
+        guard let number else { return sendFetchEnd(fetch.name, .busy, to: index) }
         let part = SnapshotServe.Part(offset: fetch.offset, count: Int(fetch.count))
         guard snapshots.serves[number].request(part, now: now) else { return }
         if let slot = groups.slot(of: fetch.name.group) {
@@ -83,13 +83,13 @@ extension Engine {
     /// False if this transfer must wait for something other than the rate limit.
     private mutating func readNext(_ number: Int, now: Instant) -> Bool {
         guard snapshots.serves[number].wantsRead,
-            let place = peers.readyPlace(of: snapshots.serves[number].node)
+            let index = peers.readyPosition(of: snapshots.serves[number].node)
         else { return false }
-        guard peers[place].bulk.isReady else {
-            openBulk(place, now: now)
+        guard peers[index].bulk.isReady else {
+            openBulk(index, now: now)
             return false
         }
-        guard peers[place].bulk.queuedBytes < Engine.bulkQueueBytes else { return false }
+        guard peers[index].bulk.queuedBytes < Engine.bulkQueueBytes else { return false }
         let read = snapshots.serves[number].beginRead(snapshots.nextID())
         snapshots.serves.spend(
             read.count, for: number, perSecond: limits.bytesPerSecond, now: now)
@@ -107,10 +107,11 @@ extension Engine {
             return snapshotReadFailed(id, reason: "the file was truncated", now: now)
         }
         let isDone = snapshots.serves[number].readEnded()
-        if let place = peers.place(of: snapshots.serves[number].node), peers[place].bulk.isReady {
+        if let index = peers.position(of: snapshots.serves[number].node), peers[index].bulk.isReady
+        {
             counters.snapshotBytesSent += UInt64(bytes.count)
             let size = 1 + NodeMessage.Fetch.nameSize + 8 + 4 + bytes.count
-            var out = FieldWriter(peers.reserveBulk(size, to: place), .chunk)
+            var out = FieldWriter(peers.reserveBulk(size, to: index), .chunk)
             out.put(snapshots.serves[number].reference.name)
             out.put(part.offset)
             out.put(UInt32(bytes.count))
@@ -124,8 +125,8 @@ extension Engine {
     mutating func snapshotReadFailed(_ id: SnapshotRead.ID, reason: String, now: Instant) {
         guard !isFenced, let number = snapshots.serves.number(reading: id) else { return }
         let serve = snapshots.serves.remove(number)
-        if let place = peers.readyPlace(of: serve.node) {
-            sendFetchEnd(serve.reference.name, .gone, to: place)
+        if let index = peers.readyPosition(of: serve.node) {
+            sendFetchEnd(serve.reference.name, .gone, to: index)
         }
         retakeSnapshot(serve.reference.name, reason: reason)
         continueServing(now: now)
@@ -143,16 +144,16 @@ extension Engine {
     }
 
     /// The node that fetched the snapshot found it damaged.
-    mutating func onDamagedSnapshot(_ place: Int, _ name: SnapshotName) {
+    mutating func onDamagedSnapshot(_ index: Int, _ name: SnapshotName) {
         // There is no transfer any more if the damage was in the last part.
-        _ = snapshots.serves.remove(name, to: peers[place].node)
-        retakeSnapshot(name, reason: "node \(peers[place].node) found the snapshot damaged")
+        _ = snapshots.serves.remove(name, to: peers[index].node)
+        retakeSnapshot(name, reason: "node \(peers[index].node) found the snapshot damaged")
     }
 
     mutating func sendFetchEnd(
-        _ name: SnapshotName, _ reason: NodeMessage.FetchEnd.Reason, to place: Int
+        _ name: SnapshotName, _ reason: NodeMessage.FetchEnd.Reason, to index: Int
     ) {
-        var out = FieldWriter(reserve(NodeMessage.FetchEnd.size, to: place), .fetchEnd)
+        var out = FieldWriter(reserve(NodeMessage.FetchEnd.size, to: index), .fetchEnd)
         out.put(name)
         out.put(reason.rawValue)
     }
@@ -182,9 +183,9 @@ extension Engine {
         for number in snapshots.serves.indices {
             deadline = min(deadline, snapshots.serves[number].timeoutAt)
             guard snapshots.serves[number].wantsRead,
-                let place = peers.place(of: snapshots.serves[number].node),
-                peers[place].bulk.isReady,
-                peers[place].bulk.queuedBytes < Engine.bulkQueueBytes
+                let index = peers.position(of: snapshots.serves[number].node),
+                peers[index].bulk.isReady,
+                peers[index].bulk.queuedBytes < Engine.bulkQueueBytes
             else { continue }
             // Transfers that wait for anything other than the rate limit continue without a timer.
             deadline = min(deadline, snapshots.serves.nextRead(for: number))

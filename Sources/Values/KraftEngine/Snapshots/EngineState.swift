@@ -20,7 +20,7 @@ struct EngineState {
     /// Nil before the group's first session.
     var sessions: SessionTable?
     /// Nil unless the group keeps track of the keys that it owns.
-    var shape: Shape?
+    var shape: KeyRangeState?
     var rules = GroupRules()
 
     /// Must not be called while the machine is working: see `SessionTable.encode`.
@@ -71,7 +71,7 @@ struct EngineState {
         }
         // Only groups that keep track of their keys have a shape, at the end.
         if reader.remaining > 0, !isEarly {
-            shape = try Shape(from: &reader)
+            shape = try KeyRangeState(from: &reader)
             guard shape?.descriptor.epoch == epoch else { throw ByteReader.Malformed() }
             shape?.child = child
             shape?.isChildSafe = child != nil
@@ -81,7 +81,7 @@ struct EngineState {
 
     init(
         name: GroupName, incarnation: UInt64, epoch: Epoch, time: GroupTime = .zero,
-        configuration: Raft.Configuration, sessions: SessionTable?, shape: Shape? = nil,
+        configuration: Raft.Configuration, sessions: SessionTable?, shape: KeyRangeState? = nil,
         rules: GroupRules = GroupRules()
     ) {
         self.name = name
@@ -102,7 +102,7 @@ struct EngineState {
     }
 
     /// Why bytes that `decode` refuses can't be used, although their checksums are right.
-    static func objection(to bytes: [UInt8]) -> SnapshotDecoder.Damage {
+    static func rejection(to bytes: [UInt8]) -> SnapshotDecoder.Damage {
         guard let found = bytes.first, found > version else {
             return SnapshotDecoder.Damage(offset: 0, reason: "the engine state is malformed")
         }

@@ -42,7 +42,7 @@ extension Group {
         lastCapture = now
         isSnapshotUnreadable = false
         if machine == .onDisk { worker.isCopyWanted = false }
-        for place in snapshotWaiters.indices { snapshotWaiters[place].name = name }
+        for index in snapshotWaiters.indices { snapshotWaiters[index].name = name }
     }
 
     /// The capture failed. The next one is due at `retry`.
@@ -174,10 +174,10 @@ extension Group {
         let base = raft.log.base.index
         let start = index - base > entries ? LogIndex(index.rawValue - UInt64(entries)) : base
         var byteCount = 0
-        var place = self.index.runCount
-        while place > 0 {
-            place -= 1
-            let run = self.index.run(at: place)
+        var position = self.index.runCount
+        while position > 0 {
+            position -= 1
+            let run = self.index.run(at: position)
             guard run.first <= index else { continue }
             byteCount += Int(run.payloadCount)
             if byteCount > bytes { return max(start, min(run.last, index)) }

@@ -25,7 +25,7 @@ struct SnapshotFetch {
     private(set) var isAbandoned = false
     /// The write that is in progress.
     private(set) var writing: SnapshotWrite.ID?
-    private(set) var nextLook: Instant
+    private(set) var nextCheck: Instant
 
     private var stream: SnapshotStream
     /// How far the data has been requested, received and checked, and written to the file.
@@ -47,7 +47,7 @@ struct SnapshotFetch {
         self.partSizeBytes = UInt64(partSizeBytes)
         stream = SnapshotStream(reference.name, engineStateLimit: reference.byteCount)
         lastProgress = now
-        nextLook = now + SnapshotFetch.partTimeout
+        nextCheck = now + SnapshotFetch.partTimeout
     }
 
     private func partSize(at offset: UInt64) -> UInt64 {
@@ -77,7 +77,7 @@ struct SnapshotFetch {
     /// The connection is lost, and with it what was requested on it. Returns whether anything was.
     mutating func disconnected(now: Instant) -> Bool {
         defer { requested = received }
-        nextLook = now + SnapshotFetch.reconnectPause
+        nextCheck = now + SnapshotFetch.reconnectPause
         return requested > received
     }
 
@@ -85,7 +85,7 @@ struct SnapshotFetch {
     mutating func postpone(_ pause: Nanoseconds, now: Instant) {
         requested = received
         nextTry = now + pause
-        nextLook = nextTry
+        nextCheck = nextTry
         lastProgress = now
     }
 
@@ -153,9 +153,9 @@ struct SnapshotFetch {
 
     func isTimedOut(now: Instant) -> Bool { now >= lastProgress + SnapshotFetch.timeout }
 
-    /// Called at `nextLook`. Requests again whatever is overdue.
+    /// Called at `nextCheck`. Requests again whatever is overdue.
     mutating func look(now: Instant) {
-        nextLook = now + SnapshotFetch.partTimeout
+        nextCheck = now + SnapshotFetch.partTimeout
         if now >= lastProgress + SnapshotFetch.partTimeout, writing == nil { requested = received }
     }
 }
@@ -225,6 +225,6 @@ struct SnapshotFetches: ~Copyable {
     func isFetching(from node: NodeID) -> Bool { running.contains { $0.source == node } }
 
     var deadline: Instant {
-        running.reduce(.never) { $1.isAbandoned ? $0 : min($0, $1.nextLook) }
+        running.reduce(.never) { $1.isAbandoned ? $0 : min($0, $1.nextCheck) }
     }
 }

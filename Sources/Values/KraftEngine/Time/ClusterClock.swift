@@ -25,9 +25,9 @@ struct ClusterClock {
     fileprivate static let tolerance = Duration.seconds(1)
     /// How long a node that has just started waits for other nodes' wall clocks before it believes
     /// those that it knows. Counted anew from each one that it gets to know.
-    private static let patience = Nanoseconds.seconds(2)
+    private static let timeLimit = Nanoseconds.seconds(2)
     /// The same if the known clocks differ.
-    private static let patienceInDoubt = Nanoseconds.seconds(10)
+    private static let timeoutInDoubt = Nanoseconds.seconds(10)
     /// 2025 to 2248. A machine without a battery starts in 1970. After 2248, nanoseconds overflow.
     private static let plausible = GroupTime(milliseconds: 1_735_689_600_000)...latest
     private static let latest = GroupTime(milliseconds: 1 << 43)
@@ -119,7 +119,7 @@ struct ClusterClock {
     /// The node's wall clock shows `time`. Call `correct` next.
     mutating func report(wall time: GroupTime, now: Instant) {
         wall = Reading(time, at: now)
-        if stage == .unused { stage = .waiting(until: now + ClusterClock.patience, known: 0) }
+        if stage == .unused { stage = .waiting(until: now + ClusterClock.timeLimit, known: 0) }
     }
 
     /// Another node, whose clock is settled, says that it is `time`. Returns whether this clock was
@@ -172,8 +172,8 @@ struct ClusterClock {
             return now < until ? stage : .guessing(known: known)
         case .guessing(let known) where clocks.count <= known || !clocks.differ: return stage
         default:
-            let patience = clocks.differ ? ClusterClock.patienceInDoubt : ClusterClock.patience
-            return .waiting(until: now + patience, known: clocks.count)
+            let timeLimit = clocks.differ ? ClusterClock.timeoutInDoubt : ClusterClock.timeLimit
+            return .waiting(until: now + timeLimit, known: clocks.count)
         }
     }
 

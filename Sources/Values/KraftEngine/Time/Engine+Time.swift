@@ -19,8 +19,8 @@ extension Engine {
     }
 
     /// A peer has reported what its wall clock shows and, if its own estimate is settled, the time.
-    mutating func timeHeard(_ beat: NodeMessage.Beat, from place: Int, now: Instant) {
-        peers[place].report.wallClock = ClusterClock.Reading(beat.wallClock, at: now)
+    mutating func timeHeard(_ beat: NodeMessage.Beat, from index: Int, now: Instant) {
+        peers[index].report.wallClock = ClusterClock.Reading(beat.wallClock, at: now)
         if !clock.isSettled { correctClock(settledTime: beat.time, now: now) }
     }
 
@@ -33,9 +33,9 @@ extension Engine {
         var others: [GroupTime] = []
         // A node that is joining doesn't know the others yet.
         var nodes = peers.indices.isEmpty && !joining.isDone ? 2 : 1
-        for place in peers.indices where !roster[place].hasLeft {
+        for index in peers.indices where !roster[index].hasLeft {
             nodes += 1
-            if let reading = peers[place].report.wallClock { others.append(reading.time(at: now)) }
+            if let reading = peers[index].report.wallClock { others.append(reading.time(at: now)) }
         }
         let wasWaiting = clock.isWaiting
         let isForward = clock.correct(by: others, nodes: nodes, now: now)

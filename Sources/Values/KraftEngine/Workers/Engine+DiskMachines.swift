@@ -101,7 +101,7 @@ extension Engine {
         let id = groups[slot].id
         return groups[slot].appliedIndex <= groups[slot].raft.durableIndex
             && groups[slot].worker.persistsAfter <= log.completed && !groups[slot].hasUnsafeChild
-            && !births.children.contains { $0.parent == id }
+            && !pendingSplits.children.contains { $0.parent == id }
     }
 
     /// A machine that has persisted never repeats its last split. So it waits until the log says for good that the
@@ -159,18 +159,18 @@ extension Engine {
     /// The machine's disk has failed. Its replica still votes and stores entries, until it is replaced or
     /// its node restarts.
     package mutating func machineFailed(_ slot: GroupSlot, reason: String, now: Instant) {
-        let place = slot.rawValue
-        guard !isFenced, groups.isLive(place), !groups[place].isDamaged else { return }
-        groups[place].restoreEnded()
-        forgetWork(of: place)
-        guard groups[place].restoreFailure != .damaged else { return }
-        stateMissing(place, .damaged, reason: reason, now: now)
+        let index = slot.rawValue
+        guard !isFenced, groups.isLive(index), !groups[index].isDamaged else { return }
+        groups[index].restoreEnded()
+        forgetWork(of: index)
+        guard groups[index].restoreFailure != .damaged else { return }
+        stateMissing(index, .damaged, reason: reason, now: now)
         stepDown(slot, now: now)
-        settleProposals(place, upTo: groups[place].raft.commitIndex)
-        postponeReplacement(of: place, now: now)
+        settleProposals(index, upTo: groups[index].raft.commitIndex)
+        postponeReplacement(of: index, now: now)
         // Their states aren't lost: after a restart the folder may open. But this replica is kept for them, so they
         // must be replaced first.
-        for child in awaitingChildren(of: place) {
+        for child in awaitingChildren(of: index) {
             let reason = "the group that it was split off has failed: \(reason)"
             machineFailed(GroupSlot(rawValue: child), reason: reason, now: now)
         }
@@ -187,7 +187,7 @@ extension Engine {
         if let own = membership.position(of: configuration.node) { others.remove(own) }
         guard leader != configuration.node, peers.isAlive(leader), membership.isQuorum(others)
         else { return }
-        for place in peers.indices where peers[place].isReady { reportDamage(slot, to: place) }
+        for index in peers.indices where peers[index].isReady { reportDamage(slot, to: index) }
     }
 
     /// Replicas that have failed together decide one after the other.

@@ -37,9 +37,9 @@ extension Engine {
     ) -> (EntryIndex.Run, UnsafeRawBufferPointer)? {
         guard
             groups[slot].raft.log.term(at: index) == groups[slot].raft.log.term(at: index.previous),
-            let place = groups[slot].index.place(of: index)
+            let position = groups[slot].index.position(of: index)
         else { return nil }
-        let run = groups[slot].index.run(at: place)
+        let run = groups[slot].index.run(at: position)
         return log.payload(at: run.position, count: Int(run.payloadCount)).map { (run, $0) }
     }
 
@@ -82,7 +82,7 @@ extension Engine {
         }
         guard let birth = detached.birth else { return false }
         guard let child = groups.slot(of: birth.group) else {
-            _ = births.end(birth)
+            _ = pendingSplits.end(birth)
             return false
         }
         effects.snapshotRestores.append(
@@ -93,7 +93,7 @@ extension Engine {
     /// A worker couldn't do this, because its machine has failed or is gone.
     package mutating func dropped(_ detached: DetachedWork) {
         if isAwaited(detached) { forgetWork(of: detached.work.slot.rawValue) }
-        if let birth = detached.birth { _ = births.end(birth) }
+        if let birth = detached.birth { _ = pendingSplits.end(birth) }
     }
 
     private func isAwaited(_ detached: DetachedWork) -> Bool {

@@ -44,6 +44,6 @@ extension Group {
     /// Sets the keys that the group owns until it has a descriptor.
     mutating func setFirstPart(_ part: KeyPart?) { worker.firstPart = part }
 
-    /// `ShapeOrder.confine` isn't proposed again before `time`.
+    /// `RangeOrder.confine` isn't proposed again before `time`.
     mutating func postponeConfinement(until time: Instant) { worker.nextConfinement = time }
 }

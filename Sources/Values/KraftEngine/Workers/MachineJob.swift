@@ -44,11 +44,11 @@ package final class DetachedWork: @unchecked Sendable {
         entries = .allocate(capacity: batch.count)
         bytes = .allocate(byteCount: batch.byteCount(upTo: batch.count), alignment: 8)
         var end = 0
-        for (place, entry) in batch.entries.enumerated() {
+        for (index, entry) in batch.entries.enumerated() {
             let copy = UnsafeMutableRawBufferPointer(rebasing: bytes[end..<end + entry.bytes.count])
             copy.copyMemory(from: entry.bytes)
             entries.initializeElement(
-                at: place, to: .init(context: entry.context, bytes: UnsafeRawBufferPointer(copy)))
+                at: index, to: .init(context: entry.context, bytes: UnsafeRawBufferPointer(copy)))
             end += copy.count
         }
         self.work = work.with(CommittedBatch(UnsafeBufferPointer(entries)))
@@ -76,7 +76,7 @@ struct WorkerState: Equatable {
     var isCopyWanted = false
     /// What the group owns until it has a shape; nil outside keyspaces.
     var firstPart: KeyPart?
-    /// When `ShapeOrder.confine` may be ordered again.
+    /// When `RangeOrder.confine` may be ordered again.
     var nextConfinement = Instant.zero
 
     /// Replies and queries wait for a whole run, and each run costs two wake-ups. So it should take some

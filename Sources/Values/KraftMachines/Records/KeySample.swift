@@ -36,8 +36,8 @@ public struct KeySample {
     public func borders(every byteCount: Int) -> [[UInt8]] {
         var borders: [[UInt8]] = []
         var count = 0
-        for (place, point) in points.enumerated() {
-            if count >= byteCount, place > 0, points[place - 1].position != point.position {
+        for (index, point) in points.enumerated() {
+            if count >= byteCount, index > 0, points[index - 1].position != point.position {
                 borders.append(point.position)
                 count = 0
             }

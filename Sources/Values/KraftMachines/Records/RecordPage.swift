@@ -65,29 +65,29 @@ struct RecordPage: Sendable {
     /// The page must not be empty.
     var lastKey: [UInt8] { records[count - 1].key }
 
-    mutating func insert(_ record: StoredRecord, at place: Int) {
-        records.insert(record, at: place)
+    mutating func insert(_ record: StoredRecord, at index: Int) {
+        records.insert(record, at: index)
         sum += record.sum
     }
 
     /// Returns the old record.
-    mutating func replace(at place: Int, with record: StoredRecord) -> StoredRecord {
-        let old = records[place]
-        records[place] = record
+    mutating func replace(at index: Int, with record: StoredRecord) -> StoredRecord {
+        let old = records[index]
+        records[index] = record
         sum -= old.sum
         sum += record.sum
         return old
     }
 
-    mutating func remove(at place: Int) -> StoredRecord {
-        sum -= records[place].sum
-        return records.remove(at: place)
+    mutating func remove(at index: Int) -> StoredRecord {
+        sum -= records[index].sum
+        return records.remove(at: index)
     }
 
     /// Takes out the records from this index on.
-    mutating func cut(at place: Int) -> RecordPage {
+    mutating func cut(at index: Int) -> RecordPage {
         var upper = RecordPage()
-        upper.records = Array(records[place...])
+        upper.records = Array(records[index...])
         for record in upper.records { upper.sum += record.sum }
         records.removeLast(upper.count)
         sum -= upper.sum

@@ -48,32 +48,32 @@ struct RecordPages: Sendable {
 
     /// Adds a record, or replaces the one with its key.
     mutating func put(_ record: StoredRecord) {
-        var (page, place) = spot(of: record.key)
-        guard let next = key(at: (page, place)) else { return append(record) }
+        var (page, index) = spot(of: record.key)
+        guard let next = key(at: (page, index)) else { return append(record) }
         sum += record.sum
         guard next != record.key else {
-            sum -= pages[page].replace(at: place, with: record).sum
+            sum -= pages[page].replace(at: index, with: record).sum
             return
         }
         if pages[page].count == RecordPage.limit {
             let half = RecordPage.limit / 2
             _ = beginPage(at: (page, half))
-            if place > half { (page, place) = (page + 1, place - half) }
+            if index > half { (page, index) = (page + 1, index - half) }
         }
-        pages[page].insert(record, at: place)
+        pages[page].insert(record, at: index)
     }
 
     /// Adds a record whose key comes after all others. Such records fill their pages.
     mutating func append(_ record: StoredRecord) {
         if pages.last?.count ?? RecordPage.limit == RecordPage.limit { pages.append(RecordPage()) }
-        let (page, place) = (pages.count - 1, pages[pages.count - 1].count)
-        pages[page].insert(record, at: place)
+        let (page, index) = (pages.count - 1, pages[pages.count - 1].count)
+        pages[page].insert(record, at: index)
         sum += record.sum
     }
 
     mutating func remove(_ key: [UInt8]) -> StoredRecord? {
-        guard let (page, place) = find(key) else { return nil }
-        let record = pages[page].remove(at: place)
+        guard let (page, index) = find(key) else { return nil }
+        let record = pages[page].remove(at: index)
         sum -= record.sum
         if pages[page].count == 0 { pages.remove(at: page) } else { join(at: page + 1) }
         join(at: page)
@@ -95,9 +95,9 @@ struct RecordPages: Sendable {
             return other
         }
         let borders = part.borders
-        for place in stride(from: 0, to: borders.count, by: 2) {
-            let first = beginPage(at: spot(of: borders[place]))
-            let last = beginPage(at: place + 1 < borders.count ? spot(of: borders[place + 1]) : end)
+        for index in stride(from: 0, to: borders.count, by: 2) {
+            let first = beginPage(at: spot(of: borders[index]))
+            let last = beginPage(at: index + 1 < borders.count ? spot(of: borders[index + 1]) : end)
             other.insert(pages[first..<last], at: other.end)
             pages.removeSubrange(first..<last)
             join(at: first)

@@ -109,15 +109,15 @@ package struct TransactionTable: Sendable {
     // MARK: Locks
 
     package func lock(on key: UnsafeRawBufferPointer) -> Lock? {
-        let place = place(of: key)
-        guard place < locks.count, locks[place].key.bytes.elementsEqual(key) else { return nil }
-        return locks[place]
+        let index = position(of: key)
+        guard index < locks.count, locks[index].key.bytes.elementsEqual(key) else { return nil }
+        return locks[index]
     }
 
     /// The latest lock, not later than `last`, on keys from `start` on and before `end`.
     package func lock(from start: [UInt8], before end: [UInt8]?, upTo last: LogIndex) -> LogIndex? {
         var latest: LogIndex?
-        for lock in locks[start.withUnsafeBytes { place(of: $0) }...] {
+        for lock in locks[start.withUnsafeBytes { position(of: $0) }...] {
             if let end, !lock.key.bytes.lexicographicallyPrecedes(end) { break }
             if lock.index <= last { latest = max(latest ?? .zero, lock.index) }
         }
@@ -126,7 +126,7 @@ package struct TransactionTable: Sendable {
 
     /// The key must not be locked.
     mutating func add(_ lock: Lock) {
-        let index = lock.key.bytes.withUnsafeBytes { place(of: $0) }
+        let index = lock.key.bytes.withUnsafeBytes { position(of: $0) }
         precondition(
             index == locks.count || locks[index].key != lock.key, "a key has one lock at a time")
         locks.insert(lock, at: index)
@@ -145,12 +145,12 @@ package struct TransactionTable: Sendable {
             for lock in new { add(lock) }
             return
         }
-        let places = new.map { lock in lock.key.bytes.withUnsafeBytes { place(of: $0) } }
+        let indexes = new.map { lock in lock.key.bytes.withUnsafeBytes { position(of: $0) } }
         var end = locks.count
         locks += new
         for number in new.indices.reversed() {
-            for old in (places[number]..<end).reversed() { locks.swapAt(old, old + number + 1) }
-            end = places[number]
+            for old in (indexes[number]..<end).reversed() { locks.swapAt(old, old + number + 1) }
+            end = indexes[number]
             locks[end + number] = new[number]
             count(new[number], by: 1)
         }
@@ -166,7 +166,7 @@ package struct TransactionTable: Sendable {
         }
         var isLeaving = [Bool](repeating: false, count: locks.count)
         for key in keys {
-            if let index = place(of: key, lockedBy: id) { isLeaving[index] = true }
+            if let index = position(of: key, lockedBy: id) { isLeaving[index] = true }
         }
         var end = 0
         for index in locks.indices where !isLeaving[index] {
@@ -180,21 +180,21 @@ package struct TransactionTable: Sendable {
         return removed
     }
 
-    private func place(of key: KeyBytes, lockedBy id: TransactionID) -> Int? {
-        let index = key.bytes.withUnsafeBytes { place(of: $0) }
+    private func position(of key: KeyBytes, lockedBy id: TransactionID) -> Int? {
+        let index = key.bytes.withUnsafeBytes { position(of: $0) }
         return index < locks.count && locks[index].key == key && locks[index].head.id == id
             ? index : nil
     }
 
     /// Removes the attempt's lock on a key, if there is one, and returns it.
     mutating func unlock(_ key: KeyBytes, of id: TransactionID) -> Lock? {
-        guard let index = place(of: key, lockedBy: id) else { return nil }
+        guard let index = position(of: key, lockedBy: id) else { return nil }
         count(locks[index], by: -1)
         return locks.remove(at: index)
     }
 
     /// Where a key is, or where it would be inserted.
-    private func place(of key: UnsafeRawBufferPointer) -> Int {
+    private func position(of key: UnsafeRawBufferPointer) -> Int {
         var (low, high) = (0, locks.count)
         while low < high {
             let middle = (low + high) / 2
@@ -210,18 +210,18 @@ package struct TransactionTable: Sendable {
     // MARK: Decisions
 
     func decision(on id: TransactionID) -> Decision? {
-        let place = place(of: id)
-        guard place < decisions.count, decisions[place].head.id == id else { return nil }
-        return decisions[place]
+        let index = position(of: id)
+        guard index < decisions.count, decisions[index].head.id == id else { return nil }
+        return decisions[index]
     }
 
     /// Nothing must be decided about the attempt yet.
     mutating func add(_ decision: Decision) {
-        let place = place(of: decision.head.id)
+        let index = position(of: decision.head.id)
         precondition(
-            place == decisions.count || decisions[place].head.id != decision.head.id,
+            index == decisions.count || decisions[index].head.id != decision.head.id,
             "an attempt has one decision")
-        decisions.insert(decision, at: place)
+        decisions.insert(decision, at: index)
         sizeBytes += decision.sizeBytes
         quietUntil = min(quietUntil, decision.head.deadline)
     }
@@ -229,24 +229,24 @@ package struct TransactionTable: Sendable {
     /// Removes the record of an undecided attempt, and returns the keys in it.
     mutating func takeUndecided(_ id: TransactionID) -> [KeyBytes]? {
         guard case .undecided(let open)? = decision(on: id)?.outcome else { return nil }
-        sizeBytes -= decisions.remove(at: place(of: id)).sizeBytes
+        sizeBytes -= decisions.remove(at: position(of: id)).sizeBytes
         return open
     }
 
     /// Records that a committed attempt has no locks left. If `isOver`, removes the decision at
     /// once.
     mutating func settle(_ id: TransactionID, isOver: Bool) {
-        let place = place(of: id)
-        guard place < decisions.count, decisions[place].head.id == id,
-            case .committed(_, let replies) = decisions[place].outcome
+        let index = position(of: id)
+        guard index < decisions.count, decisions[index].head.id == id,
+            case .committed(_, let replies) = decisions[index].outcome
         else { return }
-        sizeBytes -= decisions[place].sizeBytes
+        sizeBytes -= decisions[index].sizeBytes
         if isOver {
-            decisions.remove(at: place)
+            decisions.remove(at: index)
         } else {
-            decisions[place].outcome = .committed(open: [], replies: replies)
-            sizeBytes += decisions[place].sizeBytes
-            quietUntil = min(quietUntil, decisions[place].head.deadline)
+            decisions[index].outcome = .committed(open: [], replies: replies)
+            sizeBytes += decisions[index].sizeBytes
+            quietUntil = min(quietUntil, decisions[index].head.deadline)
         }
     }
 
@@ -268,7 +268,7 @@ package struct TransactionTable: Sendable {
         }
     }
 
-    private func place(of id: TransactionID) -> Int {
+    private func position(of id: TransactionID) -> Int {
         var (low, high) = (0, decisions.count)
         while low < high {
             let middle = (low + high) / 2
@@ -286,7 +286,7 @@ package struct TransactionTable: Sendable {
             if part.contains(lock.key.bytes) { other.add(lock) } else { rest.add(lock) }
         }
         for decision in decisions {
-            if part.contains(decision.head.home.bytes) {
+            if part.contains(decision.head.primary.bytes) {
                 other.add(decision)
             } else {
                 rest.add(decision)
@@ -302,13 +302,13 @@ package struct TransactionTable: Sendable {
     ///
     /// - `effect`: postpones what a lock will write.
     package mutating func postpone(by span: Duration, effect: (Effect) -> Effect) {
-        for place in locks.indices {
-            count(locks[place], by: -1)
-            locks[place].time = locks[place].time + span
-            locks[place].effect = effect(locks[place].effect)
-            count(locks[place], by: 1)
+        for index in locks.indices {
+            count(locks[index], by: -1)
+            locks[index].time = locks[index].time + span
+            locks[index].effect = effect(locks[index].effect)
+            count(locks[index], by: 1)
         }
-        for place in decisions.indices { decisions[place].time = decisions[place].time + span }
+        for index in decisions.indices { decisions[index].time = decisions[index].time + span }
     }
 
     /// Adds another table's locks and decisions. On a collision, the existing item wins. Only a

@@ -104,7 +104,7 @@ extension TransactionalMachine: SplittableStateMachine {
             hasLocks || isSealed
                 || batch.entries.contains(where: { TransactionMark.begins($0.bytes) })
         else { return machine.apply(batch, replies: &replies) }
-        for (place, entry) in batch.entries.enumerated() {
+        for (index, entry) in batch.entries.enumerated() {
             if TransactionMark.begins(entry.bytes) {
                 guard let command = TransactionalMachine.transaction(entry.bytes) else {
                     return replies.stop()
@@ -119,7 +119,7 @@ extension TransactionalMachine: SplittableStateMachine {
             {
                 replies.append(Reply.locked)
             } else {
-                machine.apply(batch.only(place), replies: &replies)
+                machine.apply(batch.only(index), replies: &replies)
                 if replies.isStopped { return }
             }
         }
@@ -333,7 +333,7 @@ extension TransactionalMachine: TransactionalState {
         var records = copy(of: keys)
         var replies: [[UInt8]] = []
         var replySize = 0
-        for (place, step) in transaction.steps.enumerated() {
+        for (index, step) in transaction.steps.enumerated() {
             guard let command = TransactionalMachine.command(of: step) else {
                 preconditionFailure("a step is checked when its transaction is decoded")
             }
@@ -343,7 +343,7 @@ extension TransactionalMachine: TransactionalState {
             var writer = ByteWriter()
             reply.encode(into: &writer)
             guard !Machine.isRefusal(reply) else {
-                return .failure(.refused(.step(place, reply: writer.bytes)))
+                return .failure(.refused(.step(index, reply: writer.bytes)))
             }
             replySize += writer.count
             guard replySize <= Transaction.sizeLimitBytes else { return .failure(.tooLarge) }
@@ -364,7 +364,7 @@ extension TransactionalMachine: TransactionalState {
 
     package mutating func unseal() { isSealed = false }
 
-    package mutating func carryOut(_ changes: [TransactionResult.Change]) {
+    package mutating func perform(_ changes: [TransactionResult.Change]) {
         guard !changes.isEmpty else { return }
         var old = machine.split(off: changes.map(\.key.bytes))
         var empty = old.split(off: [])

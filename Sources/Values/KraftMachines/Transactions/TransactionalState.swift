@@ -29,11 +29,11 @@ package protocol TransactionalState {
     ) -> Result<TransactionResult, TransactionReply>
 
     /// Writes the changes that `attempt` has computed. Each key occurs once.
-    mutating func carryOut(_ changes: [TransactionResult.Change])
+    mutating func perform(_ changes: [TransactionResult.Change])
 
-    /// A fast path that does the work of `attempt` and `carryOut` together, and returns the
+    /// A fast path that does the work of `attempt` and `perform` together, and returns the
     /// replies. Returns nil and changes nothing, unless the transaction is certain to succeed.
-    mutating func carryOutIfCertain(_ transaction: Transaction, at context: ApplyContext)
+    mutating func performIfCertain(_ transaction: Transaction, at context: ApplyContext)
         -> [[UInt8]]?
 
     /// Undoes `TransactionCommand.seal`, for the state in a backup.
@@ -64,7 +64,7 @@ package struct TransactionResult {
 extension TransactionalState {
     package mutating func unseal() {}
 
-    package mutating func carryOutIfCertain(_ transaction: Transaction, at context: ApplyContext)
+    package mutating func performIfCertain(_ transaction: Transaction, at context: ApplyContext)
         -> [[UInt8]]?
     { nil }
 
@@ -93,7 +93,7 @@ extension TransactionalState {
         case .refuse(let head): return refuse(head)
         case .finish(let id, let isCommitted, let keys):
             let locks = transactions.unlock(keys, of: id)
-            if isCommitted { carryOut(locks.map { .init(key: $0.key, effect: $0.effect) }) }
+            if isCommitted { perform(locks.map { .init(key: $0.key, effect: $0.effect) }) }
             return .finished
         case .settle(let ids, let isOver):
             for id in ids { transactions.settle(id, isOver: isOver) }
@@ -104,18 +104,18 @@ extension TransactionalState {
                 return open.contains(where: \.isQualified)
             }
             // A primary in another keyspace keeps its decision until these locks are finished.
-            let isOwing = transactions.locks.contains(where: \.head.home.isQualified)
+            let isOwing = transactions.locks.contains(where: \.head.primary.isQualified)
             return isNeeded || isOwing ? .locked : .finished
         }
     }
 
     private mutating func commit(_ share: Transaction, at context: ApplyContext) -> TransactionReply
     {
-        if let replies = carryOutIfCertain(share, at: context) { return .done(replies) }
+        if let replies = performIfCertain(share, at: context) { return .done(replies) }
         switch attempt(share, at: context) {
         case .failure(let reply): return reply
         case .success(let result):
-            carryOut(result.changes)
+            perform(result.changes)
             return .done(result.replies)
         }
     }
@@ -128,7 +128,7 @@ extension TransactionalState {
         // The deadline is on the primary's clock, and another group's clock may be days ahead. So
         // only the primary's group checks it. In a session that group prepares too, and a
         // coordinator that doesn't know the time learns it from this reply.
-        guard time <= head.deadline || !share.contains(head.home) else { return .late(time) }
+        guard time <= head.deadline || !share.contains(head.primary) else { return .late(time) }
         switch attempt(share, at: context) {
         case .failure(let reply): return reply
         case .success(let result):
@@ -225,7 +225,7 @@ extension TransactionalState {
             .map { TransactionResult.Change(key: $0.key, effect: $0.effect) }
         transactions = TransactionTable()
         unseal()
-        carryOut(changes)
+        perform(changes)
     }
 
     /// The locks and unsettled decisions that are older than `age`. Bulk transactions get twenty
@@ -244,8 +244,8 @@ extension TransactionalState {
         }
         var locked: [(head: TransactionHead, keys: [KeyBytes])] = []
         let (locks, decisions) = (transactions.locks, transactions.decisions)
-        for place in locks.indices(from: start) where isOld(locks[place].head, locks[place].time) {
-            let lock = locks[place]
+        for index in locks.indices(from: start) where isOld(locks[index].head, locks[index].time) {
+            let lock = locks[index]
             if let known = locked.firstIndex(where: { $0.head == lock.head }) {
                 locked[known].keys.append(lock.key)
             } else if locked.count < limit {
@@ -254,9 +254,9 @@ extension TransactionalState {
         }
         var found = locked.map { TransactionLeftover.locks($0.head, $0.keys) }
         var room = limit
-        for place in decisions.indices(from: start)
-        where room > 0 && isOld(decisions[place].head, decisions[place].time) {
-            let decision = decisions[place]
+        for index in decisions.indices(from: start)
+        where room > 0 && isOld(decisions[index].head, decisions[index].time) {
+            let decision = decisions[index]
             guard case .committed(let open, _) = decision.outcome, !open.isEmpty else { continue }
             found.append(.decision(decision.head, open: open))
             room -= 1

@@ -10,7 +10,7 @@ final class BankClient: Sendable {
     private static let watchInterval = 4
     private static let amounts = 1...20
     private static let pauseSeconds = 0.01
-    private static let patience: Duration = .seconds(60)
+    private static let timeLimit: Duration = .seconds(60)
 
     private let number: Int
     private let seed: UInt64
@@ -82,7 +82,7 @@ final class BankClient: Sendable {
 
     private func readAll() throws -> BankBook {
         var (book, line) = (BankBook(), Line(node: number))
-        let deadline = ContinuousClock.now + BankClient.patience
+        let deadline = ContinuousClock.now + BankClient.timeLimit
         for bank in banks {
             while true {
                 if let socket = connect(&line), look(at: bank, socket, &book) { break }

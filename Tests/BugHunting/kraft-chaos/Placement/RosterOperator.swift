@@ -12,7 +12,7 @@ final class RosterOperator: Sendable {
     }
 
     /// How long a node may take to give its replicas away while others are killed.
-    private static let patience: Duration = .seconds(180)
+    private static let timeLimit: Duration = .seconds(180)
 
     private let cluster: ChaosCluster
     private let seed: UInt64
@@ -75,7 +75,7 @@ final class RosterOperator: Sendable {
     ) async throws {
         let nodes = cluster.members.filter { $0 != absent }
         var turn = 0
-        try await cluster.insist(what, within: RosterOperator.patience) {
+        try await cluster.insist(what, within: RosterOperator.timeLimit) {
             turn += 1
             return try await cluster.ask(.post, path, of: nodes[turn % nodes.count], body: body)
         }

@@ -4,7 +4,7 @@ import KraftHarness
 
 /// Compares what clients were told with what the groups hold, when nothing changes any more.
 struct KeyspaceCheck {
-    private static let patience: Duration = .seconds(60)
+    private static let timeLimit: Duration = .seconds(60)
 
     let cluster: ChaosCluster
     /// The digest of a group without keys.
@@ -57,7 +57,7 @@ struct KeyspaceCheck {
 
     /// Returns how many groups own keys, and how many keys there are.
     private func settle() async throws -> (groups: Int, keys: Int) {
-        let deadline = ContinuousClock.now + KeyspaceCheck.patience
+        let deadline = ContinuousClock.now + KeyspaceCheck.timeLimit
         while true {
             let problem: String
             do {
@@ -124,7 +124,7 @@ struct KeyspaceCheck {
     func read(_ books: [WriteLedger], _ totals: WriteTally) async -> Int {
         // Nodes without any replica of a group learn a moment later that it was split.
         let found = await Readback.of(
-            books, through: cluster.members, patience: KeyspaceCheck.patience
+            books, through: cluster.members, timeLimit: KeyspaceCheck.timeLimit
         ) { [cluster] in cluster.wire(to: $0) }
         for example in found.examples { totals.report(example) }
         return found.existing
@@ -132,7 +132,7 @@ struct KeyspaceCheck {
 
     /// How many of these keys exist.
     func count(_ keys: [String]) async throws -> Int {
-        try await eventually("a count of \(keys.count) keys", within: KeyspaceCheck.patience) {
+        try await eventually("a count of \(keys.count) keys", within: KeyspaceCheck.timeLimit) {
             let replies = await onThread { [cluster] in
                 cluster.wire(to: cluster.members[0])(keys.map { ["EXISTS", $0] }) ?? []
             }

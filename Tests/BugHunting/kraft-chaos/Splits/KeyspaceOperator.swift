@@ -15,7 +15,7 @@ final class KeyspaceOperator: Sendable {
 
     /// A change that takes longer is stuck, since a majority of the nodes is always up. Where the cluster
     /// arranges itself, each node that is killed may cost an order, which is repeated after ten seconds.
-    private static let patience: Duration = .seconds(180)
+    private static let timeLimit: Duration = .seconds(180)
     /// There is a move after this many splits, and as many merges.
     private static let splitsPerMove = 5
     /// Of changes at random, none splits a group if so many own keys.
@@ -73,7 +73,7 @@ final class KeyspaceOperator: Sendable {
                 continue
             }
             let begin = ContinuousClock.now
-            if await carryOut(change, through: &node) {
+            if await perform(change, through: &node) {
                 let took = ContinuousClock.now - begin
                 state.withLock { $0.ended[change.kind, default: []].append(took) }
             }
@@ -118,8 +118,8 @@ final class KeyspaceOperator: Sendable {
     }
 
     /// Returns false if the order was declined.
-    func carryOut(_ change: KeyChange, through node: inout Int) async -> Bool {
-        let deadline = ContinuousClock.now + KeyspaceOperator.patience
+    func perform(_ change: KeyChange, through node: inout Int) async -> Bool {
+        let deadline = ContinuousClock.now + KeyspaceOperator.timeLimit
         var (wasOrdered, last) = (false, "no answer")
         while ContinuousClock.now < deadline {
             let (path, body) = change.request

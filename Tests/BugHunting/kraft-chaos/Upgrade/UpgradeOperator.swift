@@ -6,7 +6,7 @@ import Synchronization
 /// goes back to the old program and forward again. At the end the old program must refuse the folders.
 final class UpgradeOperator: Sendable {
     /// For what nodes do in a moment.
-    private static let patience: Duration = .seconds(30)
+    private static let timeLimit: Duration = .seconds(30)
 
     private let cluster: ChaosCluster
     private let old: String
@@ -90,7 +90,7 @@ final class UpgradeOperator: Sendable {
         cluster.use(old, on: node)
         await cluster.restart(node)
         // Higher codes stand for signals, that is, for a crash.
-        guard let code = await cluster.waitForExit(node, within: UpgradeOperator.patience),
+        guard let code = await cluster.waitForExit(node, within: UpgradeOperator.timeLimit),
             (1..<128).contains(code)
         else {
             throw HarnessError(description: "the old program doesn't refuse node \(node)'s folder")
@@ -106,7 +106,7 @@ final class UpgradeOperator: Sendable {
         }
         let keys = KeyspaceOperator(cluster: cluster, changes: 1, seed: 0)
         var asked = node
-        guard await keys.carryOut(.split(group, into: name), through: &asked) else {
+        guard await keys.perform(.split(group, into: name), through: &asked) else {
             throw HarnessError(
                 description: "\(group) wasn't split: \(keys.trouble ?? keys.declined.joined())")
         }
@@ -130,7 +130,7 @@ final class UpgradeOperator: Sendable {
 
     /// All upgraded nodes must know who lags, and use today's format only if nobody does.
     private func check(_ formats: Formats, lagging: [Int]) async throws {
-        let end = ContinuousClock.now + UpgradeOperator.patience
+        let end = ContinuousClock.now + UpgradeOperator.timeLimit
         let upgraded = cluster.members.filter { !lagging.contains($0) }
         for node in upgraded {
             while true {

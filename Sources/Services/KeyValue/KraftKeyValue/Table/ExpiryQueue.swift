@@ -26,27 +26,27 @@ struct ExpiryQueue: Sendable {
     var count: Int { heap.count }
 
     mutating func add(_ entry: Entry) {
-        var place = heap.count
+        var index = heap.count
         heap.append(entry)
-        while place > 0, entry < heap[(place - 1) / 2] {
-            heap[place] = heap[(place - 1) / 2]
-            place = (place - 1) / 2
+        while index > 0, entry < heap[(index - 1) / 2] {
+            heap[index] = heap[(index - 1) / 2]
+            index = (index - 1) / 2
         }
-        heap[place] = entry
+        heap[index] = entry
     }
 
     mutating func removeFirst() {
         guard let last = heap.popLast(), !heap.isEmpty else { return }
-        var place = 0
+        var index = 0
         while true {
-            var child = 2 * place + 1
+            var child = 2 * index + 1
             guard child < heap.count else { break }
             if child + 1 < heap.count, heap[child + 1] < heap[child] { child += 1 }
             guard heap[child] < last else { break }
-            heap[place] = heap[child]
-            place = child
+            heap[index] = heap[child]
+            index = child
         }
-        heap[place] = last
+        heap[index] = last
     }
 
     /// Removes outdated entries and duplicates.

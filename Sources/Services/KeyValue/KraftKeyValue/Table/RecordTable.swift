@@ -110,11 +110,11 @@ struct RecordTable: Sendable {
         return nil
     }
 
-    func version(at place: Place) -> LogIndex { head(place.record).version }
+    func version(at index: Place) -> LogIndex { head(index.record).version }
 
-    func expiry(at place: Place) -> Expiry { head(place.record).expiry }
+    func expiry(at index: Place) -> Expiry { head(index.record).expiry }
 
-    func valueCount(at place: Place) -> Int { withRecord(place.record) { $0.value.count } }
+    func valueCount(at index: Place) -> Int { withRecord(index.record) { $0.value.count } }
 
     @inline(__always)
     private func head(_ number: Number) -> StoreRecord.Head {
@@ -126,8 +126,8 @@ struct RecordTable: Sendable {
         chunks[number.chunk][number.page].withRecord(at: number.offset, body)
     }
 
-    func withValue<R>(at place: Place, _ body: (UnsafeRawBufferPointer) -> R) -> R {
-        withRecord(place.record) { body($0.value) }
+    func withValue<R>(at index: Place, _ body: (UnsafeRawBufferPointer) -> R) -> R {
+        withRecord(index.record) { body($0.value) }
     }
 
     private func hasKey(_ key: UnsafeRawBufferPointer, _ record: Number) -> Bool {
@@ -243,37 +243,37 @@ struct RecordTable: Sendable {
     }
 
     mutating func replace(
-        _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, at place: Place,
+        _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, at index: Place,
         version: LogIndex, expiry: Expiry
     ) {
-        change(place, version: version, expiry: expiry) { $0.write(key, value, $1, at: $2) }
+        change(index, version: version, expiry: expiry) { $0.write(key, value, $1, at: $2) }
     }
 
-    mutating func setExpiry(_ expiry: Expiry, at place: Place) {
-        guard expiry != self.expiry(at: place) else { return }
-        change(place, version: version(at: place), expiry: expiry) { $0.setHead($1, at: $2) }
+    mutating func setExpiry(_ expiry: Expiry, at index: Place) {
+        guard expiry != self.expiry(at: index) else { return }
+        change(index, version: version(at: index), expiry: expiry) { $0.setHead($1, at: $2) }
     }
 
-    mutating func append(_ value: UnsafeRawBufferPointer, at place: Place, version: LogIndex) {
-        change(place, version: version, expiry: expiry(at: place)) { $0.append(value, $1, at: $2) }
+    mutating func append(_ value: UnsafeRawBufferPointer, at index: Place, version: LogIndex) {
+        change(index, version: version, expiry: expiry(at: index)) { $0.append(value, $1, at: $2) }
     }
 
     @inline(__always)
     private mutating func change(
-        _ place: Place, version: LogIndex, expiry: Expiry,
+        _ index: Place, version: LogIndex, expiry: Expiry,
         _ body: (inout StorePage, StoreRecord.Head, _ offset: Int) -> Void
     ) {
-        let (number, old) = (place.record, head(place.record))
+        let (number, old) = (index.record, head(index.record))
         count(number, -1)
         let head = StoreRecord.Head(keyCount: old.keyCount, version: version, expiry: expiry)
         body(&chunks[number.chunk][number.page], head, number.offset)
         count(number, 1)
-        if version != old.version { noteUse(at: place) }
+        if version != old.version { noteUse(at: index) }
         if expiry.rawValue != old.expiry.rawValue { noteExpiry(of: number) }
     }
 
-    mutating func remove(at place: Place) {
-        vacate(place)
+    mutating func remove(at index: Place) {
+        vacate(index)
         releaseRoom()
     }
 
@@ -294,14 +294,14 @@ struct RecordTable: Sendable {
         releaseRoom()
     }
 
-    private mutating func vacate(_ place: Place) {
-        let (number, expiry) = (place.record, expiry(at: place))
+    private mutating func vacate(_ index: Place) {
+        let (number, expiry) = (index.record, expiry(at: index))
         if sorted != nil { changeSorted { $0.remove(number.rawValue, of: $1) } }
         count(number, -1)
         chunks[number.chunk][number.page].free(at: number.offset)
         removalCount &+= 1
         freeRecords.append(number.rawValue)
-        closeGap(at: place.slot)
+        closeGap(at: index.slot)
         if expiry != .never { noteExpiry(of: number) }
     }
 
@@ -318,8 +318,8 @@ struct RecordTable: Sendable {
 
     // MARK: Use
 
-    mutating func noteUse(at place: Place) {
-        let number = Int(place.record.rawValue)
+    mutating func noteUse(at index: Place) {
+        let number = Int(index.record.rawValue)
         uses[number] = min(uses[number] + 1, 3)
     }
 
@@ -402,16 +402,16 @@ struct RecordTable: Sendable {
         for raw in 0..<UInt32(recordCount) {
             let number = Number(rawValue: raw)
             guard case let expiry = head(number).expiry, expiry != .never else { continue }
-            setExpiry(expiry.postponed(by: span), at: place(ofRecord: number))
+            setExpiry(expiry.postponed(by: span), at: position(ofRecord: number))
         }
     }
 
-    private mutating func vacate(_ number: Number) { vacate(place(ofRecord: number)) }
+    private mutating func vacate(_ number: Number) { vacate(position(ofRecord: number)) }
 
-    private func place(ofRecord number: Number) -> Place {
-        let place = withRecord(number) { find($0.key, hash: hash(of: $0.key)) }
-        guard let place else { preconditionFailure("no slot refers to the record") }
-        return place
+    private func position(ofRecord number: Number) -> Place {
+        let index = withRecord(number) { find($0.key, hash: hash(of: $0.key)) }
+        guard let index else { preconditionFailure("no slot refers to the record") }
+        return index
     }
 
     /// The record's expiry has changed, or the record is gone.

@@ -47,40 +47,40 @@ struct SortedKeys: Sendable {
     mutating func remove(_ record: UInt32, of table: RecordTable) {
         writeCount += 1
         guard record < end else { return }
-        let place = table.withKey(of: record) { bucket(of: $0) }
-        guard let position = buckets[place].records.firstIndex(of: record) else {
+        let index = table.withKey(of: record) { bucket(of: $0) }
+        guard let position = buckets[index].records.firstIndex(of: record) else {
             preconditionFailure("a record that isn't in its key's bucket")
         }
-        buckets[place].records.remove(at: position)
-        guard buckets[place].records.isEmpty, buckets.count > 1 else { return }
-        buckets.remove(at: place)
+        buckets[index].records.remove(at: position)
+        guard buckets[index].records.isEmpty, buckets.count > 1 else { return }
+        buckets.remove(at: index)
         buckets[0].start = []
     }
 
     private mutating func add(_ record: UInt32, of table: RecordTable) {
-        let place = table.withKey(of: record) { bucket(of: $0) }
-        buckets[place].records.append(record)
-        buckets[place].isSorted = buckets[place].records.count == 1
-        if buckets[place].records.count > SortedKeys.bucketLimit { split(place, of: table) }
+        let index = table.withKey(of: record) { bucket(of: $0) }
+        buckets[index].records.append(record)
+        buckets[index].isSorted = buckets[index].records.count == 1
+        if buckets[index].records.count > SortedKeys.bucketLimit { split(index, of: table) }
     }
 
-    private mutating func split(_ place: Int, of table: RecordTable) {
-        sort(place, of: table)
-        let middle = buckets[place].records.count / 2
-        let upper = Array(buckets[place].records[middle...])
-        buckets[place].records.removeSubrange(middle...)
+    private mutating func split(_ index: Int, of table: RecordTable) {
+        sort(index, of: table)
+        let middle = buckets[index].records.count / 2
+        let upper = Array(buckets[index].records[middle...])
+        buckets[index].records.removeSubrange(middle...)
         let start = table.withKey(of: upper[0]) { [UInt8]($0) }
-        buckets.insert(Bucket(start: start, records: upper), at: place + 1)
+        buckets.insert(Bucket(start: start, records: upper), at: index + 1)
     }
 
-    private mutating func sort(_ place: Int, of table: RecordTable) {
-        guard !buckets[place].isSorted else { return }
-        buckets[place].records.sort { left, right in
+    private mutating func sort(_ index: Int, of table: RecordTable) {
+        guard !buckets[index].isSorted else { return }
+        buckets[index].records.sort { left, right in
             table.withKey(of: left) { left in
                 table.withKey(of: right) { SortedKeys.isBefore(left, $0) }
             }
         }
-        buckets[place].isSorted = true
+        buckets[index].isSorted = true
     }
 
     // MARK: Reading
@@ -91,28 +91,28 @@ struct SortedKeys: Sendable {
         _ body: (UInt32) -> Bool
     ) {
         writeCount = 0
-        var place = bucket(of: key)
-        sort(place, of: table)
-        let records = buckets[place].records
-        var position = SortedKeys.firstPlace(below: records.count) { place in
-            table.withKey(of: records[place]) { !SortedKeys.isBefore($0, key) }
+        var index = bucket(of: key)
+        sort(index, of: table)
+        let records = buckets[index].records
+        var position = SortedKeys.firstPlace(below: records.count) { index in
+            table.withKey(of: records[index]) { !SortedKeys.isBefore($0, key) }
         }
         while true {
-            while position < buckets[place].records.count {
-                guard body(buckets[place].records[position]) else { return }
+            while position < buckets[index].records.count {
+                guard body(buckets[index].records[position]) else { return }
                 position += 1
             }
-            (place, position) = (place + 1, 0)
-            guard place < buckets.count else { return }
-            sort(place, of: table)
+            (index, position) = (index + 1, 0)
+            guard index < buckets.count else { return }
+            sort(index, of: table)
         }
     }
 
     // MARK: Order
 
     private func bucket(of key: UnsafeRawBufferPointer) -> Int {
-        SortedKeys.firstPlace(below: buckets.count) { place in
-            buckets[place].start.withUnsafeBytes { SortedKeys.isBefore(key, $0) }
+        SortedKeys.firstPlace(below: buckets.count) { index in
+            buckets[index].start.withUnsafeBytes { SortedKeys.isBefore(key, $0) }
         } - 1
     }
 

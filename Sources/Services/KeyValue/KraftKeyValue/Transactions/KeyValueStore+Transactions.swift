@@ -38,10 +38,10 @@ extension KeyValueStore: TransactionalState {
 
     /// A key's version; 0 if it has no value.
     public func version(of key: UnsafeRawBufferPointer) -> LogIndex {
-        guard let place = table.find(key, hash: table.hash(of: key)),
-            !table.expiry(at: place).isOver(at: time)
+        guard let index = table.find(key, hash: table.hash(of: key)),
+            !table.expiry(at: index).isOver(at: time)
         else { return .zero }
-        return table.version(at: place)
+        return table.version(at: index)
     }
 
     /// Like a key's version, but it changes with the key's expiry too. A condition may have it in place of the version,
@@ -95,9 +95,9 @@ extension KeyValueStore: TransactionalState {
     package func attempt(
         _ transaction: Transaction, at context: ApplyContext
     ) -> Result<TransactionResult, TransactionReply> {
-        for (place, condition) in transaction.conditions.enumerated() where !meets(condition) {
+        for (index, condition) in transaction.conditions.enumerated() where !meets(condition) {
             let actual = condition.key.bytes.withUnsafeBytes { version(of: $0) }
-            return .failure(.refused(.condition(place, actual: actual)))
+            return .failure(.refused(.condition(index, actual: actual)))
         }
         // The steps are carried out on a copy of their keys, because a later one may fail.
         let keys = Transaction.distinct(transaction.steps.map(\.key))
@@ -126,11 +126,11 @@ extension KeyValueStore: TransactionalState {
         var replies: [[UInt8]] = []
         replies.reserveCapacity(transaction.steps.count)
         var (replySize, returnedSize) = (0, 0)
-        for (place, step) in transaction.steps.enumerated() {
+        for (index, step) in transaction.steps.enumerated() {
             var writer = ByteWriter()
             valueSize -= copy.valueCount(of: step.key)
-            let refusal = step.command.withUnsafeBytes { copy.carryOut($0, at: context, &writer) }
-            if let refusal { return .failure(.refused(.step(place, refusal))) }
+            let refusal = step.command.withUnsafeBytes { copy.perform($0, at: context, &writer) }
+            if let refusal { return .failure(.refused(.step(index, refusal))) }
             valueSize += copy.valueCount(of: step.key)
             replySize += writer.count
             guard max(valueSize, replySize) <= Transaction.valueLimitBytes else {
@@ -155,7 +155,7 @@ extension KeyValueStore: TransactionalState {
     /// The values of so many keys are within `Transaction.valueLimitBytes`, however long they are.
     private static let certainStepLimit = Transaction.valueLimitBytes / valueSizeLimitBytes
 
-    package mutating func carryOutIfCertain(
+    package mutating func performIfCertain(
         _ transaction: Transaction, at context: ApplyContext
     ) -> [[UInt8]]? {
         guard transaction.steps.count <= KeyValueStore.certainStepLimit, !transaction.allowsBulk,
@@ -163,7 +163,7 @@ extension KeyValueStore: TransactionalState {
         else { return nil }
         return transaction.steps.map { step in
             var writer = ByteWriter(capacity: 16)
-            _ = step.command.withUnsafeBytes { carryOut($0, at: context, &writer) }
+            _ = step.command.withUnsafeBytes { perform($0, at: context, &writer) }
             return writer.bytes
         }
     }
@@ -179,18 +179,18 @@ extension KeyValueStore: TransactionalState {
         _ key: UnsafeRawBufferPointer, from other: KeyValueStore, withValue: Bool = true
     ) {
         let hash = other.table.hash(of: key)
-        guard let place = other.table.find(key, hash: hash),
-            !other.table.expiry(at: place).isOver(at: time)
+        guard let index = other.table.find(key, hash: hash),
+            !other.table.expiry(at: index).isOver(at: time)
         else { return }
-        let (version, expiry) = (other.table.version(at: place), other.table.expiry(at: place))
-        other.table.withValue(at: place) {
+        let (version, expiry) = (other.table.version(at: index), other.table.expiry(at: index))
+        other.table.withValue(at: index) {
             let value = withValue ? $0 : UnsafeRawBufferPointer(start: nil, count: 0)
             table.insert(key, value, hash: hash, version: version, expiry: expiry)
         }
     }
 
     /// Carries out a step and writes its reply. Returns the reply if the step stops the transaction.
-    private mutating func carryOut(
+    private mutating func perform(
         _ command: UnsafeRawBufferPointer, at context: ApplyContext, _ writer: inout ByteWriter
     ) -> Reply? {
         if command.first == EditView.mark {
@@ -216,31 +216,31 @@ extension KeyValueStore: TransactionalState {
     ) -> TransactionTable.Effect {
         let hash = table.hash(of: key)
         let old = other.table.find(key, hash: hash)
-        guard let place = table.find(key, hash: hash) else { return old == nil ? .none : .removal }
-        let (version, expiry) = (table.version(at: place), table.expiry(at: place))
+        guard let index = table.find(key, hash: hash) else { return old == nil ? .none : .removal }
+        let (version, expiry) = (table.version(at: index), table.expiry(at: index))
         if let old, other.table.version(at: old) == version, other.table.expiry(at: old) == expiry {
             return .none
         }
         return .record(
-            value: table.withValue(at: place) { [UInt8]($0) }, version: version,
+            value: table.withValue(at: index) { [UInt8]($0) }, version: version,
             expiry: expiry.stored)
     }
 
-    package mutating func carryOut(_ changes: [TransactionResult.Change]) {
-        for change in changes { carryOut(change.effect, on: change.key) }
+    package mutating func perform(_ changes: [TransactionResult.Change]) {
+        for change in changes { perform(change.effect, on: change.key) }
     }
 
-    private mutating func carryOut(_ effect: TransactionTable.Effect, on key: Key) {
+    private mutating func perform(_ effect: TransactionTable.Effect, on key: Key) {
         key.bytes.withUnsafeBytes { key in
             let hash = table.hash(of: key)
-            let place = table.find(key, hash: hash)
+            let index = table.find(key, hash: hash)
             switch effect {
             case .none: break
-            case .removal: if let place { table.remove(at: place) }
+            case .removal: if let index { table.remove(at: index) }
             case .record(let value, let version, let expiry):
                 value.withUnsafeBytes {
                     write(
-                        key, $0, hash: hash, place: place, version: version,
+                        key, $0, hash: hash, place: index, version: version,
                         expiry: RecordTable.Expiry(stored: expiry))
                 }
             }
@@ -292,10 +292,10 @@ extension Transaction {
 
 extension Transaction.Refusal {
     /// The store refuses a command.
-    static func step(_ place: Int, _ reply: KeyValueStore.Reply) -> Transaction.Refusal {
+    static func step(_ index: Int, _ reply: KeyValueStore.Reply) -> Transaction.Refusal {
         var writer = ByteWriter()
         reply.encode(into: &writer)
-        return .step(place, reply: writer.bytes)
+        return .step(index, reply: writer.bytes)
     }
 }
 

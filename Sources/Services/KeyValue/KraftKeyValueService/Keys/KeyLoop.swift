@@ -29,10 +29,10 @@ final class KeyLoop: @unchecked Sendable {
         }
         let call = try KeyCall(action, request.whole)
         if case .guardedWrite = call.work,
-            let objection = request.objection(
+            let rejection = request.rejection(
                 to: "this use of If-Match or If-None-Match", of: .withStoreEdits)
         {
-            throw HTTPFault(objection) { _ in nil }
+            throw HTTPFault(rejection) { _ in nil }
         }
         if call.request.isForwarded { job.staysHere = true }
         job.start(call.work, request, call.session, call.preconditions, in: keyspace)

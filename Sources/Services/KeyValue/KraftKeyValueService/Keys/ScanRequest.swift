@@ -59,7 +59,7 @@ struct ScanRequest: Equatable {
         6 * min(KeyScan.sizeLimitBytes, limit * KeyValueStore.valueSizeLimitBytes)
     }
 
-    func carryOut(
+    func perform(
         in keyspace: LoopKeyspace, until deadline: ContinuousClock.Instant
     ) async throws(HTTPFault) -> HTTPAnswer {
         while true {

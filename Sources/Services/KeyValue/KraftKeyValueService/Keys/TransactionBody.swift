@@ -12,9 +12,13 @@ struct TransactionBody {
     private var places: [Int] = []
     /// The writes for other services, and their places.
     private var visitPlaces: Set<Int> = []
-    private var visits: [(guest: any TransactionGuest, writes: [(path: String, write: JSON)])] = []
+    private var visits:
+        [(participant: any TransactionParticipant, writes: [(path: String, write: JSON)])] = []
 
-    init(_ body: [UInt8], _ parameters: QueryParameters, _ guests: [any TransactionGuest] = [])
+    init(
+        _ body: [UInt8], _ parameters: QueryParameters,
+        _ participants: [any TransactionParticipant] = []
+    )
         throws(HTTPFault)
     {
         var isBase64 = false
@@ -40,28 +44,30 @@ struct TransactionBody {
             return key
         }
         let request: TransactionRequest
-        do { request = try TransactionRequest(reading: takeVisits(of: guests, from: body)) } catch {
+        do {
+            request = try TransactionRequest(reading: takeVisits(of: participants, from: body))
+        } catch {
             throw HTTPFault(thrown: error)
         }
-        for (place, condition) in (request.conditions ?? []).enumerated() {
+        for (index, condition) in (request.conditions ?? []).enumerated() {
             transaction.require(
-                try key(condition.key, "conditions[\(place)]"), version: LogIndex(condition.version)
+                try key(condition.key, "conditions[\(index)]"), version: LogIndex(condition.version)
             )
         }
-        for (place, write) in (request.writes ?? []).enumerated() {
-            guard !visitPlaces.contains(place) else { continue }
-            places.append(place)
+        for (index, write) in (request.writes ?? []).enumerated() {
+            guard !visitPlaces.contains(index) else { continue }
+            places.append(index)
             switch (write.put, write.delete, write.increment) {
             case (let put?, nil, nil):
-                let value = try bytes(put.value, "writes[\(place)].put.value")
-                transaction.add(.put(try key(put.key, "writes[\(place)].put"), value: value))
+                let value = try bytes(put.value, "writes[\(index)].put.value")
+                transaction.add(.put(try key(put.key, "writes[\(index)].put"), value: value))
             case (nil, let delete?, nil):
-                transaction.add(.delete(try key(delete.key, "writes[\(place)].delete")))
+                transaction.add(.delete(try key(delete.key, "writes[\(index)].delete")))
             case (nil, nil, let increment?):
                 transaction.add(
                     .increment(
-                        try key(increment.key, "writes[\(place)].increment"), by: increment.by))
-            default: throw .badRequest("writes[\(place)]: must be one of put, delete and increment")
+                        try key(increment.key, "writes[\(index)].increment"), by: increment.by))
+            default: throw .badRequest("writes[\(index)]: must be one of put, delete and increment")
             }
         }
         guard !transaction.isEmpty || !visits.isEmpty else {
@@ -70,26 +76,29 @@ struct TransactionBody {
     }
 
     /// Returns the body with an empty object in the place of each write for a guest.
-    private mutating func takeVisits(of guests: [any TransactionGuest], from body: [UInt8])
+    private mutating func takeVisits(
+        of participants: [any TransactionParticipant], from body: [UInt8]
+    )
         throws(KraftError) -> JSON
     {
         let json = try JSON(
             parsing: body, valueLimit: TransactionRequest.valueLimit,
-            verbatim: guests.flatMap(\.verbatimFields))
+            verbatim: participants.flatMap(\.verbatimFields))
         guard case .object(var members) = json,
             let field = members.firstIndex(where: { $0.name == "writes" }),
             case .array(var writes) = members[field].value
         else { return json }
-        for guest in guests {
+        for participant in participants {
             var own: [(path: String, write: JSON)] = []
-            for (place, write) in writes.enumerated() {
-                guard case .object(let one) = write, one.count == 1, one[0].name == guest.writeName
+            for (index, write) in writes.enumerated() {
+                guard case .object(let one) = write, one.count == 1,
+                    one[0].name == participant.writeName
                 else { continue }
-                own.append(("writes[\(place)].\(guest.writeName)", one[0].value))
-                writes[place] = [:]
-                visitPlaces.insert(place)
+                own.append(("writes[\(index)].\(participant.writeName)", one[0].value))
+                writes[index] = [:]
+                visitPlaces.insert(index)
             }
-            if !own.isEmpty { visits.append((guest, own)) }
+            if !own.isEmpty { visits.append((participant, own)) }
         }
         members[field].value = .array(writes)
         return .object(members)
@@ -104,15 +113,15 @@ struct TransactionBody {
             AccessRequest(.write, .one($0.bytes), in: KeyValueService.keyspace)
         }
             + visits.flatMap { visit in
-                try visit.writes.map { try visit.guest.access(for: $0.write, at: $0.path) }
+                try visit.writes.map { try visit.participant.access(for: $0.write, at: $0.path) }
             }
     }
 
-    func carryOut(in keyspace: LoopKeyspace, session: SessionTag?, timeout: Duration) async throws
+    func perform(in keyspace: LoopKeyspace, session: SessionTag?, timeout: Duration) async throws
         -> Transaction.Outcome
     {
         guard !visits.isEmpty else {
-            return await keyspace.carryOut(transaction, in: session, timeout: timeout)
+            return await keyspace.perform(transaction, in: session, timeout: timeout)
         }
         guard session == nil || !transaction.isEmpty else {
             throw HTTPFault.badRequest(
@@ -121,8 +130,8 @@ struct TransactionBody {
         let deadline = ContinuousClock.now + timeout
         var others = SpanningTransaction(beside: keyspace)
         var waits: [@Sendable () async -> Void] = []
-        for (guest, writes) in visits {
-            waits.append(try await guest.add(writes, to: &others, timeout: deadline - .now))
+        for (participant, writes) in visits {
+            waits.append(try await participant.add(writes, to: &others, timeout: deadline - .now))
         }
         let outcome = await others.commit(after: transaction, in: session, timeout: deadline - .now)
         if case .committed = outcome { for wait in waits { await wait() } }
@@ -140,32 +149,32 @@ struct TransactionBody {
         switch outcome {
         case .committed:
             var body = TransactionBody.committed.body
-            for place in 0..<16 {
-                let digit = UInt8(id >> (60 - 4 * place) & 15)
-                body[8 + place] = digit + (digit < 10 ? 0x30 : 0x57)
+            for index in 0..<16 {
+                let digit = UInt8(id >> (60 - 4 * index) & 15)
+                body[8 + index] = digit + (digit < 10 ? 0x30 : 0x57)
             }
             var answer = TransactionBody.committed
             answer.body = body
             return answer
-        case .refused(.condition(let place, let actual)):
+        case .refused(.condition(let index, let actual)):
             var fault = HTTPFault(
                 .conflict,
                 actual == .zero
-                    ? "conditions[\(place)]: the key has no value"
-                    : "conditions[\(place)]: the key's version is \(actual)")
+                    ? "conditions[\(index)]: the key has no value"
+                    : "conditions[\(index)]: the key's version is \(actual)")
             fault.version = actual
             throw fault
         case .refused(.step(let step, let reply)):
             guard places.indices.contains(step) else {
                 throw HTTPFault(.conflict, "writes: one was refused")
             }
-            let place = places[step]
+            let index = places[step]
             if case .conflict(let conflict)? = KeyValueStore.Reply(bytes: reply) {
                 throw HTTPFault(
-                    .conflict, "writes[\(place)]: \(KeyRequest.words(for: conflict))")
+                    .conflict, "writes[\(index)]: \(KeyRequest.words(for: conflict))")
             }
             throw .tooLarge(
-                "writes[\(place)]: the value would be over "
+                "writes[\(index)]: the value would be over "
                     + "\(KeyValueStore.valueSizeLimitBytes) bytes")
         case .failed(let error):
             var fault = HTTPFault(error) { _ in nil }

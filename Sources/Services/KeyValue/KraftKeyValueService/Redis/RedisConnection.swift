@@ -77,7 +77,7 @@ final class RedisConnection: PortClient {
         (self.port, self.socket, self.place, self.number) = (port, socket, place, number)
         lastRead = port.loop.now
         tokens = port.loop.gate.map { RedisTokens($0, port.loop, socket) }
-        stream = RedisServerStream(seed: .random(in: 0...UInt64.max), door: tokens)
+        stream = RedisServerStream(seed: .random(in: 0...UInt64.max), authorizer: tokens)
         (stream.isUpgraded, stream.hasLastingLocks) = (false, false)
         stream.answerLimitBytes = port.answers.answerLimitBytes
         tokens?.whenPauseEnds = { [weak self] in self.map { $0.port.touch($0) } }
@@ -197,7 +197,7 @@ final class RedisConnection: PortClient {
                 facts: { port.facts(for: self) })
             guard hasBegun else { break }
             hasSpoken = true
-            carryOut()
+            perform()
             if !stream.isRunning { port.touch(self) }
             countOutput()
         }
@@ -425,7 +425,7 @@ final class RedisConnection: PortClient {
 
     /// Starts the current run's computation or calls. Writes first reserve memory for their
     /// replies, because a write can't be repeated to get its reply again.
-    private func carryOut() {
+    private func perform() {
         if stream.isComputing, let computation = stream.computation { return run(computation) }
         guard let kind = stream.kind else { return }
         (routing, runStart, outcome.isTimed) = (port.routing, port.loop.now, true)
@@ -459,7 +459,7 @@ final class RedisConnection: PortClient {
             let extra =
                 transaction.isBulk
                 ? 50_000 * transaction.partCount + 100 * transaction.sizeBytes : 0
-            return keyspace.carryOut(
+            return keyspace.perform(
                 transaction, timeout: Nanoseconds(timeLeft.rawValue + UInt64(extra)), then: ended)
         }
         while jobs.count <= call { jobs.append(RedisJob(self, number: jobs.count)) }

@@ -101,11 +101,11 @@ final class RedisPort: PortHandler {
     // MARK: Connections
 
     func accept(_ socket: PortSocket) -> any PortClient {
-        let place = freePlaces.popLast() ?? connections.count
-        if place == connections.count { connections.append(nil) }
+        let index = freePlaces.popLast() ?? connections.count
+        if index == connections.count { connections.append(nil) }
         acceptedCount += 1
-        let connection = RedisConnection(self, socket, place: place, number: acceptedCount)
-        connections[place] = connection
+        let connection = RedisConnection(self, socket, place: index, number: acceptedCount)
+        connections[index] = connection
         if connectionCount > RedisPort.clientLimit, !makeRoom() {
             refusedCount += 1
             connection.refuse()
@@ -223,7 +223,7 @@ final class RedisPort: PortHandler {
             return false
         }
         let route = Route(group: owners[group].group, epoch: owners[group].epoch)
-        (job.needsLeader, job.isPatient) = (false, false)
+        (job.needsLeader, job.keepsRetrying) = (false, false)
         guard kind == .reads else {
             keyspace.propose(
                 call.payload, to: route, place: group, in: .pooledIfForwarded, timeout: timeout, job
@@ -237,7 +237,7 @@ final class RedisPort: PortHandler {
             consistency = .bounded(RedisPort.stalenessLimit)
         } else if call.isForLeader {
             // The group will soon have a leader again, and a scan of many groups shouldn't fail because of that.
-            (consistency, job.needsLeader, job.isPatient) = (.lease, true, true)
+            (consistency, job.needsLeader, job.keepsRetrying) = (.lease, true, true)
         }
         keyspace.read(route, place: group, consistency, timeout: timeout, job)
         return true

@@ -4,7 +4,7 @@ import KraftServer
 
 /// Authenticates one connection and authorizes its commands, by asking the node's `AccessGate`. The
 /// password of `AUTH` or `HELLO` is an access token. Loop-confined.
-final class RedisTokens: RedisDoor {
+final class RedisTokens: RedisAuthorizer {
     static let missingToken = "NOAUTH Authentication required."
 
     private let gate: AccessGate
@@ -90,8 +90,8 @@ final class RedisTokens: RedisDoor {
                 return nil
             }
             let end = keys.last < 0 ? reader.count : min(keys.last + 1, reader.count)
-            for place in stride(from: keys.first, to: end, by: keys.step) {
-                try check(identity, role, .one(reader[place]))
+            for index in stride(from: keys.first, to: end, by: keys.step) {
+                try check(identity, role, .one(reader[index]))
             }
             return nil
         } catch {

@@ -48,7 +48,7 @@ final class LuaInterpreter: RedisInterpreter {
 
     // MARK: Running
 
-    func objection(to source: [UInt8]) -> [UInt8]? {
+    func rejection(to source: [UInt8]) -> [UInt8]? {
         // Without input, the prelude ends after it has compiled the script.
         let answer = run(source, input: Array("$-1\r\n".utf8)) { _ in nil }
         return answer?.isEmpty == true ? nil : answer

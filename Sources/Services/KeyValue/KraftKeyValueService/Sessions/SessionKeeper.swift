@@ -26,9 +26,9 @@ final class SessionKeeper: Sendable {
     /// The limit of groups that are asked at the same time.
     private static let parallelLimit = 64
     /// The time for closing a session again if it could not be opened in all groups.
-    private static let cleanupPatience: Duration = .seconds(2)
+    private static let cleanupTimeout: Duration = .seconds(2)
     /// How long a group may take to answer a touch.
-    private static let touchPatience: Duration = .seconds(2)
+    private static let touchTimeout: Duration = .seconds(2)
     /// The most rounds of touches in flight. They overlap, so a slow group doesn't delay the
     /// others.
     private static let roundLimit = 16
@@ -94,7 +94,7 @@ final class SessionKeeper: Sendable {
         var errors: [KraftError]
         while true {
             errors = await inAllGroups { [self] group throws(KraftError) in
-                try await carryOut(.open(token), in: group, timeout: deadline - .now)
+                try await perform(.open(token), in: group, timeout: deadline - .now)
             }
             guard errors.isEmpty else { break }
             // A group that split before the session was opened in it hasn't passed the session on.
@@ -115,21 +115,21 @@ final class SessionKeeper: Sendable {
     /// Tries to close a session that could not be opened in all groups. Otherwise it expires.
     private func takeBack(_ token: SessionToken) async {
         _ = await inAllGroups { [self] name throws(KraftError) in
-            try await carryOut(
+            try await perform(
                 .close(token.id), in: name,
-                timeout: server.kraft.extended(SessionKeeper.cleanupPatience))
+                timeout: server.kraft.extended(SessionKeeper.cleanupTimeout))
         }
     }
 
     /// Changes sessions in a group, through another node if the group isn't here.
-    private func carryOut(
+    private func perform(
         _ work: SessionWork, in name: GroupName, timeout: Duration
     ) async throws(KraftError) {
         guard let keyspace = store.current else { return }
         guard await onLoop({ $0.format < .withPeerCalls && !$0.holds(name) }) == true else {
             return try await keyspace.change(work.change, in: name, timeout: timeout)
         }
-        try await passOn(work, to: name, timeout: timeout)
+        try await forward(work, to: name, timeout: timeout)
     }
 
     private func onLoop(_ body: @escaping @Sendable (LoopKeyspace) -> Bool) async -> Bool? {
@@ -138,7 +138,7 @@ final class SessionKeeper: Sendable {
     }
 
     /// Forwards the change over HTTP to a node that has the group, as format 3 requires.
-    private func passOn(
+    private func forward(
         _ work: SessionWork, to name: GroupName, timeout: Duration
     ) async throws(KraftError) {
         var request = ServerRequest(
@@ -146,7 +146,7 @@ final class SessionKeeper: Sendable {
             body: Array(work.json.text.utf8))
         request.deadline += timeout
         var fault = HTTPFault.inGroup(name, .unavailable, "no such group on this node")
-        fault.elsewhere = .anyHolder
+        fault.forwardTarget = .anyHolder
         do throws(HTTPFault) {
             let answer = try await server.passingOn(request) { [fault] in throw fault }
             guard answer.status != 200 else { return }
@@ -226,9 +226,9 @@ final class SessionKeeper: Sendable {
             let part = Array(due[start..<min(due.count, start + SessionChange.touchLimit)])
             start += part.count
             let errors = await inAllGroups { [self] name throws(KraftError) in
-                try await carryOut(
+                try await perform(
                     .touch(part), in: name,
-                    timeout: server.kraft.extended(SessionKeeper.touchPatience))
+                    timeout: server.kraft.extended(SessionKeeper.touchTimeout))
             }
             guard !errors.isEmpty else { continue }
             schedule { plan in

@@ -16,7 +16,7 @@ struct TouchPlan {
     /// The delay before the first touch of a session that this node hasn't seen before. The delay
     /// is short, because this node doesn't know when another node last touched the session. It
     /// isn't zero, so that several sessions can share the log entry.
-    static let patience: Duration = .milliseconds(50)
+    static let timeLimit: Duration = .milliseconds(50)
 
     private struct Entry {
         var ttl: Duration
@@ -42,7 +42,7 @@ struct TouchPlan {
     /// if a touch is already planned or the plan is full.
     mutating func used(_ token: SessionToken, now: Time) -> Time? {
         guard let entry = entries[token.id] else {
-            let next = now + TouchPlan.patience
+            let next = now + TouchPlan.timeLimit
             return insert(token, now: now, nextTouch: next, isUsed: true) ? next : nil
         }
         entries[token.id]?.lastUse = now

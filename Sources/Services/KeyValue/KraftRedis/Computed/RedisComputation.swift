@@ -91,7 +91,7 @@ public struct RedisComputation: Sendable {
             case .answer(let bytes): out.bytes += bytes
             case .command(let command, let words, let database):
                 do throws(RedisProblem) {
-                    try scratch.carryOut(command, words, database: database, interpreter, &out)
+                    try scratch.perform(command, words, database: database, interpreter, &out)
                 } catch {
                     out.error(error.text)
                 }

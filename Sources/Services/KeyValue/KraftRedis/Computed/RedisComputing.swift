@@ -48,7 +48,8 @@ struct RedisComputing {
 
     /// Adds the next step to the run, which is empty. It has no calls if the computation is to be run, or is over.
     mutating func begin(
-        _ run: inout RedisRun, door: (any RedisDoor)?, route: (UnsafeRawBufferPointer) -> Int?
+        _ run: inout RedisRun, authorizer: (any RedisAuthorizer)?,
+        route: (UnsafeRawBufferPointer) -> Int?
     ) {
         do throws(RedisProblem) {
             switch stage {
@@ -58,7 +59,7 @@ struct RedisComputing {
                     throw RedisProblem(
                         "ERR too_large a script may use \(Transaction.bulkKeyLimit) keys")
                 }
-                try RedisComputing.check(lacking, isWrite: false, door)
+                try RedisComputing.check(lacking, isWrite: false, authorizer)
                 let reader = RedisReader([[]] + lacking)
                 _ = try RedisRun.group(.mget, reader, route).get()
                 stage = .copying(
@@ -70,7 +71,8 @@ struct RedisComputing {
                 guard transaction.partCount > 1 else {
                     return end(&run) { $0.bytes += outcome.answer }
                 }
-                try RedisComputing.check(transaction.steps.map(\.key.bytes), isWrite: true, door)
+                try RedisComputing.check(
+                    transaction.steps.map(\.key.bytes), isWrite: true, authorizer)
                 run.begin(.transaction, nil)
                 run.addCall(of: 0) { $0.transaction = transaction }
                 run.hasWrites = !transaction.steps.isEmpty
@@ -82,11 +84,13 @@ struct RedisComputing {
         }
     }
 
-    private static func check(_ keys: [[UInt8]], isWrite: Bool, _ door: (any RedisDoor)?)
+    private static func check(
+        _ keys: [[UInt8]], isWrite: Bool, _ authorizer: (any RedisAuthorizer)?
+    )
         throws(RedisProblem)
     {
         for key in keys {
-            if let refusal = door?.refusal(ofKey: key, isWrite: isWrite) {
+            if let refusal = authorizer?.refusal(ofKey: key, isWrite: isWrite) {
                 throw RedisProblem(refusal)
             }
         }
@@ -110,9 +114,9 @@ struct RedisComputing {
         }
         switch stage {
         case .copying(let copied, let places):
-            for (key, place) in zip(copied, places) {
+            for (key, index) in zip(copied, places) {
                 var isWhole = true
-                let isRead = run.calls[place].takeReplies { reader throws(ByteReader.Malformed) in
+                let isRead = run.calls[index].takeReplies { reader throws(ByteReader.Malformed) in
                     isWhole = try takeCopy(of: key, from: &reader)
                 }
                 guard isRead else {

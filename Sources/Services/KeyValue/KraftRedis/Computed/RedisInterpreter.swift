@@ -6,7 +6,7 @@ public protocol RedisInterpreter: AnyObject, Sendable {
     func forgetAll()
 
     /// The error answer for a script that doesn't compile; nil if it does.
-    func objection(to source: [UInt8]) -> [UInt8]?
+    func rejection(to source: [UInt8]) -> [UInt8]?
 
     /// Returns the answer for the client. Nil if `call` has returned nil.
     ///

@@ -43,7 +43,7 @@ struct RedisScratch {
         return missing.isEmpty
     }
 
-    mutating func carryOut(
+    mutating func perform(
         _ command: RedisCommand, _ words: [[UInt8]], database: Int,
         _ interpreter: some RedisInterpreter,
         _ out: inout RedisWriter
@@ -51,11 +51,11 @@ struct RedisScratch {
         switch command {
         case .script: try interpreter.manage(words, &out)
         case .eval, .evalsha: try evaluate(command, words, database: database, interpreter, &out)
-        default: try carryOut(onKeys: command, words, database: database, &out)
+        default: try perform(onKeys: command, words, database: database, &out)
         }
     }
 
-    private mutating func carryOut(
+    private mutating func perform(
         onKeys command: RedisCommand, _ words: [[UInt8]], database: Int, _ out: inout RedisWriter
     ) throws(RedisProblem) {
         let reader = RedisReader(words)
@@ -112,19 +112,19 @@ struct RedisScratch {
         _ command: RedisCommand, _ reader: borrowing RedisReader, database: Int,
         _ out: inout RedisWriter
     ) throws(RedisProblem) {
-        var (name, replaces, place) = (reader[2], command == .rename, 3)
-        while place < reader.count {
-            if reader.word(place) == "db", place + 1 < reader.count {
-                place += 1
-                let other = try RedisSession.database(reader, place, isUpgraded: true)
+        var (name, replaces, index) = (reader[2], command == .rename, 3)
+        while index < reader.count {
+            if reader.word(index) == "db", index + 1 < reader.count {
+                index += 1
+                let other = try RedisSession.database(reader, index, isUpgraded: true)
                 name =
                     KeyDatabase.prefix(of: other)
                     + reader[2].dropFirst(KeyDatabase.prefix(of: database).count)
             } else {
-                guard reader.word(place) == "replace" else { throw .syntax }
+                guard reader.word(index) == "replace" else { throw .syntax }
                 replaces = true
             }
-            place += 1
+            index += 1
         }
         guard let source = KeyBytes(reader[1]), let target = KeyBytes(name) else { throw .keySize }
         guard command != .copy || source != target else {
@@ -224,7 +224,7 @@ struct RedisScratch {
                 throw RedisProblem("ERR This Redis command is not allowed from script")
             default:
                 reader.qualify(command, by: KeyDatabase.prefix(of: database))
-                try carryOut(onKeys: command, reader.words, database: database, &out)
+                try perform(onKeys: command, reader.words, database: database, &out)
             }
         } catch {
             out.error(error.text)
@@ -239,15 +239,15 @@ extension RedisInterpreter {
         let reader = RedisReader(words)
         switch (reader.word(1), words.count) {
         case ("load", 3):
-            if let error = objection(to: words[2]) {
+            if let error = rejection(to: words[2]) {
                 out.bytes += error
             } else {
                 out.bulk(keep(words[2]))
             }
         case ("exists", 3...):
             out.array(words.count - 2)
-            for place in 2..<words.count {
-                out.number(source(named: reader.word(place)) == nil ? 0 : 1)
+            for index in 2..<words.count {
+                out.number(source(named: reader.word(index)) == nil ? 0 : 1)
             }
         case ("flush", 2...3):
             guard words.count == 2 || ["sync", "async"].contains(reader.word(2)) else {

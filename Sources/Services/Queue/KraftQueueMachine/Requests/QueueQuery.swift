@@ -30,7 +30,7 @@ public enum QueueQuery: Hashable, Codable, BinaryCodable, Sendable {
 }
 
 public enum QueueAnswer: Hashable, Sendable {
-    case glance(QueueGlance)
+    case glance(QueueSummary)
     case queues([QueueStatus])
     case jobs([Delivery])
     case outcomes([Settlement.Outcome])

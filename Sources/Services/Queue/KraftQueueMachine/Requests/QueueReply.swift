@@ -10,7 +10,7 @@ public enum QueueReply: Hashable, Sendable {
     case done
     case enqueued([Admission])
     /// The jobs, and what is left.
-    case leased([Delivery], QueueGlance)
+    case leased([Delivery], QueueSummary)
     case settled([Settlement.Outcome])
     case moved(Int)
     /// Nothing has changed.
@@ -34,7 +34,7 @@ public struct Delivery: Hashable, Sendable {
 }
 
 /// What a worker must know before it asks for a lease.
-public struct QueueGlance: Hashable, Codable, Sendable {
+public struct QueueSummary: Hashable, Codable, Sendable {
     /// More than 0 if a lease would find a job.
     public var readyCount: Int
     public var leavingCount: Int
@@ -109,7 +109,7 @@ extension QueueReply: BinaryCodable {
         case 2:
             self = .leased(
                 try reader.readList(),
-                QueueGlance(
+                QueueSummary(
                     readyCount: try count(), leavingCount: try count(),
                     waitMilliseconds: try reader.read()))
         case 3:

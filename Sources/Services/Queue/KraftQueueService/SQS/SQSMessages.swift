@@ -12,7 +12,7 @@ struct SQSMessages {
     let queues: KeyspaceQueues
 
     /// Carries out the entries of a batch. Each succeeds or fails on its own.
-    func batch(_ known: [String], _ carryOut: ([JSONFields]) async throws -> [Outcome]) async throws
+    func batch(_ known: [String], _ perform: ([JSONFields]) async throws -> [Outcome]) async throws
         -> JSON
     {
         let entries = try (call.fields.list("Entries") ?? []).map {
@@ -34,7 +34,7 @@ struct SQSMessages {
             throw SQSError("BatchEntryIdsNotDistinct", "Id: one is given twice")
         }
         var (successful, failed) = ([JSON](), [JSON]())
-        for (id, outcome) in zip(ids, try await carryOut(entries)) {
+        for (id, outcome) in zip(ids, try await perform(entries)) {
             switch outcome {
             case .success(let json):
                 guard case .object(let members) = json else { continue }
@@ -51,7 +51,7 @@ struct SQSMessages {
     }
 
     /// Reads each entry, and carries out those that can be read with one command.
-    private func carryOut<Item>(
+    private func perform<Item>(
         _ entries: [JSONFields], read: (JSONFields) throws -> Item,
         _ propose: ([Item]) async throws -> [Outcome]
     ) async throws -> [Outcome] {
@@ -66,7 +66,7 @@ struct SQSMessages {
     func send(_ entries: [JSONFields]) async throws -> [Outcome] {
         let isFIFO = call.queue.hasSuffix(".fifo")
         let read = { try SQSMessage($0, isFIFO: isFIFO) }
-        return try await carryOut(entries, read: read) {
+        return try await perform(entries, read: read) {
             messages in
             guard messages.reduce(0, { $0 + Int($1.job.sizeBytes) }) <= JobContent.sizeLimitBytes
             else {
@@ -129,7 +129,7 @@ struct SQSMessages {
                 job: id, lease: lease,
                 seconds.map { .extend(milliseconds: UInt64($0) * 1_000) } ?? .ack)
         }
-        return try await carryOut(entries, read: read) { settlements in
+        return try await perform(entries, read: read) { settlements in
             try await queues.settle(settlements, in: call.queue, isAtomic: false, call.timeout).map
             { outcome in
                 switch outcome {

@@ -27,8 +27,8 @@ struct Codes {
         rowSize = MemoryLayout<kraft_row>.size + (spec.size + step - 1) / step * step
         center = Array(repeating: 0, count: spec.size)
         for vector in sample where distance != .dot {
-            for (place, value) in vector.enumerated() {
-                center[place] += value / Float(sample.count)
+            for (index, value) in vector.enumerated() {
+                center[index] += value / Float(sample.count)
             }
         }
     }

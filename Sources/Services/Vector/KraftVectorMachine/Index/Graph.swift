@@ -59,8 +59,8 @@ struct Graph {
                     ruler.measure(
                         lists.baseAddress.map { $0 + list + 1 }, count: Int(lists[list]),
                         into: distances.baseAddress)
-                    for place in 0..<Int(lists[list]) where distances[place] < best.distance {
-                        best = Neighbour(distance: distances[place], slot: lists[list + 1 + place])
+                    for index in 0..<Int(lists[list]) where distances[index] < best.distance {
+                        best = Neighbour(distance: distances[index], slot: lists[list + 1 + index])
                     }
                     if best.slot == before { level -= 1 }
                 }
@@ -89,8 +89,8 @@ struct Graph {
                     let list = start(of: pool[turn].slot, on: level)
                     pool[turn].slot |= done
                     var fresh = 0
-                    for place in 0..<Int(lists[list]) {
-                        let slot = lists[list &+ 1 &+ place]
+                    for index in 0..<Int(lists[list]) {
+                        let slot = lists[list &+ 1 &+ index]
                         let (word, bit) = (Int(slot >> 6), UInt64(1) &<< UInt64(slot))
                         slots[fresh] = slot
                         fresh &+= seen[word] & bit == 0 ? 1 : 0
@@ -99,18 +99,18 @@ struct Graph {
                     ruler.measure(slots, count: fresh, into: distances)
                     for each in 0..<fresh
                     where size < effort || distances[each] < pool[size &- 1].distance {
-                        var place = size
-                        while place > 0, pool[place &- 1].distance > distances[each] {
-                            pool[place] = pool[place &- 1]
-                            place &-= 1
+                        var index = size
+                        while index > 0, pool[index &- 1].distance > distances[each] {
+                            pool[index] = pool[index &- 1]
+                            index &-= 1
                         }
-                        pool[place] = Neighbour(distance: distances[each], slot: slots[each])
-                        (size, turn) = (min(size &+ 1, effort), min(turn, place))
+                        pool[index] = Neighbour(distance: distances[each], slot: slots[each])
+                        (size, turn) = (min(size &+ 1, effort), min(turn, index))
                     }
                     while turn < size, pool[turn].slot & done != 0 { turn &+= 1 }
                 }
             }
-            for place in 0..<size { pool[place].slot &= ~done }
+            for index in 0..<size { pool[index].slot &= ~done }
         }
     }
 

@@ -36,16 +36,16 @@ struct PointIndex {
         let step = records.count / 256 + 1
         let sample = records.enumerated().compactMap { $0 % step == 0 ? $1.value : nil }
         self.vectors = vectors
-        codes = vectors.indices.map { place in
-            Codes(vectors[place], sample: sample.compactMap { $0.vector(place, of: vectors) })
+        codes = vectors.indices.map { index in
+            Codes(vectors[index], sample: sample.compactMap { $0.vector(index, of: vectors) })
         }
         graphs = vectors.map(Graph.init)
         // Arrays that grow leave their old memory to the heap.
         slots.reserveCapacity(records.count)
         slotsByKey.reserveCapacity(records.count)
-        for place in vectors.indices {
-            codes[place].reserve(records.count)
-            graphs[place].reserve(records.count)
+        for index in vectors.indices {
+            codes[index].reserve(records.count)
+            graphs[index].reserve(records.count)
         }
     }
 
@@ -68,18 +68,18 @@ struct PointIndex {
         if let last { slots[last].point = nil }
         guard let point = change.new else { return }
         let hash = point.vectorHash
-        let place = last.flatMap { slots[$0].vectorHash == hash ? $0 : nil } ?? slots.count
-        if place == slots.count {
+        let index = last.flatMap { slots[$0].vectorHash == hash ? $0 : nil } ?? slots.count
+        if index == slots.count {
             slots.append(Slot(key: key, vectorHash: hash))
-            slotsByKey[key] = UInt32(place)
+            slotsByKey[key] = UInt32(index)
             for each in vectors.indices {
                 let vector = point.vector(each, of: vectors)
                 codes[each].append(vector)
                 codes[each].withRuler(nil) { graphs[each].append(vector == nil ? nil : $0) }
             }
         }
-        slots[place].point = point
-        for each in fields.indices { fields[each].add(point, at: UInt32(place)) }
+        slots[index].point = point
+        for each in fields.indices { fields[each].add(point, at: UInt32(index)) }
     }
 
     /// The records must equal `base`. Then the two share their memory.
@@ -94,9 +94,9 @@ struct PointIndex {
         fields.removeAll { !wanted.contains($0.field) || $0.staleCount > slots.count }
         fields += wanted.filter { field in !fields.contains { $0.field == field } }.map(
             FieldIndex.init)
-        guard let place = fields.firstIndex(where: { $0.end < slots.count }) else { return false }
-        for slot in slots.indices.dropFirst(Int(fields[place].end)).prefix(1_000) {
-            fields[place].add(slots[slot].point, at: UInt32(slot))
+        guard let index = fields.firstIndex(where: { $0.end < slots.count }) else { return false }
+        for slot in slots.indices.dropFirst(Int(fields[index].end)).prefix(1_000) {
+            fields[index].add(slots[slot].point, at: UInt32(slot))
         }
         return true
     }
@@ -146,13 +146,13 @@ struct PointIndex {
     private func walk(
         _ search: inout Search, _ hidden: Set<UInt32>, _ ruler: Ruler, _ probe: Codes.Probe
     ) -> Bool {
-        let (place, limit) = (search.query.place, search.query.limit)
+        let (index, limit) = (search.query.place, search.query.limit)
         var effort = max(search.query.effort, limit)
         let needed = max(limit, effort / 2)
         // A step of the walk costs about as much as 30 of a scan.
-        while search.query.effort > 0, !graphs[place].isEmpty, effort * 30 < slots.count {
-            let near = graphs[place].nearest(ruler, effort: effort)
-            guard let last = near.last, !codes[place].blurs(last.distance, around: probe) else {
+        while search.query.effort > 0, !graphs[index].isEmpty, effort * 30 < slots.count {
+            let near = graphs[index].nearest(ruler, effort: effort)
+            guard let last = near.last, !codes[index].blurs(last.distance, around: probe) else {
                 return false
             }
             var taken: [Graph.Neighbour] = []
@@ -165,9 +165,9 @@ struct PointIndex {
                 effort = effort * 3 / 2 * needed / max(taken.count, needed / 8 + 1) + 1
                 continue
             }
-            let share = min(1, 4 / Float(vectors[place].size).squareRoot())
+            let share = min(1, 4 / Float(vectors[index].size).squareRoot())
             for each in taken {
-                let least = codes[place].least(
+                let least = codes[index].least(
                     each.distance, from: ruler.head, to: ruler.moved(to: each.slot).head,
                     share: share)
                 guard least <= search.bound, let point = slots[Int(each.slot)].point else {
@@ -246,10 +246,10 @@ struct PointIndex {
             slots.append(Slot(key: try reader.readNumbers(), vectorHash: try reader.read()))
             slotsByKey[slots[Int(slot)].key] = slot
         }
-        for place in vectors.indices {
-            try codes[place].load(from: &reader)
-            try graphs[place].load(from: &reader)
-            guard codes[place].count == slots.count, graphs[place].count == slots.count else {
+        for index in vectors.indices {
+            try codes[index].load(from: &reader)
+            try graphs[index].load(from: &reader)
+            guard codes[index].count == slots.count, graphs[index].count == slots.count else {
                 throw ByteReader.Malformed()
             }
         }

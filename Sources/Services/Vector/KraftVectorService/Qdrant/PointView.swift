@@ -34,7 +34,7 @@ struct PointView {
         } else {
             places = Set(
                 try fields.texts(name).map { each throws(KraftError) in
-                    try spec.place(of: each, for: name)
+                    try spec.position(of: each, for: name)
                 }
             ).sorted()
         }
@@ -65,9 +65,9 @@ struct PointView {
                         ? hit.point.json : hit.point.json.selecting(paths, keeps: keeps)))
         }
         guard let places else { return .object(members) }
-        let named = places.compactMap { place in
-            hit.point.vector(place, of: vectors).map {
-                JSON.Member(name: vectors[place].name, value: .floats(Array($0)))
+        let named = places.compactMap { index in
+            hit.point.vector(index, of: vectors).map {
+                JSON.Member(name: vectors[index].name, value: .floats(Array($0)))
             }
         }
         return .object(

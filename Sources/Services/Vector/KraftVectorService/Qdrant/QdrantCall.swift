@@ -58,7 +58,7 @@ struct QdrantCall: Sendable {
         guard operation.isWrite else {
             return try await ReadCalls(call: self, collection: collection).result()
         }
-        try await WriteCalls(call: self, collection: collection).carryOut()
+        try await WriteCalls(call: self, collection: collection).perform()
         return QdrantCall.completed
     }
 
@@ -110,19 +110,19 @@ extension CollectionSpec {
     /// So that no distance overflows.
     private static let numberLimit: Float = 1e15
 
-    func place(of name: String, for owner: @autoclosure () -> String) throws(KraftError) -> Int {
-        guard let place = vectors.firstIndex(where: { $0.name == name }) else {
+    func position(of name: String, for owner: @autoclosure () -> String) throws(KraftError) -> Int {
+        guard let index = vectors.firstIndex(where: { $0.name == name }) else {
             let known = vectors.map { JSON.string($0.name).text }.joined(separator: ", ")
             throw KraftError(
                 .badRequest,
                 "\(owner()): no vector is called \(JSON.string(String(name.prefix(60))).text); the collection has \(known)"
             )
         }
-        return place
+        return index
     }
 
     /// Checks a vector, and returns it as it is stored.
-    func vector(_ json: JSON, at place: Int, for owner: @autoclosure () -> String)
+    func vector(_ json: JSON, at index: Int, for owner: @autoclosure () -> String)
         throws(KraftError) -> [Float]
     {
         guard case .floats(let floats) = json == [] ? .floats([]) : json else {
@@ -134,17 +134,17 @@ extension CollectionSpec {
             }
             throw KraftError(.notImplemented, "\(owner()): \(kind) aren't supported")
         }
-        guard floats.count == vectors[place].size else {
+        guard floats.count == vectors[index].size else {
             throw KraftError(
                 .badRequest,
-                "\(owner()): Vector dimension error: expected dim: \(vectors[place].size), got \(floats.count)"
+                "\(owner()): Vector dimension error: expected dim: \(vectors[index].size), got \(floats.count)"
             )
         }
         if let bad = floats.firstIndex(where: { !(abs($0) <= CollectionSpec.numberLimit) }) {
             throw KraftError(
                 .badRequest, "\(owner()): number \(bad) of the vector is NaN, null or beyond ±1e15")
         }
-        guard vectors[place].distance == .cosine else { return floats.map(\.self) }
+        guard vectors[index].distance == .cosine else { return floats.map(\.self) }
         let length = floats.reduce(0) { $0 + Double($1) * Double($1) }.squareRoot()
         return floats.map { length > 0 ? Float(Double($0) / length) : 0 }
     }

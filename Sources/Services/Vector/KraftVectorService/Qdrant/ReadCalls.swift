@@ -41,8 +41,8 @@ struct ReadCalls {
                 throw fields.refusal("searches", "must be a list of up to \(ReadCalls.batchLimit)")
             }
             var (results, size) = ([JSON](), 0)
-            for (place, search) in searches.enumerated() {
-                let found = try await query(search, at: "searches[\(place)].")
+            for (index, search) in searches.enumerated() {
+                let found = try await query(search, at: "searches[\(index)].")
                 results.append(["points": .array(found.points)])
                 try add(found.sizeBytes, to: &size)
             }
@@ -139,9 +139,9 @@ struct ReadCalls {
         if fields["query"] == nil {
             hits = try await list(Selection(fields["filter"]), limit: offset + limit, view)
         } else {
-            let place = try spec.place(of: fields.text("using") ?? "", for: "\(path)using")
-            hits = try await search(fields, place, count: offset + limit, view, at: path)
-            score = { [distance = spec.vectors[place].distance] in distance.score($0.distance) }
+            let index = try spec.position(of: fields.text("using") ?? "", for: "\(path)using")
+            hits = try await search(fields, index, count: offset + limit, view, at: path)
+            score = { [distance = spec.vectors[index].distance] in distance.score($0.distance) }
         }
         let shown = hits.dropFirst(offset)
         return (
@@ -151,7 +151,7 @@ struct ReadCalls {
     }
 
     private func search(
-        _ fields: JSONFields, _ place: Int, count: Int, _ view: PointView, at path: String
+        _ fields: JSONFields, _ index: Int, count: Int, _ view: PointView, at path: String
     ) async throws(KraftError) -> [Hit] {
         var (input, mmr): (JSON, JSONFields?) = (fields["query"] ?? .null, nil)
         if case .object = input, input["indices"] == nil, input["model"] == nil {
@@ -172,7 +172,7 @@ struct ReadCalls {
             throw mmr.refusal("diversity", "must be from 0 to 1")
         }
         var (query, filter) = (view.query(.search), fields["filter"])
-        query.place = place
+        query.place = index
         let shown = try fields.integer("limit") ?? 10
         query.limit =
             try mmr?.integer("candidates_limit", in: 0...1_000) ?? (mmr == nil ? count : shown)
@@ -190,15 +190,15 @@ struct ReadCalls {
             let source = try await point(
                 id,
                 PointView(call.fields([], of: [:]), spec, showsPayload: false, showsVectors: true))
-            guard let vector = source.point.vector(place, of: spec.vectors) else {
+            guard let vector = source.point.vector(index, of: spec.vectors) else {
                 throw KraftError(.badRequest, "\(path)query: point \(id) lacks this vector")
             }
             query.vector = Array(vector)
             filter = ["must": filter ?? [], "must_not": ["has_id": [id.json]]]
-        default: query.vector = try spec.vector(input, at: place, for: "\(path)query")
+        default: query.vector = try spec.vector(input, at: index, for: "\(path)query")
         }
         let (distance, threshold) = (
-            spec.vectors[place].distance, try fields.number("score_threshold")
+            spec.vectors[index].distance, try fields.number("score_threshold")
         )
         let sign: Double = distance == .cosine || distance == .dot ? 1 : -1
         let hits = try await collection.search(
@@ -208,13 +208,13 @@ struct ReadCalls {
             threshold.map { sign * Double(distance.score(hit.distance)) > sign * $0 } ?? true
         }
         return mmr == nil
-            ? Array(hits) : diverse(Array(hits), place, count: count, Float(diversity))
+            ? Array(hits) : diverse(Array(hits), index, count: count, Float(diversity))
     }
 
     /// Maximal marginal relevance (Carbonell and Goldstein, 1998): each next one is near the query, and far from those before.
-    private func diverse(_ hits: [Hit], _ place: Int, count: Int, _ diversity: Float) -> [Hit] {
+    private func diverse(_ hits: [Hit], _ index: Int, count: Int, _ diversity: Float) -> [Hit] {
         var rest = hits.compactMap { hit in
-            hit.point.vector(place, of: spec.vectors).map {
+            hit.point.vector(index, of: spec.vectors).map {
                 (hit: hit, vector: $0, gap: Float.infinity)
             }
         }
@@ -229,7 +229,7 @@ struct ReadCalls {
             let vector = Array(best.vector)
             for each in rest.indices {
                 rest[each].gap = min(
-                    rest[each].gap, spec.vectors[place].distance.between(vector, rest[each].vector))
+                    rest[each].gap, spec.vectors[index].distance.between(vector, rest[each].vector))
             }
         }
         return chosen

@@ -9,7 +9,7 @@ struct WriteCalls {
 
     private var spec: CollectionSpec { collection.spec }
 
-    func carryOut() async throws(KraftError) {
+    func perform() async throws(KraftError) {
         var progress = OpenCollection.Progress()
         guard call.operation != .upsert else {
             try await collection.write(upserts(), &progress, call.timeout)
@@ -88,12 +88,12 @@ struct WriteCalls {
             throw fields.refusal("points", "give either points or a batch")
         }
         var commands = try batch.map(commands) ?? []
-        for (place, item) in (listed ?? []).enumerated() {
+        for (index, item) in (listed ?? []).enumerated() {
             let point = try JSONFields(
-                item, known: ["id", "vector", "payload"], at: "points[\(place)].")
+                item, known: ["id", "vector", "payload"], at: "points[\(index)].")
             commands.append(
                 try command(
-                    PointID(point["id"] ?? .null, at: "points[\(place)].id"), point["vector"],
+                    PointID(point["id"] ?? .null, at: "points[\(index)].id"), point["vector"],
                     point["payload"]))
         }
         var keys = Set<[UInt8]>()
@@ -135,13 +135,13 @@ struct WriteCalls {
             if each.value["indices"] != nil {
                 throw KraftError(.notImplemented, "point \(id): sparse vectors aren't supported")
             }
-            return (try spec.place(of: each.name, for: "point \(id)"), each.value)
+            return (try spec.position(of: each.name, for: "point \(id)"), each.value)
         }
         var point = StoredPoint()
-        for (place, json) in placed.sorted(by: { $0.0 < $1.0 }) {
-            let vector = try spec.vector(json, at: place, for: "point \(id)")
+        for (index, json) in placed.sorted(by: { $0.0 < $1.0 }) {
+            let vector = try spec.vector(json, at: index, for: "point \(id)")
             point.floats = point.floats.isEmpty ? vector : point.floats + vector
-            point.mask |= 1 << place
+            point.mask |= 1 << index
         }
         guard case .object(let members) = payload == .null ? [:] : payload ?? [:] else {
             throw KraftError(.badRequest, "point \(id): its payload must be an object")

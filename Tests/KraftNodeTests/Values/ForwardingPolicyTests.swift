@@ -17,13 +17,13 @@ private func peer(
 }
 
 private let elsewhere = HTTPAnswer(
-    status: 503, headers: [.init(name: ServerRequest.elsewhereHeader, value: "true")], body: [])
+    status: 503, headers: [.init(name: ServerRequest.forwardHeader, value: "true")], body: [])
 private let fine = HTTPAnswer(status: 200, body: [1])
 
 /// Passes a request on to nodes 1, 2, …, which deliver so; the answer, or the fault, and who was
 /// asked.
 private func pass(
-    _ deliveries: [PassingOn.Delivery], method: String = "PUT", status: Int = 503,
+    _ deliveries: [ForwardingPolicy.Delivery], method: String = "PUT", status: Int = 503,
     deadline: ContinuousClock.Instant = .now + .seconds(5)
 ) async -> (outcome: Result<HTTPAnswer, HTTPFault>, asked: Int) {
     let request = ServerRequest(method: method, path: "/x", parameters: QueryParameters())
@@ -31,10 +31,10 @@ private func pass(
         NodeID(UInt32($0 + 1))
     }
     var instead = HTTPFault(status: status, code: "own", message: "own")
-    instead.elsewhere = .anyHolder
+    instead.forwardTarget = .anyHolder
     let asked = Mutex(0)
     do throws(HTTPFault) {
-        let answer = try await PassingOn.pass(
+        let answer = try await ForwardingPolicy.pass(
             request, on: candidates, instead: instead, deadline: deadline
         ) { candidate, _ in
             asked.withLock { $0 += 1 }
@@ -47,7 +47,7 @@ private func pass(
 }
 
 @Suite("Requests that other nodes answer")
-struct PassingOnTests {
+struct ForwardingPolicyTests {
     @Test("go to nodes that are heard and have groups, the one that answered last first")
     func candidates() {
         let peers = [
@@ -55,14 +55,14 @@ struct PassingOnTests {
             peer(6, info: ""), peer(7, info: "router=hash;groups=1"),
         ]
         func nodes(_ peers: [PeerStatus], hint: NodeID? = nil) -> [NodeID] {
-            PassingOn.candidates(peers, hint: hint)
+            ForwardingPolicy.candidates(peers, hint: hint)
         }
         #expect(nodes(peers) == [2, 3, 1])
         #expect(nodes(peers, hint: 3) == [3, 2, 1])
         #expect(nodes(peers, hint: 4) == [2, 3, 1])
         #expect(nodes([peer(4, alive: false), peer(5, hasLeft: true)]) == [4])
         let many = (1...40).map { peer(NodeID(UInt32($0))) }
-        #expect(nodes(many).count == PassingOn.candidateLimit)
+        #expect(nodes(many).count == ForwardingPolicy.candidateLimit)
     }
 
     @Test("are answered by the first that holds the group")
@@ -77,13 +77,13 @@ struct PassingOnTests {
 
     @Test("are answered as before when nobody holds it")
     func nobody() async {
-        for deliveries in [[], [.answered(elsewhere)]] as [[PassingOn.Delivery]] {
+        for deliveries in [[], [.answered(elsewhere)]] as [[ForwardingPolicy.Delivery]] {
             guard case .failure(let fault) = await pass(deliveries, status: 404).outcome else {
                 Issue.record("answered")
                 continue
             }
             #expect(fault.status == 404)
-            #expect(fault.elsewhere == nil)
+            #expect(fault.forwardTarget == nil)
         }
     }
 
@@ -157,9 +157,10 @@ struct PassingOnTests {
             headers: [
                 .init(name: "Kraft-Group", value: "g"), .init(name: "Kraft-Forwarded", value: "2"),
             ], body: [1, 2])
-        #expect(PassingOn.Delivery(answer: stream.output[...], by: 2) == .answered(expected))
+        #expect(ForwardingPolicy.Delivery(answer: stream.output[...], by: 2) == .answered(expected))
         // A part of it is no answer.
-        guard case .broken = PassingOn.Delivery(answer: stream.output.dropLast(), by: 2) else {
+        guard case .broken = ForwardingPolicy.Delivery(answer: stream.output.dropLast(), by: 2)
+        else {
             return #expect(Bool(false))
         }
     }
@@ -168,7 +169,7 @@ struct PassingOnTests {
     func header() {
         var fault = HTTPFault(.unavailable, "not here")
         #expect(HTTPAnswer.fault(fault).header("kraft-elsewhere") == nil)
-        fault.elsewhere = .anyHolder
+        fault.forwardTarget = .anyHolder
         #expect(HTTPAnswer.fault(fault).header("kraft-elsewhere") == "true")
         fault.group = "g"
         fault.leader = "h:1"

@@ -1,13 +1,13 @@
 import RaftCore
 
-/// Decides how long a node waits between two rounds of its node agent (`Conductor`).
+/// Decides how long a node waits between two rounds of its node agent (`NodeAgent`).
 ///
 /// The usual interval is one second, plus one second for each thousand groups, because a round
 /// visits every group. A node with a thousand groups or more also checks a cheap summary between
 /// rounds. It starts a round sooner when leaders move, and later while nothing happens.
 package struct Pace: Sendable {
     /// A summary of a node that is cheap to compute, because it visits no group.
-    package struct Glance: Sendable {
+    package struct NodeSummary: Sendable {
         var groupCount = 0
         var ledCount = 0
         var entryCount: UInt64 = 0
@@ -39,12 +39,12 @@ package struct Pace: Sendable {
     private var extraSeconds: UInt64 = 0
     /// The strongest activity seen since the last round.
     private var activity = Activity.quiet
-    private var glance: Glance?
+    private var glance: NodeSummary?
     /// On the directory's leader, the number of groups in each node's last report.
     // ordered: looked up only
     private var toldCounts: [NodeID: Int] = [:]
 
-    var needsGlances: Bool { extraSeconds > 0 }
+    var needsSummaries: Bool { extraSeconds > 0 }
 
     /// Whether the next round should begin.
     ///
@@ -54,7 +54,7 @@ package struct Pace: Sendable {
     func isDue(at now: Instant, isUrgent: Bool, mayRest: Bool) -> Bool {
         guard let lastRound else { return true }
         let usual = Nanoseconds.seconds(1 + extraSeconds)
-        if isUrgent || activity == .moved && needsGlances {
+        if isUrgent || activity == .moved && needsSummaries {
             return now >= lastRound + Nanoseconds(usual.rawValue / 4)
         }
         let longest = Nanoseconds.seconds(1 + extraSeconds * Pace.quietFactor)
@@ -66,7 +66,7 @@ package struct Pace: Sendable {
         extraSeconds = UInt64(groupCount / Pace.groupsPerSecond)
     }
 
-    mutating func take(_ next: Glance) {
+    mutating func take(_ next: NodeSummary) {
         defer { glance = next }
         guard let glance, glance.groupCount == next.groupCount, glance.ledCount == next.ledCount,
             glance.living == next.living

@@ -5,7 +5,7 @@ import Logging
 /// Asks the gate about the requests on the HTTP port, and writes audit lines.
 ///
 /// Requests that another node passes on don't come by here. That node has checked them.
-struct Doorkeeper {
+struct Authorizer {
     /// Who has sent the current request of a connection.
     struct Visitor {
         var identity: AccessIdentity?

@@ -2,7 +2,7 @@ import RaftCore
 
 /// The nodes that were founded differently from this one, and whether this one may continue to
 /// serve.
-struct Dissent {
+struct BootstrapMismatch {
     private(set) var nodes: [(node: NodeID, founding: Founding, holding: Holding?)] = []
     /// The most that the groups on this node's other loops hold; nil if they have no groups of users.
     var otherLoops: Holding?

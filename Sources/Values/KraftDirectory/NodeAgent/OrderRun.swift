@@ -47,7 +47,7 @@ package struct OrderRun: Sendable {
 
     /// For how long an order to move keys is valid. The scheduler repeats the order while the plan
     /// is running, so keys stop moving soon after the plan is cancelled.
-    package static let moveTime = Steward.retry
+    package static let moveTime = DirectoryScheduler.retry
 
     package init(_ order: Action.Order) {
         self.order = order

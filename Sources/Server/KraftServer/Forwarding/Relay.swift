@@ -39,13 +39,13 @@ final class Relay: Sendable {
         let hint = group.flatMap { group in
             manager.keyspaces.leader(of: group) ?? state.withLock { $0.holders[group] }
         }
-        var candidates = PassingOn.candidates(await manager.peers(), hint: hint)
-        if case .node(let node)? = fault.elsewhere {
+        var candidates = ForwardingPolicy.candidates(await manager.peers(), hint: hint)
+        if case .node(let node)? = fault.forwardTarget {
             candidates = candidates.filter { $0 == node }
         }
         var hasFailed = true
         defer { manager.withDriver { [hasFailed] in $0.countForward(hasFailed: hasFailed) } }
-        let (node, answer) = try await PassingOn.pass(
+        let (node, answer) = try await ForwardingPolicy.pass(
             request, on: candidates, instead: fault, deadline: deadline,
             deliver: { await deliver(request, to: $0, within: $1) })
         hasFailed = answer.status >= 500
@@ -58,8 +58,8 @@ final class Relay: Sendable {
         _ path: String, _ parameters: QueryParameters = QueryParameters(), timeout: Duration
     ) async -> [HTTPAnswer] {
         let request = ServerRequest(method: "GET", path: path, parameters: parameters)
-        let patience = min(timeout / 2, manager.extended(.seconds(1)))
-        let nodes = PassingOn.everybody(await manager.peers())
+        let timeLimit = min(timeout / 2, manager.extended(.seconds(1)))
+        let nodes = ForwardingPolicy.everybody(await manager.peers())
         guard reserve(nodes.count) else { return [] }
         defer { release(nodes.count) }
         return await withTaskGroup(of: HTTPAnswer?.self) { tasks in
@@ -67,7 +67,7 @@ final class Relay: Sendable {
                 tasks.addTask {
                     guard
                         case .answered(let answer) = await self.deliver(
-                            request, to: node, within: patience), answer.status == 200
+                            request, to: node, within: timeLimit), answer.status == 200
                     else { return nil }
                     return answer
                 }
@@ -90,7 +90,7 @@ final class Relay: Sendable {
 
     private func deliver(
         _ request: ServerRequest, to node: NodeID, within timeout: Duration
-    ) async -> PassingOn.Delivery {
+    ) async -> ForwardingPolicy.Delivery {
         guard let port else {
             return .notSent(reason: "this node is shutting down")
         }
@@ -98,10 +98,10 @@ final class Relay: Sendable {
             return .notSent(reason: "the request can't be forwarded")
         }
         // The other node answers by the deadline. Allow some more time for the response to arrive.
-        let patience = timeout + manager.extended(.milliseconds(200))
+        let timeLimit = timeout + manager.extended(.milliseconds(200))
         return await withCheckedContinuation { continuation in
             let isTaken = port.loop.execute {
-                port.peers.ask(node, bytes, timeout: patience) {
+                port.peers.ask(node, bytes, timeout: timeLimit) {
                     continuation.resume(returning: $0)
                 }
             }

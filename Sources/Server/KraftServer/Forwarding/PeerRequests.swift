@@ -14,7 +14,7 @@ final class PeerRequests {
     private struct Open {
         var node: NodeID
         var deadline: UInt64
-        var then: (PassingOn.Delivery) -> Void
+        var then: (ForwardingPolicy.Delivery) -> Void
     }
 
     private let driver: NodeDriver
@@ -28,7 +28,7 @@ final class PeerRequests {
     /// Sends a request to another node. `then` is called once, on the loop.
     func ask(
         _ node: NodeID, _ request: [UInt8], timeout: Duration,
-        then: @escaping (PassingOn.Delivery) -> Void
+        then: @escaping (ForwardingPolicy.Delivery) -> Void
     ) {
         let number = nextNumber
         nextNumber += 1
@@ -77,7 +77,7 @@ final class PeerRequests {
         let rest = message[PeerRequests.headerSize...]
         guard kind == .answer else { return (number, rest) }
         if open[number]?.node == node, let asked = open.removeValue(forKey: number) {
-            asked.then(PassingOn.Delivery(answer: rest, by: node))
+            asked.then(ForwardingPolicy.Delivery(answer: rest, by: node))
             stopTimer()
         }
         return nil
@@ -104,7 +104,7 @@ final class PeerRequests {
     }
 }
 
-extension PassingOn.Delivery {
+extension ForwardingPolicy.Delivery {
     private static let keptFields = ["content-type", "etag", "retry-after"]
 
     /// Reads another node's response. Keeps only the headers that matter to the client.
@@ -122,14 +122,14 @@ extension PassingOn.Delivery {
             case .end:
                 body += reader.takeBody()
                 var kept: [HTTPAnswer.Header] = []
-                for place in 0..<reader.head.fieldCount {
-                    let name = reader.head.name(at: place)
+                for index in 0..<reader.head.fieldCount {
+                    let name = reader.head.name(at: index)
                     let lower = name.lowercased()
                     guard
                         Self.keptFields.contains(lower) || lower.hasPrefix("kraft-"),
                         lower != "kraft-node"
                     else { continue }
-                    kept.append(.init(name: name, value: reader.head.value(at: place)))
+                    kept.append(.init(name: name, value: reader.head.value(at: index)))
                 }
                 kept.append(.init(name: ServerRequest.forwardedHeader, value: "\(node)"))
                 self = .answered(

@@ -13,14 +13,14 @@ package protocol ConductedMachine: SplittableStateMachine, SendableMetatype {
     static func directoryReply(_ reply: Reply) -> DirectoryReply?
 }
 
-/// The shell around each simulated node's `Conductor`. It carries the effects out, and decides nothing.
+/// The shell around each simulated node's `NodeAgent`. It carries the effects out, and decides nothing.
 ///
 /// The directory's leader is killed now and then before, during and after each kind of effect.
-package final class SimulatedConductors<Machine: ConductedMachine> {
+package final class SimulatedNodeAgents<Machine: ConductedMachine> {
     /// What a node has in memory.
     private final class Agent {
         let node: NodeID
-        var conductor = Conductor()
+        var nodeAgent = NodeAgent()
         /// A round is under way.
         var isBusy = false
 
@@ -55,7 +55,7 @@ package final class SimulatedConductors<Machine: ConductedMachine> {
     /// Sees the groups of a node at each of its rounds.
     package var watch: (NodeID, [GroupStatus]) -> Void = { _, _ in }
     /// Gets the effects that concern a node's keyspaces.
-    var inform: (NodeID, Conductor.Effect) -> Void = { _, _ in }
+    var inform: (NodeID, NodeAgent.Effect) -> Void = { _, _ in }
     /// What a group owns before it keeps track of its keys.
     var firstPart: (GroupName) -> KeyPart?
 
@@ -96,12 +96,12 @@ package final class SimulatedConductors<Machine: ConductedMachine> {
         }
     }
 
-    package func conductor(of node: NodeID) -> Conductor { agent(of: node).conductor }
+    package func nodeAgent(of node: NodeID) -> NodeAgent { agent(of: node).nodeAgent }
 
     // MARK: Rounds
 
     private func tick(_ node: NodeID) {
-        let pause = Conductor.tick.rawValue / Self.speedUp
+        let pause = NodeAgent.tick.rawValue / Self.speedUp
         simulation.after(Nanoseconds(random.number(in: pause...pause * 2))) { [self] in
             // What a dead node had in memory is gone.
             if !simulation.isRunning(node) { agents[Int(node.rawValue) - 1] = Agent(node) }
@@ -115,11 +115,11 @@ package final class SimulatedConductors<Machine: ConductedMachine> {
         let replica = simulation.machine(of: Self.directory, on: node)?.directory
         guard let format = simulation.format(on: node), !agent.isBusy, !simulation.isPaused(node),
             !outsiders.contains(node),
-            agent.conductor.isDue(at: now, replicaVersion: replica?.table.version)
+            agent.nodeAgent.isDue(at: now, replicaVersion: replica?.table.version)
         else { return }
         var peers = simulation.peers(of: node)
-        for place in peers.indices { peers[place].hasLeft = outsiders.contains(peers[place].node) }
-        var seen = Conductor.Observation(
+        for index in peers.indices { peers[index].hasLeft = outsiders.contains(peers[index].node) }
+        var seen = NodeAgent.Observation(
             node: node, address: "node-\(node)",
             datacenter: "dc\(Int(node.rawValue) % datacenterCount)", format: format, hasRoom: true,
             peers: peers,
@@ -131,21 +131,21 @@ package final class SimulatedConductors<Machine: ConductedMachine> {
         }
         watch(node, seen.groups)
         agent.isBusy = true
-        run(agent.conductor.look(seen, at: now)[...], agent)
+        run(agent.nodeAgent.look(seen, at: now)[...], agent)
     }
 
     /// Carries effects out one after the other, unless the node dies.
-    private func run(_ effects: ArraySlice<Conductor.Effect>, _ agent: Agent) {
+    private func run(_ effects: ArraySlice<NodeAgent.Effect>, _ agent: Agent) {
         let node = agent.node
         guard let effect = effects.first, simulation.isRunning(node), self.agent(of: node) === agent
         else {
             agent.isBusy = false
             return
         }
-        func next(_ more: [Conductor.Effect] = []) { run(effects.dropFirst() + more, agent) }
+        func next(_ more: [NodeAgent.Effect] = []) { run(effects.dropFirst() + more, agent) }
         switch effect {
         case .report(let bytes):
-            return send(bytes, from: node) { next(agent.conductor.take(answer: $0)) }
+            return send(bytes, from: node) { next(agent.nodeAgent.take(answer: $0)) }
         case .readDirectory:
             simulation.read(
                 on: node, group: Self.directory, Machine.directoryQuery, timeout: Self.timeout
@@ -153,7 +153,7 @@ package final class SimulatedConductors<Machine: ConductedMachine> {
                 [self] outcome in
                 let machine =
                     outcome.isDone ? simulation.machine(of: Self.directory, on: node) : nil
-                next(agent.conductor.take(machine?.directory, at: now))
+                next(agent.nodeAgent.take(machine?.directory, at: now))
             }
             return
         case .propose(let command): return record(command, agent) { next() }
@@ -192,7 +192,7 @@ package final class SimulatedConductors<Machine: ConductedMachine> {
             guard simulation.isRunning(leader), !simulation.isPaused(leader) else {
                 return then(nil)
             }
-            let answer = try? agent(of: leader).conductor.answer(report: report, at: now)
+            let answer = try? agent(of: leader).nodeAgent.answer(report: report, at: now)
             simulation.after(.microseconds(random.number(in: 100...20_000))) { then(answer) }
         }
     }
@@ -363,7 +363,7 @@ package final class SimulatedConductors<Machine: ConductedMachine> {
 }
 
 extension DirectoryCommand {
-    /// What the command is about, as in `SimulatedConductors.steps`.
+    /// What the command is about, as in `SimulatedNodeAgents.steps`.
     fileprivate var step: String {
         switch self {
         case .publish, .publishKeepingPins: "a publication"

@@ -2,7 +2,7 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-extension Conductor {
+extension NodeAgent {
     /// What a node knows about itself, its peers and its groups at one moment.
     package struct Observation: Sendable {
         package var node: NodeID
@@ -55,12 +55,12 @@ extension Conductor {
     }
 }
 
-extension Conductor.Observation {
+extension NodeAgent.Observation {
     /// A group with fewer keys is split only for its size.
     private static let manyKeys = 1_000
 
     /// What the node tells the directory's leader.
-    func news(_ rates: CommandRates, _ table: DirectoryTable) -> NodeNews {
+    func news(_ rates: CommandRates, _ table: DirectoryTable) -> NodeUpdate {
         var report = NodeReport(node, groups: groups.map(\.name), hasRoom: hasRoom)
         let members = peers.filter { !$0.hasLeft }
         report.missing = members.filter { !$0.isAlive }.map(\.node)
@@ -76,7 +76,7 @@ extension Conductor.Observation {
                 spareDiskBytes: format >= .withSteadyFaults ? spareDiskBytes : nil)
         }
         let told = groups.filter { $0.role == .leader || $0.leader.isNone }
-        return NodeNews(
+        return NodeUpdate(
             report,
             told.map { group in
                 let keyspace = report.keyspace(of: group.name)

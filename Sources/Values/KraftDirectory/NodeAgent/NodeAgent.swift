@@ -12,12 +12,12 @@ import RaftCore
 /// keyspaces, and applies the rate limit for migrations.
 ///
 /// On the directory's leader, the agent reads the directory instead of sending a report. It also
-/// runs the scheduler (`Steward`), and returns the scheduler's commands and orders as effects. The
+/// runs the scheduler (`DirectoryScheduler`), and returns the scheduler's commands and orders as effects. The
 /// scheduler lives for one term, and is dropped when the node no longer leads.
 ///
 /// The agent is a plain value that reads no clock and does no I/O, so real nodes and the simulator
 /// run the same logic. A shell drives it in rounds, one round at a time:
-/// 1. Every `tick`, pass it a summary of the node (`Pace.Glance`) if it `needsGlances`. Then ask
+/// 1. Every `tick`, pass it a summary of the node (`Pace.NodeSummary`) if it `needsSummaries`. Then ask
 ///    `isDue`, and call `look` if a round is due.
 /// 2. Execute the effects in order, and finish each effect before the next. Pass the results of
 ///    `report` and `readDirectory` to `take`, which returns more effects. Ignore the failures of
@@ -27,7 +27,7 @@ import RaftCore
 /// Each round starts from a fresh observation, and no effect is queued for later. A lost message or
 /// a restart therefore costs only time. While the directory has no leader, the node keeps its last
 /// table and goes on serving. Only plans and placement wait.
-package struct Conductor: Sendable {
+package struct NodeAgent: Sendable {
     /// This node's copy of the table, which may be stale. Empty if the cluster has no directory.
     package private(set) var table = DirectoryTable()
     /// The leader's state. Nil unless this node led the directory in its last round.
@@ -36,10 +36,10 @@ package struct Conductor: Sendable {
     package private(set) var shortages: [Shortage] = []
     private var rates = CommandRates()
     /// The round in flight. `look` sets it, and the `take` of its result clears it.
-    private var round: (seen: Observation, news: NodeNews)?
+    private var round: (seen: Observation, news: NodeUpdate)?
     private var pace = Pace()
     /// Whether the directory's leader has asked for more frequent reports.
-    private var isInHaste = false
+    private var hasUrgentWork = false
     /// The last changes couldn't be applied to `table`, so the next report asks for all of it.
     private var needsWholeTable = false
     /// The rate limit that was last applied; nil before the first.
@@ -50,13 +50,13 @@ package struct Conductor: Sendable {
     package struct Office: Sendable {
         package var term: Term
         package var directory: Directory
-        package var steward: Steward
+        package var scheduler: DirectoryScheduler
 
-        package func step(of plan: Plan) -> PlanStep { steward.step(of: plan, in: directory) }
+        package func step(of plan: Plan) -> PlanStep { scheduler.step(of: plan, in: directory) }
 
         package var imbalance: (leaders: Double, replicas: Double) {
             Placement.imbalance(
-                of: ClusterView(directory, steward.reports), policy: directory.table.policy)
+                of: ClusterView(directory, scheduler.reports), policy: directory.table.policy)
         }
     }
 
@@ -70,7 +70,7 @@ package struct Conductor: Sendable {
         /// Remove a node from the cluster. Propose the command only once that is durable.
         case expel(NodeID, then: DirectoryCommand)
         /// Readmit a member that has lost its data.
-        case readmit(NodeReport.Stranger)
+        case readmit(NodeReport.UnknownPeer)
         /// Send each order to a node that has its groups, where an `OrderRun` executes it. Up to
         /// `ordersAtOnce` orders may run at the same time.
         case order([Action.Order])
@@ -103,17 +103,18 @@ package struct Conductor: Sendable {
     /// - Parameter replicaVersion: The table's version in this node's replica of the directory; nil
     ///   if the node has no such replica.
     package func isDue(at now: Instant, replicaVersion: Epoch?) -> Bool {
-        let isUrgent = isInHaste || needsWholeTable || replicaVersion ?? Epoch(0) > table.version
+        let isUrgent =
+            hasUrgentWork || needsWholeTable || replicaVersion ?? Epoch(0) > table.version
         return pace.isDue(at: now, isUrgent: isUrgent, mayRest: replicaVersion != nil)
     }
 
-    package var needsGlances: Bool { pace.needsGlances }
+    package var needsSummaries: Bool { pace.needsSummaries }
 
     /// Records a cheap summary of the node between two rounds.
-    package mutating func take(_ glance: Pace.Glance, at now: Instant) {
+    package mutating func take(_ glance: Pace.NodeSummary, at now: Instant) {
         pace.take(glance)
         // Otherwise a node's silence would count from the last round.
-        for node in glance.living { office?.steward.hear(node, at: now) }
+        for node in glance.living { office?.scheduler.hear(node, at: now) }
     }
 
     /// Begins a round. Returns `readDirectory` on the directory's leader, and `report` elsewhere.
@@ -134,7 +135,7 @@ package struct Conductor: Sendable {
     /// Finishes a round with the answer to this node's report. Pass nil if no answer came.
     package mutating func take(answer: [UInt8]?) -> [Effect] {
         guard let seen = round?.seen else { return [] }
-        (round, isInHaste) = (nil, false)
+        (round, hasUrgentWork) = (nil, false)
         var effects: [Effect] = []
         var isCurrent = false
         answer?.withUnsafeBytes { bytes in
@@ -145,7 +146,7 @@ package struct Conductor: Sendable {
             (effects, isCurrent) = (adopt(next), !needsWholeTable)
             // Earlier releases send neither leader hints nor the urgency flag.
             if let leaders = try? LeaderHints(from: &reader) { effects.append(.leaders(leaders)) }
-            isInHaste = (try? reader.read(UInt8.self)) == 1
+            hasUrgentWork = (try? reader.read(UInt8.self)) == 1
         }
         return effects + chores(seen, isCurrent: isCurrent)
     }
@@ -157,25 +158,26 @@ package struct Conductor: Sendable {
         round = nil
         guard let directory else { return chores(seen, isCurrent: false) }
         var effects = adopt(directory.table)
-        var steward = (office?.term == term ? office?.steward : nil) ?? Steward(now: now)
+        var scheduler =
+            (office?.term == term ? office?.scheduler : nil) ?? DirectoryScheduler(now: now)
         // Drop the second reference, or a mutation would copy the scheduler's storage.
         office = nil
-        steward.take(news.node, news.groups, at: now)
+        scheduler.take(news.node, news.groups, at: now)
         for peer in seen.peers where peer.isAlive && !peer.hasLeft {
-            steward.hear(peer.node, at: now)
+            scheduler.hear(peer.node, at: now)
         }
-        var errands = Steward.Errands()
-        errands.commands = DirectoryEntries.missing(
-            in: directory, seen.members(steward.reports), steward.reports, seen.router)
+        var decided = DirectoryScheduler.Actions()
+        decided.commands = DirectoryEntries.missing(
+            in: directory, seen.members(scheduler.reports), scheduler.reports, seen.router)
         // The scheduler runs only once the directory lists all nodes and the initial groups.
-        if errands.commands.isEmpty {
-            errands = steward.next(directory, at: now, keepsPins: seen.format >= .withKeptPins)
+        if decided.commands.isEmpty {
+            decided = scheduler.next(directory, at: now, keepsPins: seen.format >= .withKeptPins)
         }
-        office = Office(term: term, directory: directory, steward: steward)
-        (isInHaste, needsWholeTable) = (steward.isInHaste, false)
-        effects += [.leaders(steward.leaders)] + errands.reasons.map(Effect.log)
+        office = Office(term: term, directory: directory, scheduler: scheduler)
+        (hasUrgentWork, needsWholeTable) = (scheduler.hasUrgentWork, false)
+        effects += [.leaders(scheduler.leaders)] + decided.reasons.map(Effect.log)
         effects += chores(seen, isCurrent: true)
-        for command in errands.commands where command.format <= seen.format {
+        for command in decided.commands where command.format <= seen.format {
             if case .end(let id, .done) = command, case .leave(let node)? = directory.plan(id)?.goal
             {
                 effects.append(.expel(node, then: command))
@@ -183,8 +185,8 @@ package struct Conductor: Sendable {
                 effects.append(.propose(command))
             }
         }
-        effects += errands.readmissions.map(Effect.readmit)
-        return errands.orders.isEmpty ? effects : effects + [.order(errands.orders)]
+        effects += decided.readmissions.map(Effect.readmit)
+        return decided.orders.isEmpty ? effects : effects + [.order(decided.orders)]
     }
 
     /// Records another node's report. Returns the table's changes that the node lacks, the leader
@@ -195,12 +197,12 @@ package struct Conductor: Sendable {
     package mutating func answer(report: [UInt8], at now: Instant) throws(KraftError) -> [UInt8] {
         let told = report.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
-            return try? (version: Epoch(reader.read(UInt64.self)), news: NodeNews(from: &reader))
+            return try? (version: Epoch(reader.read(UInt64.self)), news: NodeUpdate(from: &reader))
         }
         guard let (version, news) = told else {
             throw KraftError(.badRequest, "body: not a node's report")
         }
-        office?.steward.take(news.node, news.groups, at: now)
+        office?.scheduler.take(news.node, news.groups, at: now)
         guard let office else {
             throw KraftError(.notFound, "this node doesn't lead the directory", group: .directory)
         }
@@ -209,14 +211,14 @@ package struct Conductor: Sendable {
         }
         var writer = ByteWriter()
         office.directory.table.changes(since: version).encode(into: &writer)
-        office.steward.leaders.encode(into: &writer)
-        writer.write(flag: office.steward.isInHaste)
+        office.scheduler.leaders.encode(into: &writer)
+        writer.write(flag: office.scheduler.hasUrgentWork)
         return writer.bytes
     }
 
     /// Placement leaves a group's replicas where they are for a while.
     package mutating func spare(_ group: GroupName, at now: Instant) {
-        office?.steward.spare(group, at: now)
+        office?.scheduler.spare(group, at: now)
     }
 
     /// Switches to another version of the table, and closes the keyspaces that are gone from it.
@@ -286,7 +288,7 @@ package struct Conductor: Sendable {
     }
 }
 
-extension Conductor.Observation {
+extension NodeAgent.Observation {
     /// The term in which this node leads the directory; nil if it doesn't.
     fileprivate var ledTerm: Term? {
         groups.first { $0.name == .directory && $0.role == .leader }?.term

@@ -6,7 +6,7 @@ import RaftCore
 /// `split` and `give` contain the group's id at that time. A group that is recovered from one
 /// replica gets a new id but applies the same log, and must come to the same children and
 /// hand-overs.
-enum ShapeOrder: Hashable {
+enum RangeOrder: Hashable {
     /// The group keeps track of its keys from now on, and owns these.
     case own(KeyPart, at: Epoch)
     /// Like `own`, and the group's epoch also jumps to a later one. Needs format 4.
@@ -69,14 +69,14 @@ enum ShapeOrder: Hashable {
     }
 
     /// Nil for anything that `encode` could not have written.
-    static func decode(_ payload: UnsafeRawBufferPointer) -> ShapeOrder? {
+    static func decode(_ payload: UnsafeRawBufferPointer) -> RangeOrder? {
         var reader = ByteReader(payload)
-        guard let order = try? ShapeOrder(from: &reader), reader.remaining == 0 else { return nil }
+        guard let order = try? RangeOrder(from: &reader), reader.remaining == 0 else { return nil }
         return order
     }
 }
 
-extension ShapeOrder: BinaryCodable {
+extension RangeOrder: BinaryCodable {
     private enum Kind: UInt8 {
         case own = 1
         case split, safe, give, piece, absorb, decline, settle, absorbWithClocks, raise
@@ -155,7 +155,7 @@ extension ShapeOrder: BinaryCodable {
         switch kind {
         case .own, .raise, .reassign, .split, .give:
             let epoch = Epoch(try reader.readNumber())
-            self = try ShapeOrder(kind, try KeyPart(from: &reader), at: epoch, from: &reader)
+            self = try RangeOrder(kind, try KeyPart(from: &reader), at: epoch, from: &reader)
         case .confine: self = .confine(try KeyPart(from: &reader))
         case .skip:
             let milliseconds = try reader.readNumber()
@@ -217,7 +217,7 @@ extension ShapeOrder: BinaryCodable {
     }
 }
 
-extension ShapeOrder.Absorption: BinaryCodable {
+extension RangeOrder.Absorption: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         writer.write(epoch.rawValue)
         id.encode(into: &writer)

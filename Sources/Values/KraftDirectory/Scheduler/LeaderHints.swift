@@ -22,11 +22,11 @@ public struct LeaderHints: Hashable, Sendable {
     /// groups.
     ///
     /// - `turn`: rises with each batch, and selects the share.
-    /// - `isNews`: whether the group's leader has changed recently.
-    init(_ reports: Reports, turn: Int, isNews: (GroupName) -> Bool) {
+    /// - `isUpdate`: whether the group's leader has changed recently.
+    init(_ reports: Reports, turn: Int, isUpdate: (GroupName) -> Bool) {
         let turns = max(1, reports.groupCount / LeaderHints.repeated)
-        for (place, group) in reports.groups.enumerated() where !group.leader.isNone {
-            guard place % turns == turn % turns || isNews(group.name) else { continue }
+        for (index, group) in reports.groups.enumerated() where !group.leader.isNone {
+            guard index % turns == turn % turns || isUpdate(group.name) else { continue }
             hints.append(Hint(group: group.name, leader: group.leader))
         }
     }

@@ -67,7 +67,7 @@ package enum DirectoryEntries {
     ) -> [DirectoryCommand] {
         var commands: [DirectoryCommand] = []
         if let router, table.keyspace(keyspace) == nil {
-            var shapes: [GroupShape] = []
+            var shapes: [GroupDescriptor] = []
             var copies = PlacementPolicy().copies
             for owner in router.owners {
                 guard let report = reports.group(owner.group),
@@ -75,7 +75,7 @@ package enum DirectoryEntries {
                 else { return commands }
                 copies = max(copies, report.members.count { $0.kind != .learner })
                 shapes.append(
-                    GroupShape(
+                    GroupDescriptor(
                         owner.group, id: report.id, incarnation: report.incarnation,
                         epoch: report.epoch, part: part))
             }
@@ -89,7 +89,7 @@ package enum DirectoryEntries {
             let voters = report.members.count { $0.kind != .learner }
             commands.append(
                 .createGroup(
-                    GroupShape(
+                    GroupDescriptor(
                         .directory, id: report.id, incarnation: report.incarnation,
                         epoch: report.epoch),
                     copies: min(max(PlacementPolicy().copies, voters), copiesLimit)))

@@ -3,7 +3,7 @@ import RaftCore
 
 /// Tracks when replica migrations last made progress, for the timeouts of plans. A migration that
 /// is retried counts only once it gets further than its earlier attempts.
-struct Headway {
+struct MigrationProgress {
     /// The furthest stage that a group's new replicas have reached.
     private struct Mark {
         var nodes: [NodeID]

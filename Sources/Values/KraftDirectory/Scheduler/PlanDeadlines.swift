@@ -30,7 +30,7 @@ struct PlanDeadlines {
 
     // ordered: looked up only
     private var watches: [PlanID: Watch] = [:]
-    var headway = Headway()
+    var migrationProgress = MigrationProgress()
 
     /// Drops a plan's timers. Returns whether the plan had any, that is, was seen running.
     mutating func forget(_ plan: PlanID) -> Bool { watches.removeValue(forKey: plan) != nil }
@@ -56,7 +56,8 @@ struct PlanDeadlines {
             }
         case .migrate, .copies, .leave, .maintenance, .rebalance, .create:
             limit = PlanDeadlines.replicasTime
-            watch.since = max(watch.since, headway.last(at: plan.goal.nodes) ?? watch.since)
+            watch.since = max(
+                watch.since, migrationProgress.last(at: plan.goal.nodes) ?? watch.since)
         }
         if case .copies(_, let wanted) = plan.goal {
             let count = table.nodes.count { $0.mode != .left && $0.mode != .leaving }

@@ -2,7 +2,7 @@ import KraftMultiRaft
 
 /// Decides which nodes a request is forwarded to, and what the outcome means. `Relay` carries it
 /// out.
-enum PassingOn {
+enum ForwardingPolicy {
     /// The outcome of one attempt.
     enum Delivery: Sendable, Equatable {
         case answered(HTTPAnswer)
@@ -56,7 +56,7 @@ enum PassingOn {
             }
             switch await deliver(candidate, remaining) {
             case .answered(let answer):
-                if answer.header(ServerRequest.elsewhereHeader) == nil {
+                if answer.header(ServerRequest.forwardHeader) == nil {
                     return (candidate, answer)
                 }
             case .notSent(let reason):
@@ -77,7 +77,7 @@ enum PassingOn {
             fault = HTTPFault(.unavailable, "\(fault.message); \(trouble)")
             fault.group = group
         }
-        fault.elsewhere = nil
+        fault.forwardTarget = nil
         throw fault
     }
 }

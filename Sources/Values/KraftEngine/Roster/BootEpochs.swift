@@ -4,7 +4,7 @@ import RaftCore
 ///
 /// Each life has a sequence number and a random number. Other nodes remember both, and how far the
 /// log was durable. Thereby a node learns that it runs on an older copy of its folder.
-struct Lives {
+struct BootEpochs {
     /// What the log says about this life.
     private(set) var record: BootRecord
     /// Until then, promises that earlier lives made with their beats may still bind this node.
@@ -31,7 +31,7 @@ struct Lives {
         // changed since, so a founding counts only if the program has stated one.
         let isStated = lists.boot?.isEarly == true && !founding.settings.isEmpty
         record = BootRecord(
-            store: store, lives: lives + 1 + Lives.skipped(by: recovered),
+            store: store, lives: lives + 1 + BootEpochs.skipped(by: recovered),
             leaseMilliseconds: leaseMilliseconds,
             earlierLeaseMilliseconds: isBootLost ? max(promised, leaseMilliseconds) : promised,
             boot: boot, founding: isStated ? founding : lists.boot?.founding ?? founding)

@@ -7,12 +7,12 @@ import RaftCore
 /// A child serves as soon as its state machine has its first state, but writing that state to disk
 /// may take long. Until the state is durable, a restart rebuilds it from the parent's log: see
 /// `Engine.keepsForChild`. Three lists track what a split still waits for:
-/// - `births`: the child's state machine is being given its first state.
+/// - `pendingSplits`: the child's state machine is being given its first state.
 /// - `children`: the child's first snapshot isn't durable on this node yet.
 /// - `splits`: the parent's log doesn't say yet that a majority has the child's first state.
-struct Births {
+struct PendingSplits {
     /// The driver is giving the first state to the new group's state machine.
-    struct Birth {
+    struct PendingSplit {
         /// The name by which the driver knows the part taken out of the parent's state machine.
         var name: SnapshotName
         var state: EngineState
@@ -33,10 +33,10 @@ struct Births {
         /// The child's id on this node. It differs if the parent was recovered from one replica.
         var here: GroupID
         var index: LogIndex
-        var nextLook = Instant.zero
+        var nextCheck = Instant.zero
     }
 
-    private var births: [Birth] = []
+    private var pendingSplits: [PendingSplit] = []
     private(set) var children: [Child] = []
     private(set) var splits: [Split] = []
     /// How often splits and children are checked.
@@ -45,21 +45,21 @@ struct Births {
 
     // MARK: First states
 
-    func isUnderWay(_ id: GroupID) -> Bool { births.contains { $0.name.group == id } }
+    func isUnderWay(_ id: GroupID) -> Bool { pendingSplits.contains { $0.name.group == id } }
 
-    mutating func begin(_ birth: Birth) { births.append(birth) }
+    mutating func begin(_ birth: PendingSplit) { pendingSplits.append(birth) }
 
     /// Removes and returns the first state with this name. Nil if there is none, as for the name of
     /// an ordinary snapshot.
-    mutating func end(_ name: SnapshotName) -> Birth? {
-        births.firstIndex { $0.name == name }.map { births.remove(at: $0) }
+    mutating func end(_ name: SnapshotName) -> PendingSplit? {
+        pendingSplits.firstIndex { $0.name == name }.map { pendingSplits.remove(at: $0) }
     }
 
     // MARK: Children
 
     mutating func watch(_ child: Child, now: Instant) {
         if !children.contains(child) { children.append(child) }
-        deadline = min(deadline, now + Births.pause)
+        deadline = min(deadline, now + PendingSplits.pause)
     }
 
     mutating func forget(_ child: Child) { children.removeAll { $0 == child } }
@@ -71,18 +71,18 @@ struct Births {
             return
         }
         splits.append(split)
-        deadline = min(deadline, now + Births.pause)
+        deadline = min(deadline, now + PendingSplits.pause)
     }
 
     mutating func forget(_ split: Split) { splits.removeAll { $0 == split } }
 
     mutating func postpone(_ split: Split, until next: Instant) {
-        guard let place = splits.firstIndex(of: split) else { return }
-        splits[place].nextLook = next
+        guard let index = splits.firstIndex(of: split) else { return }
+        splits[index].nextCheck = next
     }
 
     /// Everything that was due has been handled.
     mutating func updateDeadline(now: Instant) {
-        deadline = splits.isEmpty && children.isEmpty ? .never : now + Births.pause
+        deadline = splits.isEmpty && children.isEmpty ? .never : now + PendingSplits.pause
     }
 }

@@ -28,7 +28,7 @@ import RaftCore
 /// leader starts with an empty scheduler, and rebuilds the state from reports. Placement waits
 /// until each node has reported or is silent. Timeouts and load histories start again from zero, so
 /// a failover can delay a repair, a split or a merge.
-public struct Steward: Sendable {
+public struct DirectoryScheduler: Sendable {
     /// The best known report of each node and each group.
     public private(set) var reports = Reports()
     /// When this scheduler started. A node that it has never heard is silent since then.
@@ -58,10 +58,10 @@ public struct Steward: Sendable {
     // ordered: looked up only
     private var wrongCopies: [GroupName: Instant] = [:]
     /// The directory's last known version, and when it last changed or an order was last given.
-    private var lastNews: (version: Epoch, time: Instant)
+    private var lastUpdate: (version: Epoch, time: Instant)
     /// Whether nodes should report more often. True while a plan is running or many orders are in
-    /// flight, unless nothing has happened for `hasteTime`.
-    public private(set) var isInHaste = false
+    /// flight, unless nothing has happened for `urgentTime`.
+    public private(set) var hasUrgentWork = false
     /// Counts the calls of `next`, so that the leader hints cycle through all groups.
     private var turn = 0
     /// When this steward first saw the plan that creates the tokens.
@@ -72,13 +72,13 @@ public struct Steward: Sendable {
     private var pending = SortedTable<PendingOrder>()
 
     /// The actions that the caller must execute, in the order of these fields.
-    public struct Errands: Hashable, Sendable {
+    public struct Actions: Hashable, Sendable {
         /// Commands to propose to the directory.
         public var commands: [DirectoryCommand] = []
         /// Orders for the groups' leaders. An order that fails is given again later.
         public var orders: [Action.Order] = []
         /// Nodes to admit as replacements for members that have lost their data.
-        public var readmissions: [NodeReport.Stranger] = []
+        public var readmissions: [NodeReport.UnknownPeer] = []
         /// The reasons for these actions, for the log.
         public var reasons: [String] = []
 
@@ -86,7 +86,7 @@ public struct Steward: Sendable {
     }
 
     /// A node counts as silent once it hasn't been heard for this long.
-    static let patience = Nanoseconds.seconds(5)
+    static let timeLimit = Nanoseconds.seconds(5)
     /// After this time an order without effect is given again.
     static let retry = Nanoseconds.seconds(10)
     /// For how long placement leaves a group alone after somebody has cancelled its migration.
@@ -95,9 +95,9 @@ public struct Steward: Sendable {
     static let copiesTime = Nanoseconds.seconds(3)
     /// Nodes return to their usual report interval after this long without progress. A plan may
     /// wait for a long time, for example for a node that is down.
-    static let hasteTime = Nanoseconds.seconds(60)
+    static let urgentTime = Nanoseconds.seconds(60)
     /// For how long after a change of leader every set of leader hints includes the group.
-    static let newsTime = Nanoseconds.seconds(10)
+    static let updateTime = Nanoseconds.seconds(10)
     /// Placement starts no split or merge while this many are running.
     static let divisionLimit = 4
     /// With more orders than this, nodes report sooner, and only the first reasons are logged.
@@ -105,7 +105,7 @@ public struct Steward: Sendable {
 
     public init(now: Instant) {
         began = now
-        lastNews = (Epoch(0), now)
+        lastUpdate = (Epoch(0), now)
     }
 
     // MARK: Reports
@@ -120,10 +120,10 @@ public struct Steward: Sendable {
         // A node that was down may still hold a removed group whose name has been reused.
         var groups = groups
         groups.removeAll { table.isRemoved($0.id) }
-        for place in groups.indices {
-            let group = groups[place]
+        for index in groups.indices {
+            let group = groups[index]
             let keyspace = node.keyspace(of: group.name)
-            groups[place].keyspace = keyspace
+            groups[index].keyspace = keyspace
             // Only the leader knows the group's load.
             if group.leader == node.id {
                 loads[group.name, default: LoadHistory(at: now)].take(
@@ -131,7 +131,7 @@ public struct Steward: Sendable {
                     quietTime: table.policy(of: keyspace).mergeAfter)
                 let known = reports.group(group.name)
                 if let known, known.leader != node.id { leaderSince[group.name] = now }
-                deadlines.headway.take(group, after: known, at: now)
+                deadlines.migrationProgress.take(group, after: known, at: now)
                 if group.isChanging || group.isJoint {
                     let count = group.arrival.count
                     arrivals[group.name, default: Arrival(count, at: now)].take(count, at: now)
@@ -140,9 +140,9 @@ public struct Steward: Sendable {
                 }
             }
             let history = loads[group.name] ?? LoadHistory(at: now)
-            groups[place].load = history.load
-            groups[place].peakSizeBytes = history.peakSizeBytes
-            groups[place].isHotSpot = history.isHotSpot
+            groups[index].load = history.load
+            groups[index].peakSizeBytes = history.peakSizeBytes
+            groups[index].isHotSpot = history.isHotSpot
         }
         reports.take(node, groups)
     }
@@ -170,7 +170,7 @@ public struct Steward: Sendable {
     /// Keeps placement from moving a group's replicas for ten minutes. Lost replicas are still
     /// replaced, and replicas still move off nodes that are leaving.
     public mutating func spare(_ group: GroupName, at now: Instant) {
-        spared.put(SparedGroup(name: group, until: now + Steward.spareTime))
+        spared.put(SparedGroup(name: group, until: now + DirectoryScheduler.spareTime))
     }
 
     /// The commands that cancel a plan. Cancelling undoes nothing. If the plan was changing a
@@ -193,22 +193,23 @@ public struct Steward: Sendable {
     /// - Returns: The actions to execute.
     public mutating func next(
         _ directory: Directory, at now: Instant, keepsPins: Bool = true
-    ) -> Errands {
+    ) -> Actions {
         table = directory.table
         for node in directory.table.nodes where node.mode != .left {
             let silence = now - (heard[node.id] ?? began)
-            reports.set(silence: silence >= Steward.patience ? silence : nil, of: node.id)
+            reports.set(
+                silence: silence >= DirectoryScheduler.timeLimit ? silence : nil, of: node.id)
         }
         for group in reports.groups where directory.table.isRemoved(group.id) {
             reports.forget(group.name)
             loads[group.name] = nil
             leaderSince[group.name] = nil
             arrivals[group.name] = nil
-            deadlines.headway.forget(group.name)
+            deadlines.migrationProgress.forget(group.name)
         }
         turn += 1
         leaders = LeaderHints(reports, turn: turn) { [leaderSince] group in
-            leaderSince[group].map { now - $0 < Steward.newsTime } ?? false
+            leaderSince[group].map { now - $0 < DirectoryScheduler.updateTime } ?? false
         }
         for plan in directory.plans where !plan.isRunning {
             let wasRunning = deadlines.forget(plan.id)
@@ -217,51 +218,52 @@ public struct Steward: Sendable {
         bytesToMove = bytesToMove.filter { directory.plan($0.key) != nil }
         for order in pending where order.isOver(reports, at: now) { pending.remove(order.group) }
         for group in spared where group.until <= now { spared.remove(group.name) }
-        var errands = Errands()
-        errands.commands = directory.news(in: reports, keepsPins: keepsPins)
-        if let change = table.tokenCopiesChange { errands.commands.append(change) }
-        account(at: now, &errands)
-        advancePlans(directory, at: now, &errands)
-        place(directory, at: now, &errands)
-        readmit(directory, at: now, &errands)
-        if !errands.orders.isEmpty || directory.table.version != lastNews.version {
-            lastNews = (directory.table.version, now)
+        var decided = Actions()
+        decided.commands = directory.news(in: reports, keepsPins: keepsPins)
+        if let change = table.tokenCopiesChange { decided.commands.append(change) }
+        account(at: now, &decided)
+        advancePlans(directory, at: now, &decided)
+        place(directory, at: now, &decided)
+        readmit(directory, at: now, &decided)
+        if !decided.orders.isEmpty || directory.table.version != lastUpdate.version {
+            lastUpdate = (directory.table.version, now)
         }
-        isInHaste =
-            now - lastNews.time < Steward.hasteTime
-            && (pending.count > Steward.manyOrders || directory.plans.contains { $0.isRunning })
-        if errands.reasons.count > Steward.manyOrders {
-            errands.reasons =
-                errands.reasons.prefix(16) + ["and \(errands.reasons.count - 16) more"]
+        hasUrgentWork =
+            now - lastUpdate.time < DirectoryScheduler.urgentTime
+            && (pending.count > DirectoryScheduler.manyOrders
+                || directory.plans.contains { $0.isRunning })
+        if decided.reasons.count > DirectoryScheduler.manyOrders {
+            decided.reasons =
+                decided.reasons.prefix(16) + ["and \(decided.reasons.count - 16) more"]
         }
-        return errands
+        return decided
     }
 
     /// Orders the first groups of a keyspace to start tracking their keys, at the table's epoch.
-    private mutating func account(at now: Instant, _ errands: inout Errands) {
+    private mutating func account(at now: Instant, _ decided: inout Actions) {
         for group in table.groups where group.isUnfounded && pending[group.name] == nil {
             guard let part = group.part, let report = reports.group(group.name),
                 report.owned == nil, !report.leader.isNone
             else { continue }
             let order = Action.Order.own(group.name, part, atLeast: group.epoch)
-            give(order, because: "\(order), because it is new", at: now, &errands)
+            give(order, because: "\(order), because it is new", at: now, &decided)
         }
     }
 
     /// Readmits members that have come back without their data. Such a node is admitted only after
     /// no node has heard the original member for the policy's replacement timeout.
     private mutating func readmit(
-        _ directory: Directory, at now: Instant, _ errands: inout Errands
+        _ directory: Directory, at now: Instant, _ decided: inout Actions
     ) {
         let policy = directory.table.policy
         let living = directory.table.nodes.filter {
             $0.mode != .left && reports.node($0.id)?.silence == nil
         }
         for node in directory.table.nodes where reports.node(node.id)?.silence != nil {
-            let patience: Nanoseconds
+            let timeLimit: Nanoseconds
             switch node.mode {
-            case .active: patience = policy.replaceAfter
-            case .maintenance: patience = policy.replaceInMaintenanceAfter
+            case .active: timeLimit = policy.replaceAfter
+            case .maintenance: timeLimit = policy.replaceInMaintenanceAfter
             case .leaving, .left: continue
             }
             // A node that hasn't reported may still hear the silent node.
@@ -271,13 +273,13 @@ public struct Steward: Sendable {
             if !isMissed { heardByOthers[node.id] = now }
             let last = max(heard[node.id] ?? began, heardByOthers[node.id] ?? began)
             let strangers = living.flatMap { reports.node($0.id)?.strangers ?? [] }
-            guard isMissed, now - last >= patience,
+            guard isMissed, now - last >= timeLimit,
                 let stranger = strangers.first(where: { $0.node == node.id }),
                 directory.table.groups.allSatisfy({ reports.group($0.name) != nil }),
                 reports.canSpare(node.id)
             else { continue }
-            errands.readmissions.append(stranger)
-            errands.reasons.append(
+            decided.readmissions.append(stranger)
+            decided.reasons.append(
                 "node \(node.id) is let in without its data, because the one that had it has been "
                     + "silent for \((now - last).rawValue / 1_000_000_000) s")
         }
@@ -285,7 +287,7 @@ public struct Steward: Sendable {
 
     /// Adds the next step of each running plan, and ends the plans that are done or timed out.
     private mutating func advancePlans(
-        _ directory: Directory, at now: Instant, _ errands: inout Errands
+        _ directory: Directory, at now: Instant, _ decided: inout Actions
     ) {
         var wanted: [(order: Action.Order, plan: Plan)] = []
         for plan in directory.plans where plan.isRunning {
@@ -300,15 +302,16 @@ public struct Steward: Sendable {
                 // Some nodes may never open the tokens' keyspace, so the wait for them is bounded.
                 let since = tokensWantedSince ?? now
                 tokensWantedSince = since
-                step = directory.create(new, reports, isUrgent: now - since >= Steward.patience)
+                step = directory.create(
+                    new, reports, isUrgent: now - since >= DirectoryScheduler.timeLimit)
             }
             let expiry = deadlines.expiry(of: plan, directory.table, reports, at: now)
             switch (step.next, expiry) {
-            case (.end(let outcome), _): errands.commands.append(.end(plan.id, outcome))
+            case (.end(let outcome), _): decided.commands.append(.end(plan.id, outcome))
             case (.order(.remove(let group, let id)), _):
-                errands.commands.append(.removeGroup(group, id))
+                decided.commands.append(.removeGroup(group, id))
             case (_, let expiry?):
-                errands.commands.append(
+                decided.commands.append(
                     removal(endingLate: plan, directory.table)
                         ?? .end(plan.id, expiry.outcome(at: step)))
             case (.order(let order), nil):
@@ -317,28 +320,28 @@ public struct Steward: Sendable {
             where pending.contains(where: { table.group($0.group)?.keyspace == name }):
                 // A split in flight would leave a group behind.
                 break
-            case (.record(let command), nil): errands.commands.append(command)
+            case (.record(let command), nil): decided.commands.append(command)
             case (.wait, nil): break
             }
         }
         guard !wanted.isEmpty else { return }
         // Repairs go first. A plan that is refused again and again would keep its group busy.
         for action in actions(directory, at: now) where action.reason.isRepair {
-            give(action.order, because: action.description, at: now, &errands)
+            give(action.order, because: action.description, at: now, &decided)
         }
         let limit = directory.table.policy.migrationsAtOnce
         for (order, plan) in wanted {
             guard pending[order.group] == nil, hasPlace(for: order, limit) else { continue }
-            give(order, because: "\(order), for plan \(plan.id): \(plan.goal)", at: now, &errands)
+            give(order, because: "\(order), for plan \(plan.id): \(plan.goal)", at: now, &decided)
         }
     }
 
     /// Adds an order to the result, and records it as in flight.
     private mutating func give(
-        _ order: Action.Order, because reason: String, at now: Instant, _ errands: inout Errands
+        _ order: Action.Order, because reason: String, at now: Instant, _ decided: inout Actions
     ) {
-        errands.orders.append(order)
-        errands.reasons.append(reason)
+        decided.orders.append(order)
+        decided.reasons.append(reason)
         pending.put(PendingOrder(order: order, since: now))
     }
 
@@ -380,15 +383,15 @@ public struct Steward: Sendable {
     private mutating func awaitCopies(in view: inout ClusterView, at now: Instant) {
         // ordered: looked up only
         var found: [GroupName: Instant] = [:]
-        for place in view.groups.indices where !view.groups[place].isBusy {
-            let count = view.groups[place].replicas.count { $0.kind != .learner }
-            guard count != view.groups[place].wantedCopies, !view.isLeft(place) else { continue }
-            let name = view.groups[place].name
+        for index in view.groups.indices where !view.groups[index].isBusy {
+            let count = view.groups[index].replicas.count { $0.kind != .learner }
+            guard count != view.groups[index].wantedCopies, !view.isLeft(index) else { continue }
+            let name = view.groups[index].name
             let since = wrongCopies[name] ?? now
             found[name] = since
-            guard now - since < Steward.copiesTime else { continue }
-            view.groups[place].wantedCopies = count
-            view.groups[place].isPlanned = true
+            guard now - since < DirectoryScheduler.copiesTime else { continue }
+            view.groups[index].wantedCopies = count
+            view.groups[index].isPlanned = true
         }
         wrongCopies = found
     }
@@ -399,8 +402,8 @@ public struct Steward: Sendable {
         awaitCopies(in: &view, at: now)
         for order in pending { view.expect(order.order) }
         for group in spared {
-            guard let place = view.place(of: group.name), !view.isLeft(place) else { continue }
-            view.groups[place].isPlanned = true
+            guard let index = view.position(of: group.name), !view.isLeft(index) else { continue }
+            view.groups[index].isPlanned = true
         }
         var policy = directory.table.policy
         if directory.plans.contains(where: { $0.isRunning && $0.goal == .rebalance }) {
@@ -410,7 +413,7 @@ public struct Steward: Sendable {
     }
 
     /// Turns placement's actions into orders, and its splits and merges into plans.
-    private mutating func place(_ directory: Directory, at now: Instant, _ errands: inout Errands) {
+    private mutating func place(_ directory: Directory, at now: Instant, _ decided: inout Actions) {
         var divisions = 0
         for plan in directory.plans where plan.isRunning {
             switch plan.goal {
@@ -435,13 +438,13 @@ public struct Steward: Sendable {
                 }
                 goal = .merge(giver, into: receiver)
             default:
-                give(action.order, because: action.description, at: now, &errands)
+                give(action.order, because: action.description, at: now, &decided)
                 continue
             }
-            guard divisions < Steward.divisionLimit else { continue }
+            guard divisions < DirectoryScheduler.divisionLimit else { continue }
             divisions += 1
-            errands.commands.append(.begin(goal))
-            errands.reasons.append(action.description)
+            decided.commands.append(.begin(goal))
+            decided.reasons.append(action.description)
         }
     }
 }
@@ -456,7 +459,9 @@ private struct PendingOrder: Keyed {
 
     /// Whether the reports show the effect, or it is time to try again.
     func isOver(_ reports: Reports, at now: Instant) -> Bool {
-        guard now - since < Steward.retry, let report = reports.group(group) else { return true }
+        guard now - since < DirectoryScheduler.retry, let report = reports.group(group) else {
+            return true
+        }
         return switch order {
         case .change(_, let change):
             report.isChanging || report.isJoint
@@ -511,12 +516,12 @@ extension DirectoryTable {
     /// don't grow with each generation.
     ///
     /// - Parameter place: Distinguishes the names that are chosen at the same version.
-    package func newName(besides group: GroupName, _ place: Int) -> GroupName? {
+    package func newName(besides group: GroupName, _ index: Int) -> GroupName? {
         var parts = group.string.split(separator: ".", omittingEmptySubsequences: false)
         while parts.count > 1, parts.last.map({ $0.allSatisfy(\.isNumber) }) ?? false {
             parts.removeLast()
         }
-        var number = version.rawValue + UInt64(place)
+        var number = version.rawValue + UInt64(index)
         while true {
             guard let name = GroupName("\(parts.joined(separator: ".")).\(number)") else {
                 return nil
@@ -544,7 +549,7 @@ extension MembershipChange {
 extension ClusterView {
     /// A group's index in `groups`; nil if it isn't listed. The groups must be sorted by name, as
     /// they are in a view that was built from the directory.
-    fileprivate func place(of group: GroupName) -> Int? {
+    fileprivate func position(of group: GroupName) -> Int? {
         var (low, high) = (0, groups.count)
         while low < high {
             let middle = (low + high) / 2
@@ -554,28 +559,28 @@ extension ClusterView {
     }
 
     /// Whether the group has a replica on a node that is leaving. Such a move is never delayed.
-    fileprivate func isLeft(_ place: Int) -> Bool {
-        groups[place].replicas.contains { node($0.node)?.mode == .leaving }
+    fileprivate func isLeft(_ index: Int) -> Bool {
+        groups[index].replicas.contains { node($0.node)?.mode == .leaving }
     }
 
     /// Updates the view for an order in flight, whose effect the reports don't show yet.
     fileprivate mutating func expect(_ order: Action.Order) {
-        guard let place = place(of: order.group) else { return }
+        guard let index = position(of: order.group) else { return }
         switch order {
         case .change(_, let change):
-            groups[place].isBusy = true
+            groups[index].isBusy = true
             for id in change.nodes {
                 let node = nodes.partition(before: id)
                 if node < nodes.count, nodes[node].id == id { nodes[node].migrations += 1 }
             }
-            groups[place].replicas.removeAll { change.remove.contains($0.node) }
-            groups[place].replicas += change.add.map { Replica($0.node, $0.kind, isCurrent: false) }
+            groups[index].replicas.removeAll { change.remove.contains($0.node) }
+            groups[index].replicas += change.add.map { Replica($0.node, $0.kind, isCurrent: false) }
         case .transfer(_, _, let to):
-            groups[place].isBusy = true
-            groups[place].leader = to
+            groups[index].isBusy = true
+            groups[index].leader = to
         // The group may refuse these again and again, so repairs don't wait for them.
-        case .split, .merge, .move, .own, .carve: groups[place].isPlanned = true
-        case .remove: groups[place].isBusy = true
+        case .split, .merge, .move, .own, .carve: groups[index].isPlanned = true
+        case .remove: groups[index].isBusy = true
         }
     }
 }

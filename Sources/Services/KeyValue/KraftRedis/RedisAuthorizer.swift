@@ -1,6 +1,6 @@
 /// Authenticates a connection and authorizes its commands. A stream asks before it executes or
 /// queues a command.
-public protocol RedisDoor: AnyObject {
+public protocol RedisAuthorizer: AnyObject {
     /// The error for the reader's command; nil if the command is allowed.
     ///
     /// - `command`: nil if it is unknown. Its number of arguments may be wrong.
@@ -27,10 +27,10 @@ extension RedisReader {
     /// The password of `AUTH` or `HELLO`; nil if it has none. Any user name will do.
     func token(of command: RedisCommand) -> [UInt8]? {
         if command == .auth { return count == 2 || count == 3 ? self[count - 1] : nil }
-        var place = 2
-        while command == .hello, place + 2 < count {
-            if word(place) == "auth" { return self[place + 2] }
-            place += 2
+        var index = 2
+        while command == .hello, index + 2 < count {
+            if word(index) == "auth" { return self[index + 2] }
+            index += 2
         }
         return nil
     }

@@ -3,7 +3,7 @@ import RaftCore
 
 /// The state of a group that tracks which keys it owns: its descriptor, and the data of any split,
 /// hand-over or restore in progress. All fields but `isChildSafe` are replicated.
-struct Shape {
+struct KeyRangeState {
     var descriptor: Descriptor
     /// The group that was split off last; nil once a majority of its members has its first state.
     ///
@@ -30,7 +30,7 @@ struct Shape {
 }
 
 /// The encoding in snapshots. It leaves out `child`, which `EngineState` stores.
-extension Shape: BinaryCodable {
+extension KeyRangeState: BinaryCodable {
     func encode(into writer: inout ByteWriter) {
         descriptor.encode(into: &writer)
         if descriptor.outgoing != nil { Parcel.encode(parcel, into: &writer) }
