@@ -45,8 +45,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     public static func key(of command: Command) -> [UInt8] { Model.key(of: command).keyBytes }
     public static func key(of query: Query) -> [UInt8]? { Model.key(of: query)?.keyBytes }
 
-    private func makeStore(at index: Store.Place) throws -> Store {
-        try Store(Self.schema, at: index, cacheSizeBytes: cacheSizeBytes)
+    private func makeStore(at location: Store.Place) throws -> Store {
+        try Store(Self.schema, at: location, cacheSizeBytes: cacheSizeBytes)
     }
 
     /// Any error of `body` ends the machine for good.
@@ -222,9 +222,11 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         let other = SQLiteMachine(model, cacheSizeBytes: cacheSizeBytes)
         other.store = try? latching {
             guard let store, !part.isEmpty else { return nil }
-            var index = Store.Place.temporary
-            if case .folder(let folder) = store.place { index = .part(path: folder.makePartPath()) }
-            let taken = try makeStore(at: index)
+            var location = Store.Place.temporary
+            if case .folder(let folder) = store.place {
+                location = .part(path: folder.makePartPath())
+            }
+            let taken = try makeStore(at: location)
             try taken.copyRows(from: store, in: part)
             try store.deleteRows(in: part)
             // The group has given its last key away, and will be removed.

@@ -101,7 +101,7 @@ private struct Sums: RecordStateMachine {
             var share = Transaction()
             share.add([0], on: key)
             let head = TransactionHead(
-                id: .init(process: 1, number: 1), home: home, deadline: .never)
+                id: .init(process: 1, number: 1), primary: home, deadline: .never)
             let bytes = ByteWriter.bytes(of: TransactionCommand.prepare(head, share)) ?? []
             let request = KeyspaceRequest(
                 GroupName("sums.1"), .transact(command: bytes, session: 0, sequence: 0, epoch: 1),

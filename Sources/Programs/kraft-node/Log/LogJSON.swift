@@ -20,8 +20,8 @@ struct LogJSON: Encodable {
         var segment: UInt64
         var offset: Int
 
-        init(_ index: LogReport.Place) {
-            (segment, offset) = (index.segment, index.offset)
+        init(_ location: LogReport.Place) {
+            (segment, offset) = (location.segment, location.offset)
         }
     }
 

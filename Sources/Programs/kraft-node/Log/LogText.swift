@@ -11,8 +11,8 @@ struct LogText {
             report.groups.map { ($0.id, $0.name.string) }, uniquingKeysWith: { $1 })
     }
 
-    private static func text(_ index: LogReport.Place) -> String {
-        "segment \(index.segment), offset \(index.offset)"
+    private static func text(_ location: LogReport.Place) -> String {
+        "segment \(location.segment), offset \(location.offset)"
     }
 
     /// Whether the log is sound, and if not, why.

@@ -35,10 +35,10 @@ final class Store {
 
     private var db: Database { connection.database }
 
-    init(_ schema: Schema, at index: Place, cacheSizeBytes: Int) throws {
-        (self.schema, self.place) = (schema, index)
+    init(_ schema: Schema, at location: Place, cacheSizeBytes: Int) throws {
+        (self.schema, self.place) = (schema, location)
         let (path, settings) =
-            switch index {
+            switch location {
             case .temporary: ("", "")
             // The journal holds only pages from before the transaction, and a part has none.
             case .part(let path): (path, "PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF;")
