@@ -15,13 +15,13 @@ public struct KeyBytes: Hashable, Sendable {
 
     public init?(_ string: String) { self.init(string.utf8) }
 
-    /// An array would hash each byte by itself.
+    /// Hashes all bytes at once, which is faster than an array's hashing of each element.
     public func hash(into hasher: inout Hasher) {
         hasher.combine(bytes.count)
         bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
     }
 
-    /// Like the first one, but fast without specialization.
+    /// Like `init(_:)` for a sequence, but fast without specialization.
     package init?(copying bytes: UnsafeRawBufferPointer) {
         guard (1...KeyBytes.sizeLimitBytes).contains(bytes.count) else { return nil }
         self.bytes = [UInt8](bytes)

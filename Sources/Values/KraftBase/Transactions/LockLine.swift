@@ -1,9 +1,14 @@
 import RaftCore
 
-/// The commands that wait on a group's leader for keys, before they go into its log. A value: its owner proposes them.
+/// The wait queue for locked keys on a group's leader. Commands wait here before they enter the
+/// log, so that transactions on a hot key take turns instead of aborting and retrying.
 ///
-/// It only delays commands, or turns a `prepare` away that is sent once. So no promise of transactions depends on it,
-/// and it needn't survive its leader. An attempt only ever waits for older ones, so there is no deadlock. See
+/// Each key has a queue, ordered by the age of the attempts. A command is proposed once it is first
+/// for all its keys. An attempt only ever waits for older attempts, so there is no deadlock. The
+/// line is a value without IO: its owner executes the `Turn`s that it returns.
+///
+/// The line only delays commands, or rejects a `prepare`, which is sent once. No guarantee of
+/// transactions depends on it, so it needn't survive a change of leader. See
 /// docs/decisions/0054-lines-for-locks.md.
 package struct LockLine: Hashable {
     /// The owner's number for a command.
@@ -32,11 +37,11 @@ package struct LockLine: Hashable {
         /// Nil once it has been proposed.
         var item: Item?
         var arrival: Instant
-        /// Of its wait, or of the time for which it keeps its keys.
+        /// When its wait times out or, once it is proposed, when it loses its hold on the keys.
         var end: Instant
     }
 
-    /// The waiters that are younger than `birth` stay behind until `end`.
+    /// A pause in locking, for queries: attempts that began after `birth` wait until `end`.
     private struct Gap: Hashable {
         var birth: UInt64
         var end: Instant
@@ -44,9 +49,10 @@ package struct LockLine: Hashable {
 
     /// How old a lock gets before it is cleaned up, if links and disks are quick.
     package static var leastLockAge: Nanoseconds { .milliseconds(500) }
-    /// An attempt may have locks in other groups, so it waits less long than they last.
+    /// The longest wait. It is below `lockAge`, or the attempt's locks in other groups would be
+    /// cleaned up while it waits.
     private var waitLimit: Nanoseconds { Nanoseconds(lockAge.rawValue / 10 * 9) }
-    /// Nobody gets behind a waiter that has waited so long, or none would reach the front in time.
+    /// A `prepare` is rejected if a waiter ahead has waited this long, since it would time out too.
     private var crowdedWait: Nanoseconds { Nanoseconds(lockAge.rawValue / 10 * 6) }
     /// Long enough for a reader to ask twice.
     private var gapSpan: Nanoseconds {
@@ -55,21 +61,21 @@ package struct LockLine: Hashable {
 
     private let lockAge: Nanoseconds
     private var members: [TransactionID: Member] = [:]  // ordered: sorted where it matters
-    /// Ascending. Only the first one of a key can have been proposed.
+    /// Each queue is in ascending order. Only its first member can have been proposed.
     private var queues: [KeyBytes: [Rank]] = [:]  // ordered: looked up only
     private var gap: Gap?
     private var passerCount: UInt64 = 0
-    /// No member ends earlier.
+    /// At most the `end` of every member.
     private var nextEnd = Instant.never
 
     package init(lockAge: Nanoseconds = LockLine.leastLockAge) { self.lockAge = lockAge }
 
     package var isEmpty: Bool { members.isEmpty }
 
-    /// A `prepare` arrives. It keeps its keys until `leave`.
+    /// Queues a `prepare`, which holds its keys until `leave`.
     ///
-    /// - `keys`: each once.
-    /// - `end`: it waits no longer than this.
+    /// - Parameter keys: The keys to lock, without duplicates.
+    /// - Parameter end: The deadline for the wait.
     package mutating func lock(
         _ keys: [KeyBytes], for id: TransactionID, _ item: Item, at now: Instant,
         until end: Instant
@@ -90,7 +96,8 @@ package struct LockLine: Hashable {
             Member(rank: rank, keys: keys, isLocking: true, item: item, arrival: now, end: end))
     }
 
-    /// Any other command arrives that locks would refuse. It keeps nothing, so it waits only for the first one for each key.
+    /// Queues any other command that a lock would refuse. Such a command locks nothing, so it waits
+    /// only for the first member of each key's queue.
     package mutating func pass(
         _ keys: [KeyBytes], _ item: Item, at now: Instant, until end: Instant
     ) -> [Turn] {
@@ -106,15 +113,16 @@ package struct LockLine: Hashable {
             Member(rank: rank, keys: keys, isLocking: false, item: item, arrival: now, end: end))
     }
 
-    /// The attempt's `finish` has been proposed, or its `prepare` has locked nothing. What is proposed now comes
-    /// after that in the log, so it needn't wait for a commit.
+    /// Removes an attempt whose `finish` has been proposed, or whose `prepare` locked nothing. The
+    /// next command follows the `finish` in the log, so it needn't wait for the commit.
     package mutating func leave(_ id: TransactionID, at now: Instant) -> [Turn] {
         guard let member = members[id], member.isLocking else { return [] }
         let next = remove(member)
         return (member.item.map { [.turnAway($0)] } ?? []) + advance(next, at: now)
     }
 
-    /// A query needs a moment without locks. It gets one after those that are here, if it goes on asking for it.
+    /// Requests a moment without locks for a query. That moment follows the current members,
+    /// provided that the query keeps calling this.
     package mutating func makeRoom(at now: Instant) {
         // Many queries may ask, and the line may be long.
         if let gap, gap.end + .milliseconds(2) > now + gapSpan { return }
@@ -124,7 +132,7 @@ package struct LockLine: Hashable {
         gap = Gap(birth: birth, end: now + gapSpan)
     }
 
-    /// Ends what has lasted too long. Call it every few milliseconds.
+    /// Expires waits, holds and the gap. Call it every few milliseconds.
     package mutating func tick(at now: Instant) -> [Turn] {
         var (turns, next): ([Turn], [Rank]) = ([], [])
         if let end = gap?.end, end <= now {
@@ -158,7 +166,7 @@ package struct LockLine: Hashable {
         return advance([member.rank], at: member.arrival)
     }
 
-    /// Returns those that are first for its keys now, each once.
+    /// Removes a member. Returns the members that are now first for its keys, without duplicates.
     private mutating func remove(_ member: Member) -> [Rank] {
         members[member.rank.id] = nil
         let next: [Rank] = member.keys.compactMap { key in
@@ -171,7 +179,7 @@ package struct LockLine: Hashable {
         return next.count > 1 ? Set(next).sorted() : next  // ordered: sorted
     }
 
-    /// Lets those of the candidates go that are first for all their keys.
+    /// Proposes the candidates that are first for all their keys.
     private mutating func advance(_ candidates: [Rank], at now: Instant) -> [Turn] {
         var (turns, candidates): ([Turn], ArraySlice<Rank>) = ([], candidates[...])
         while let rank = candidates.popFirst() {

@@ -3,7 +3,7 @@ import RaftCore
 /// Commands on any keys of a keyspace that take effect together, or not at all. The keys may belong to
 /// different groups.
 ///
-/// The commands are carried out in order, at one moment: nobody sees some of them without the others.
+/// The commands are executed in order, at one moment: no reader sees only some of them.
 /// If a condition doesn't hold at that moment, nothing takes effect.
 public struct Transaction: Hashable, Sendable {
     /// The limit of conditions and commands together.
@@ -28,21 +28,22 @@ public struct Transaction: Hashable, Sendable {
     /// What happens to one key.
     public struct Step: Hashable, Sendable {
         public var key: KeyBytes
-        /// As in the log of the key's group. The state machine knows what it means.
+        /// The encoded command, as it appears in the log of the key's group.
         package var command: [UInt8]
     }
 
     public package(set) var conditions: [Condition] = []
     public package(set) var steps: [Step] = []
-    /// If a step's reply is too long to be returned, the transaction is refused, unless the step only
-    /// reads. Without this, the reply is left out, although the step takes effect. Earlier versions can't
-    /// read such commands.
+    /// If true, a reply that is too long to return refuses the transaction, unless its step only
+    /// reads. If false, the step takes effect and its reply is left out. Earlier versions can't
+    /// decode a command with this flag.
     package var needsReplies = false
-    /// It may exceed `partLimit` and `sizeLimitBytes`, up to the limits below, and then reaches its groups in pieces.
-    /// Values that it only replaces don't count for `valueLimitBytes`. Not in a session, and from format 4 on.
+    /// Whether the transaction may exceed `partLimit` and `sizeLimitBytes`, up to the bulk limits.
+    /// It is then sent in pieces, and values that it only replaces don't count for
+    /// `valueLimitBytes`. Needs format 4, and isn't allowed in a session.
     package var allowsBulk = false
 
-    /// Keys may be used several times, as by a write and its expiry.
+    /// The limit of distinct keys. A key may have several parts, such as a write and its expiry.
     package static let bulkKeyLimit = 65_536
     package static let bulkPartLimit = 4 * bulkKeyLimit
     package static let bulkSizeLimitBytes = 96 << 20
@@ -57,7 +58,10 @@ public struct Transaction: Hashable, Sendable {
             + steps.reduce(0) { $0 + $1.key.bytes.count + $1.command.count }
     }
 
-    /// The transaction takes effect only if the key has this version; 0 means that it has no value.
+    /// Adds a condition: the transaction takes effect only if the key has this version.
+    ///
+    /// - Parameter key: The key to check. The transaction needn't write it.
+    /// - Parameter version: The expected version; 0 means that the key has no value.
     public mutating func require(_ key: KeyBytes, version: LogIndex) {
         conditions.append(Condition(key: key, version: version))
     }
@@ -71,7 +75,7 @@ public struct Transaction: Hashable, Sendable {
     public enum Outcome: Hashable, Sendable {
         /// It took effect. There is one encoded reply for each step, in order.
         case committed(replies: [[UInt8]])
-        /// It has no effect, because a condition doesn't hold or a command can't be carried out.
+        /// It has no effect, because a condition doesn't hold or a command can't be executed.
         case refused(Refusal)
         /// It has no effect, unless the code is `outcomeUnknown`. Then it may have taken effect as a
         /// whole, or may still do so.

@@ -2,7 +2,7 @@ import KraftRouting
 
 /// Something that an attempt has left behind in a group, because its coordinator is gone or slow.
 package enum TransactionLeftover: Hashable, Sendable {
-    /// Keys here are locked. Home knows, or decides, what becomes of them.
+    /// Keys in this group are locked. The primary knows the outcome, or decides it when asked.
     case locks(TransactionHead, [KeyBytes])
     /// The attempt was committed here, but keys in other groups may still be locked.
     case decision(TransactionHead, open: [KeyBytes])
@@ -14,9 +14,14 @@ package enum TransactionLeftover: Hashable, Sendable {
     }
 }
 
-/// Finishes what an attempt has left behind in a group. A value: its owner sends the commands.
+/// Resolves what an attempt has left behind in a group. A value: its owner sends the commands.
 ///
-/// Any number of cleaners may work on the same attempt, beside its coordinator: home decides once.
+/// For locks, the cleaner sends `refuse` to the primary to learn the decision, then `finish` to
+/// unlock the keys. For a commit decision, it sends `finish` to the participants, then `settle` to
+/// the primary.
+///
+/// Any number of cleaners may work on an attempt beside its coordinator, because the primary
+/// decides only once.
 package struct TransactionCleaner: Hashable, Sendable {
     package typealias Order = (route: Route, command: TransactionCommand)
 
@@ -29,7 +34,7 @@ package struct TransactionCleaner: Hashable, Sendable {
 
     private let head: TransactionHead
     private let keys: [KeyBytes]
-    /// Whether the keys are locked here, and home is to be asked. Otherwise this is home.
+    /// True if the leftover is locks, so the primary must be asked. False if it is a decision.
     private let isOfLocks: Bool
     private var stage = Stage.over
     private var open = 0
@@ -58,13 +63,14 @@ package struct TransactionCleaner: Hashable, Sendable {
         open -= 1
         switch (stage, answer) {
         case (.asking, .reply(.done)): return finish(isCommitted: true, router)
-        // Too late means: never committed, or finished everywhere. Then nothing is locked any more.
+        // `late` means that the attempt never committed, or has finished everywhere and holds no
+        // locks.
         case (.asking, .reply(.aborted)), (.asking, .reply(.late)):
             return finish(isCommitted: false, router)
         case (.finishing(let isCommitted), _):
             if answer != .reply(.finished) { isClean = false }
             guard open == 0 else { return [] }
-            // Only home knows whether all keys are unlocked.
+            // Only the primary knows whether all keys are unlocked.
             guard isCommitted, !isOfLocks, isClean else { break }
             stage = .settling
             open = 1

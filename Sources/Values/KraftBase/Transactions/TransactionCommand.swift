@@ -2,7 +2,7 @@ import RaftCore
 
 // Transactions over several groups commit in two phases. See docs/decisions/0036-transactions.md.
 
-/// Names one attempt at a transaction. No two attempts have the same.
+/// The unique id of one attempt at a transaction. The high bits of `number` mark special attempts.
 package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// Random.
     package var process: UInt64
@@ -16,17 +16,19 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
         (a.process, a.number) < (b.process, b.number)
     }
 
-    /// The attempt reaches its groups in many pieces, so it takes longer and locks more keys than others may.
+    /// Whether the attempt is sent in pieces. It may take longer and lock more keys than other
+    /// attempts.
     package var isBulk: Bool { number >> 32 == UInt32.max }
     var bulk: TransactionID { TransactionID(process: process, number: number | 0xFFFF_FFFF << 32) }
 
     /// The attempt waits for keys that are locked: see `LockLine`.
     package var waitsInLine: Bool { number >> 48 == 0xFFFE }
 
-    /// When such an attempt began, in milliseconds on the cluster's clock.
+    /// When an attempt that `waitsInLine` began, in milliseconds on the cluster's clock.
     var birth: UInt64 { number & TransactionID.birthMask }
 
-    /// An id that says both. A random one does now and then, which does no harm.
+    /// An id that `waitsInLine`, with this start time. A random id occasionally has the same marker
+    /// bits, which is harmless.
     package func inLine(since time: GroupTime) -> TransactionID {
         let birth = min(time.milliseconds, TransactionID.birthMask)
         return TransactionID(process: process, number: 0xFFFE << 48 | birth)
@@ -43,12 +45,12 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
     }
 }
 
-/// What anybody needs to end an attempt whose coordinator is gone.
+/// What a cleaner needs to resolve an attempt whose coordinator is gone.
 package struct TransactionHead: Hashable, Sendable {
     package var id: TransactionID
-    /// The outcome is decided by the group that owns this key, wherever the key goes.
+    /// The outcome is decided by the group that owns this key, even after a split or a merge.
     package var primary: KeyBytes
-    /// After this time on home's clock, the attempt can't be committed any more.
+    /// After this time on the primary's clock, the attempt can't be committed any more.
     package var deadline: GroupTime
 
     package init(id: TransactionID, primary: KeyBytes, deadline: GroupTime) {
@@ -57,29 +59,32 @@ package struct TransactionHead: Hashable, Sendable {
 }
 
 /// An entry in the log of a group that takes part in transactions.
+///
+/// `TransactionCoordinator` describes the protocol.
 package enum TransactionCommand: Hashable, Sendable {
     /// The whole transaction, if all its keys are in one group.
     case atomic(Transaction)
     /// This group's share. Its keys are locked until `finish`. Must be sent at most once, or a late copy
     /// could lock them again.
     case prepare(TransactionHead, Transaction)
-    /// To home, before `decide`: some of its `others`, if they don't fit into one command. Since format 4.
+    /// To the primary, before `decide`: some of its `others`, if they don't fit into one command.
+    /// Needs format 4.
     case enlist(TransactionHead, [KeyBytes])
-    /// To home, when all others have voted yes: commits the attempt, and carries out home's share. Must be
-    /// sent at most once.
+    /// To the primary, once all participants have voted yes: commits the attempt, and executes the
+    /// primary's share. Must be sent at most once.
     ///
     /// - `others`: the keys that are locked in other groups.
     case decide(TransactionHead, others: [KeyBytes], Transaction)
-    /// To home, within the session that the transaction belongs to: ends it with this reply, unless the
-    /// session remembers another one. All keys are locked by `prepare`, also home's.
+    /// To the primary, in the transaction's session: ends the transaction with this reply, unless
+    /// the session remembers another reply. `prepare` has locked all keys, including the primary's.
     ///
-    /// - `locked`: these keys, if the reply is `done`. Then it commits the attempt.
+    /// - `locked`: those keys, if the reply is `done`. The command then commits the attempt.
     case conclude(TransactionHead, locked: [KeyBytes], TransactionReply)
-    /// To home: the attempt must not be committed, unless it already is. The reply says what is decided.
+    /// To the primary: aborts the attempt, unless it is committed. The reply has the decision.
     case refuse(TransactionHead)
     /// Unlocks keys, after their commands have taken effect if the attempt was committed.
     case finish(TransactionID, isCommitted: Bool, [KeyBytes])
-    /// To home: all other groups have finished these attempts.
+    /// To the primary: all other groups have finished these attempts.
     ///
     /// - `isOver`: the coordinator knows the outcomes, so nobody will ask for them.
     case settle([TransactionID], isOver: Bool)
@@ -87,7 +92,7 @@ package enum TransactionCommand: Hashable, Sendable {
     /// while it shares unfinished transactions with other keyspaces.
     case seal
 
-    /// What it does to keys of the group.
+    /// The conditions and steps that the command has for this group.
     package var share: Transaction? {
         switch self {
         case .atomic(let share), .prepare(_, let share), .decide(_, _, let share): share
@@ -100,12 +105,13 @@ package enum TransactionCommand: Hashable, Sendable {
         if case .enlist = self { true } else { share != nil }
     }
 
-    /// Whether one of its steps may make the state larger. What is prepared must be able to end.
+    /// Whether a step may make the state larger. False for `finish`, because a prepared attempt
+    /// must always be able to end.
     package func addsData(_ isAdding: (UnsafeRawBufferPointer) -> Bool) -> Bool {
         share?.steps.contains { $0.command.withUnsafeBytes(isAdding) } ?? false
     }
 
-    /// Whether home remembers the reply if the transaction belongs to a session.
+    /// Whether the primary remembers the reply if the transaction belongs to a session.
     package var endsTransaction: Bool {
         switch self {
         case .atomic, .conclude: true
@@ -119,11 +125,11 @@ package enum TransactionReply: Error, Hashable {
     /// `atomic`, `conclude`: it took effect. `prepare`: yes. `decide`, `refuse`: the attempt is committed.
     /// There is one reply for each step of this group; for `conclude`, one for each step of all groups.
     case done([[UInt8]])
-    /// A condition doesn't hold, or a command can't be carried out. Nothing has changed.
+    /// A condition doesn't hold, or a command can't be executed. Nothing has changed.
     case refused(Transaction.Refusal)
     /// Another transaction has locked a key. Nothing has changed.
     case locked
-    /// Too much is under way in the group. Nothing has changed.
+    /// Too much is in flight in the group. Nothing has changed.
     case full
     /// `decide`, `conclude`, `refuse`: the attempt will never be committed.
     case aborted
@@ -136,14 +142,15 @@ package enum TransactionReply: Error, Hashable {
     /// The keys' values, or the replies, exceed `Transaction.valueLimitBytes`. Nothing has changed.
     case tooLarge
     /// In a session: the group doesn't remember any more what became of the command, so sending it again is
-    /// useless. The reply of the node that has asked the group.
+    /// useless. This reply comes from the node that asked the group.
     case forgotten
     /// A command has used a record other than its key's. Nothing has changed.
     case otherRecord
 }
 
 extension TransactionCommand {
-    /// The keys that its group must own. Others may be named too, such as those to unlock.
+    /// The keys that the receiving group must own. The command may name more, such as keys to
+    /// unlock.
     package var ownKeys: [KeyBytes] {
         switch self {
         case .atomic(let share), .prepare(_, let share): share.keys
@@ -153,7 +160,8 @@ extension TransactionCommand {
         }
     }
 
-    /// Home remembers an attempt until its deadline. The same command, so that this isn't later than `limit`.
+    /// The same command with its deadline capped at `limit`. This bounds how long the primary
+    /// remembers the attempt.
     package func remembered(until limit: GroupTime) -> TransactionCommand {
         func bounded(_ head: TransactionHead) -> TransactionHead {
             TransactionHead(id: head.id, primary: head.primary, deadline: min(head.deadline, limit))
@@ -173,7 +181,7 @@ extension TransactionCommand {
 // MARK: Bytes
 
 // Commands, little-endian. A key is its length (2 bytes) and its bytes. An id has 16 bytes. A head is an id,
-// the deadline in milliseconds (8) and the home key. Lists begin with their count (2 bytes).
+// the deadline in milliseconds (8) and the primary key. Lists begin with their count (2 bytes).
 //
 //     17  atomic   a transaction
 //     18  prepare  head, transaction

@@ -1,39 +1,62 @@
 import KraftRouting
 import RaftCore
 
-/// Carries one transaction out over the groups that own its keys. A value: its owner sends the commands,
-/// waits, and draws the ids.
+/// Runs two-phase commit for one transaction, over the groups that own its keys.
 ///
-/// If all keys are in one group, that is one command. Otherwise an attempt has two phases. All groups but
-/// the home group lock their keys and vote. Then home decides, and the caller gets the outcome. After that
-/// the others carry out their share and unlock.
+/// The coordinator is a value without IO. Its owner calls `begin`, executes the `Order`s that it
+/// gets back, and passes the result of each command to `take`, until `isOver`. The owner also keeps
+/// time and generates the ids. Each run of the protocol is an *attempt* with its own id. An attempt
+/// that meets a lock or a stale route is aborted, and the owner may begin another.
 ///
-/// An attempt may wait for locks instead of failing: see `LockLine`. Then home locks its keys like the others, so that the
-/// attempt has its place in all lines from the start.
+/// If one group owns all keys, the transaction is a single `atomic` command and locks nothing.
+/// Otherwise the group that owns the primary key (the smallest key, see `primary`) is the
+/// *primary*, the other groups are *participants*, and an attempt has these steps:
 ///
-/// If this value is lost at any moment, others finish what it has begun: see `TransactionCleaner`.
+/// 1. Each participant gets `prepare` with its share of the conditions and steps. It locks the keys
+///    and votes.
+/// 2. If all vote yes, the primary gets `decide`. That one log entry executes the primary's share
+///    and records the decision. This is the commit point, and the caller gets the outcome.
+/// 3. Each participant gets `finish`. It applies its share if the attempt is committed, and unlocks
+///    the keys.
+/// 4. The primary gets `settle`, which allows it to forget a committed attempt.
 ///
-/// A transaction may belong to a session, so that it takes effect once, however often its client sends it. Then
-/// the command that ends it is one of that session. Home remembers the reply, and gives it to each attempt.
+/// The coordinator stores nothing durably, so it may crash at any moment. The locks and the
+/// decision are replicated in the groups, and each lock names the primary key. A
+/// `TransactionCleaner` that finds an old lock sends `refuse` to the primary, which aborts the
+/// attempt unless it is committed, and replies with the decision. The coordinator does the same if
+/// the reply to `decide` is lost. No attempt commits after its deadline, so the primary need not
+/// remember an abort for ever.
+///
+/// There are three variants:
+///
+/// - An attempt may wait for locks instead of failing: see `LockLine`. The primary then prepares
+///   like a participant, so that the attempt is queued for all its keys from the start.
+/// - A transaction in a session takes effect once, however often the client sends it. The primary
+///   prepares here too, and `conclude`, a command of that session, replaces `decide`. The session
+///   remembers the first reply and returns it to every later attempt.
+/// - A bulk transaction is too large for one command per group. Its shares are prepared in pieces,
+///   a few at a time, and `enlist` tells the primary which keys are locked.
+///
+/// The reasons for this design are in docs/decisions/0036-transactions.md.
 package struct TransactionCoordinator: Hashable, Sendable {
     /// What the owner has to do.
     package enum Order: Hashable, Sendable {
-        /// Send this to the group, and pass the result to `take` with this number. `prepare` and `decide`
-        /// must not be sent twice, unless they certainly had no effect. If the transaction belongs to a session,
-        /// a command that `endsTransaction` does, too.
+        /// Send the command to the group, and pass the result to `take` with this number. `prepare`
+        /// and `decide` must not be sent again unless they certainly had no effect. If the
+        /// transaction belongs to a session, send a command that `endsTransaction` in that session.
         case send(Int, to: Route, TransactionCommand)
-        /// Send this `finish`, and forget it. It takes the attempt out of the group's line.
+        /// Send this `finish` and ignore the result. It removes the attempt from the `LockLine`.
         case withdraw(from: Route, TransactionCommand)
-        /// Tell the caller. Comes once.
+        /// Report the outcome to the caller. This order is given once.
         case answer(Transaction.Outcome)
-        /// Others were in the way, or the routing has changed. Wait for a short random time, then call
-        /// `begin` or `giveUp`.
+        /// The attempt met a conflict, or the routing has changed. Back off for a short random
+        /// time, then call `begin` or `giveUp`.
         case pause
-        /// Tell home soon that the attempt is over. Many such messages may be sent together.
+        /// Tell the primary soon that the attempt is over. These messages may be batched.
         case settle(TransactionHead)
     }
 
-    /// What became of a command.
+    /// The result of sending a command.
     package enum Answer: Hashable, Sendable {
         case reply(TransactionReply)
         /// It had no effect, because the group doesn't own the keys any more.
@@ -50,11 +73,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case atomic
         case voting
         case deciding
-        /// Home is told how a transaction in a session ends, and may know better.
+        /// `conclude` proposes this reply. The session may already remember a different reply.
         case concluding(TransactionReply)
-        /// The outcome of the decision got lost, so home is asked for it.
+        /// The reply to the decision was lost, so `refuse` asks the primary for the outcome.
         case asking(KraftError)
-        /// The others unlock their keys.
+        /// The participants unlock their keys.
         case finishing(isCommitted: Bool)
         case over
     }
@@ -62,37 +85,39 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private let transaction: Transaction
     private let isInSession: Bool
     private let isBulk: Bool
-    /// The key whose group decides.
+    /// The key whose group decides: the smallest key, preferring keys that aren't qualified with a
+    /// keyspace. Nil only if the transaction is empty.
     package let primary: KeyBytes?
     private var stage = Stage.idle
-    /// The first one is home.
+    /// The pieces of the current attempt. `parts[0]` goes to the primary.
     private var parts: [TransactionPiece] = []
     private var head: TransactionHead?
-    /// Some group can't do its share.
+    /// The attempt will not commit, because some group has not voted yes.
     private var isDoomed = false
-    /// Why the transaction has no effect, unless home's session remembers that it had one before.
+    /// Why the transaction is rejected. The session may still remember that it committed earlier.
     private var rejection: TransactionReply?
-    /// The transaction may have taken effect in its session.
+    /// Set while the transaction may have taken effect in its session. A failure reports this
+    /// error.
     private var doubt: KraftError?
-    /// It may have done so before this value was made.
+    /// Whether the transaction may have taken effect before this coordinator was created.
     private var isRepeated: Bool
     private var hasAnswered = false
-    /// The last problem that a new attempt may not have.
+    /// The last error that a retry may avoid.
     private var lastFailure: KraftError?
-    /// The commands that haven't been answered.
+    /// How many commands of this stage are unanswered, including those in `held`.
     private var open = 0
-    /// The parts for which they haven't been sent, the next one last.
+    /// The indexes of the parts whose commands wait to be sent, in reverse order.
     private var held: [Int] = []
-    /// Whether home may forget the attempt.
+    /// False once a `finish` has failed. The primary must then keep its decision for the cleaners.
     private var isClean = true
-    /// What the clock of home, or of another group, has shown if it refused an attempt as too late.
+    /// The latest time that a group has reported in a `late` reply. Never decreases.
     package private(set) var primaryTime = GroupTime.zero
 
-    /// How long an attempt can be committed, on home's clock. Usually it takes milliseconds.
+    /// How long an attempt has to commit, on the primary's clock. It usually needs milliseconds.
     private static let timeLimit = Duration.seconds(10)
-    /// Groups refuse deadlines that are a minute away.
+    /// The limit of `extraTime`, because groups refuse deadlines that are a minute away.
     private static let extraTimeLimit = Duration.seconds(40)
-    /// So many pieces of a bulk transaction are under way at a time. Other commands pass between them.
+    /// How many pieces of a bulk transaction are in flight at once, so other commands get a turn.
     private static let pieceWindow = 4
     private static let replyLimitBytes = 32 << 20
     private static let tooManyKeys = KraftError(
@@ -112,7 +137,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
     private static let forgotten = KraftError(
         .outcomeUnknown, "the group doesn't remember any more what became of the transaction")
 
-    /// - `isRepeated`: whether its number was used before, as far as the caller knows.
+    /// - Parameter isRepeated: Whether the session's sequence number was used before, as far as the
+    ///   caller knows.
     package init(
         _ transaction: Transaction, isInSession: Bool = false, isRepeated: Bool = false
     ) {
@@ -126,16 +152,17 @@ package struct TransactionCoordinator: Hashable, Sendable {
         }
     }
 
-    /// Whether everything has been done. Then the value isn't needed any more.
+    /// Whether the protocol has ended, so the owner may drop the coordinator.
     package var isOver: Bool { stage == .over }
 
     // MARK: Beginning
 
-    /// Begins an attempt.
+    /// Begins an attempt. Call it at the start, and after `pause`.
     ///
-    /// - `id`: a new one for each attempt. One in a single group needs none. It says whether the attempt waits in line.
-    /// - `time`: roughly what home's clock shows.
-    /// - `extraTime`: what slow links and disks add to the time in which the attempt can be committed.
+    /// - Parameter id: A fresh id, which also says whether the attempt waits for locks. It isn't
+    ///   evaluated if the transaction is a single command.
+    /// - Parameter time: An estimate of the primary's clock.
+    /// - Parameter extraTime: Extends the deadline, to allow for slow links and disks.
     package mutating func begin(
         _ id: @autoclosure () -> TransactionID, at time: GroupTime, _ router: some KeyOwners,
         extraTime: Duration = .zero
@@ -159,7 +186,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
             deadline: max(time, primaryTime) + TransactionCoordinator.timeLimit
                 + min(extraTime, TransactionCoordinator.extraTimeLimit))
         self.head = head
-        // Then home votes like the others. Its second part only keeps the outcome.
+        // The primary votes like a participant. The empty part in front only records the outcome.
         if isInSession || head.id.waitsInLine {
             parts.insert(TransactionPiece(route: parts[0].route), at: 0)
         }
@@ -168,7 +195,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return send(to: Array(parts.indices.dropFirst()))
     }
 
-    /// Returns those of a stage's commands that are sent at once. Each answer lets another one go.
+    /// Returns the commands of a stage that fit into the window. Each answer releases one more.
     private mutating func send(to indexes: [Int]) -> [Order] {
         open = indexes.count
         let window = isBulk ? TransactionCoordinator.pieceWindow : indexes.count
@@ -218,13 +245,15 @@ package struct TransactionCoordinator: Hashable, Sendable {
 
     // MARK: Answers
 
-    /// - `router`: the newest one.
-    /// - `hasTime`: whether the caller still waits.
+    /// Handles the result of the `send` order with this number, and returns the next orders.
+    ///
+    /// - Parameter router: The latest routing table.
+    /// - Parameter hasTime: Whether the caller is still waiting. If not, no command is retried.
     package mutating func take(
         _ answer: Answer, for number: Int, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
         open -= 1
-        // If none is held, the stage may end, and those that are held then belong to the next one.
+        // `advance` may begin the next stage. Commands that it holds back must not be released yet.
         let isHolding = !held.isEmpty
         let orders = advance(answer, for: number, router, hasTime: hasTime)
         guard isHolding, let next = held.popLast() else { return orders }
@@ -257,7 +286,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         if answer == .stale {
             parts[index].isStale = true
         } else if answer != .reply(.finished) {
-            // Others will finish it.
+            // A cleaner will unlock the keys.
             isClean = false
         }
         guard parts[index].otherFinishCount == 0 else {
@@ -339,8 +368,9 @@ package struct TransactionCoordinator: Hashable, Sendable {
         ]
     }
 
-    /// The missing votes of a doomed attempt may take long, and others wait for its keys. Once all votes are here, it is
-    /// undone like any other: a `prepare` may have arrived later.
+    /// Releases a doomed attempt's keys early, because missing votes may take long and other
+    /// attempts are waiting. The usual `finish` still follows the last vote, since a `prepare` may
+    /// arrive after this withdrawal.
     private mutating func withdraw() -> [Order] {
         guard let head, head.id.waitsInLine else { return [] }
         let indexes = parts.indices.dropFirst().filter { parts[$0].isLocked || !parts[$0].hasVoted }
@@ -353,7 +383,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         parts.reduce(0) { $0 + ($1.replies ?? []).reduce(0) { $0 + $1.count } }
     }
 
-    /// A group can't do its share, and another attempt wouldn't change that.
+    /// Handles a no vote that a retry would not change.
     private mutating func object(_ reply: TransactionReply) -> [Order] {
         guard !isInSession, let outcome = TransactionCoordinator.outcome(reply) else {
             rejection = reply
@@ -376,7 +406,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
             return release()
         case .stale: return release()
         case .failed(let error) where error.code == .unavailable:
-            // Home may soon have a leader again. Meanwhile the others' keys needn't stay locked.
+            // The primary may soon have a leader again. Unlock the participants' keys until the
+            // retry.
             lastFailure = error
             return release()
         case .failed(let error): return fail(.failed(error)) + release()
@@ -419,13 +450,13 @@ package struct TransactionCoordinator: Hashable, Sendable {
             if hasTime, let head { return send(wish, to: router.route(head.primary.bytes)) }
             orders = tell(.failed(lastError))
         }
-        // If there is an outcome, it is that of another attempt. Home knows what becomes of this one.
+        // Any outcome here belongs to another attempt. The primary knows the fate of this attempt.
         guard case .done = wish else { return orders + release() }
         stage = .asking(lastError)
         return orders + ask(parts[0].route)
     }
 
-    /// What the reply that home's session remembers means. It ends all calls with this number.
+    /// Converts the reply that the session remembers. It is final for this sequence number.
     private mutating func remembered(_ reply: TransactionReply) -> Transaction.Outcome {
         (doubt, isRepeated) = (nil, false)
         if case .done(let replies) = reply, let last = replies.last,
@@ -448,7 +479,8 @@ package struct TransactionCoordinator: Hashable, Sendable {
         }
     }
 
-    /// Home answers whether the attempt is committed. If it isn't, it never will be.
+    /// Handles the primary's reply to `refuse`. An attempt that isn't committed by then never will
+    /// be.
     private mutating func recordUpdate(
         _ answer: Answer, instead error: KraftError, _ router: some KeyOwners, hasTime: Bool
     ) -> [Order] {
@@ -459,7 +491,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         case .reply, .stale, .failed, .unknown:
             if hasTime, let head { return ask(router.route(head.primary.bytes)) }
         }
-        // Whoever meets the locks finds out. It may be too late to tell the caller.
+        // The outcome stays unknown to the caller. A cleaner that finds the locks resolves them.
         return self.answer(.failed(error))
     }
 
@@ -476,7 +508,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return tell(.committed(replies: self.replies)) + finish(isCommitted: true)
     }
 
-    /// To all steps, from all groups.
+    /// The replies of all groups, in the order of the transaction's steps.
     private var replies: [[UInt8]] {
         var all = Array(repeating: [UInt8](), count: transaction.steps.count)
         for part in parts {
@@ -485,7 +517,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
         return all
     }
 
-    /// The attempt won't be committed.
+    /// Aborts the attempt, and unlocks the keys that it may have locked.
     private mutating func release() -> [Order] {
         let orders = finish(isCommitted: false)
         return open == 0 ? orders + leave() : orders
@@ -530,11 +562,11 @@ package struct TransactionCoordinator: Hashable, Sendable {
         guard !hasAnswered else { return [] }
         hasAnswered = true
         guard case .failed(let error) = outcome else { return [.answer(outcome)] }
-        // An error says that nothing takes effect.
+        // Most errors promise that nothing took effect, so report any doubt about that instead.
         return [.answer(.failed(doubt ?? (isRepeated ? error.ofRepetition : error)))]
     }
 
-    /// A refusal with the place in the whole transaction instead of that in a group's share.
+    /// Converts a refusal's index in a group's share to the index in the whole transaction.
     private func original(
         _ refusal: Transaction.Refusal, of index: Int
     ) -> Transaction.Refusal {
@@ -550,7 +582,7 @@ package struct TransactionCoordinator: Hashable, Sendable {
 }
 
 extension TransactionID {
-    /// Follows the replies that a session remembers, so that the attempt knows them for its own.
+    /// Appended to the replies that a session remembers, to identify the attempt that committed.
     fileprivate var receipt: [UInt8] {
         var writer = ByteWriter(capacity: 32)
         TransactionMark.write(to: &writer)

@@ -1,10 +1,10 @@
 import KraftRouting
 
-/// Begins bytes that belong to transactions where those of the program's state machine are expected otherwise: in
-/// the commands, replies and snapshots of a keyspace's groups.
+/// A 16-byte prefix that tells the data of transactions from that of the program's state machine,
+/// in the commands, replies and snapshots of a keyspace's groups.
 ///
-/// Random, so nothing else begins like this. No value of `docs/value-format.md` has the first byte, and as a count the
-/// first four are too large.
+/// The bytes are random, so nothing else begins with them. No value of `docs/value-format.md`
+/// starts with the first byte, and the first four bytes are too large to be a count.
 package enum TransactionMark {
     private static let first: UInt64 = 0x8FD1_6A3E_F25B_97C5
     private static let second: UInt64 = 0x36B8_04E9_7D1C_A352
@@ -38,7 +38,8 @@ extension KeyBytes {
     package var isQualified: Bool { bytes.withUnsafeBytes { TransactionMark.begins($0) } }
 }
 
-/// A reply that may begin with the mark. Any other that does means that the command's key was locked.
+/// A reply type that may begin with the mark. For any other type, the mark means that the command's
+/// key was locked.
 package protocol MarkedReply: BinaryCodable {}
 
 extension KraftError {

@@ -1,23 +1,23 @@
 import KraftRouting
 
-/// A group's share in an attempt, or a piece of that.
+/// A group's share of an attempt, or a piece of that share, with its progress in the protocol.
 struct TransactionPiece: Hashable {
     var route: Route
-    /// Places in the transaction.
+    /// Indexes into the transaction's conditions. `steps` has indexes into its steps.
     var conditions: [Int] = []
     var steps: [Int] = []
     /// Its keys, each once, unless it is the only piece.
     var keys: [KeyBytes] = []
-    /// It isn't a share, but tells home these keys of other pieces.
+    /// Whether the piece is an `enlist`, which tells the primary the keys of other pieces.
     var isForPrimary = false
     /// Nil until it has voted yes.
     var replies: [[UInt8]]?
     /// It may have locked its keys.
     var isLocked = false
     var hasVoted = false
-    /// How many of its `finish` commands are unanswered beside one.
+    /// The number of its unanswered `finish` commands, minus one. Never negative.
     var otherFinishCount: Int = 0
-    /// Whether a group has refused one of these because of its route.
+    /// Whether a group has refused a `finish` because its route was stale.
     var isStale: Bool = false
 }
 
@@ -25,9 +25,9 @@ extension Transaction {
     /// A piece takes a few milliseconds to apply, and leaves room in its command for the key that ends it.
     private static let piecePartLimit = 2_048
     private static let pieceSizeBytes = 256 << 10
-    /// What a command's lists can count.
+    /// The largest count that a list in a command can encode.
     private static let keyPartLimit = 0x7FFF
-    /// What a part takes in a command beside its key and its own bytes, at most.
+    /// The most bytes that encoding adds to a part's key and command.
     private static let partSizeBytes = 10
 
     /// Whether it has to be sent in pieces.
@@ -57,8 +57,8 @@ extension Transaction {
         return shares
     }
 
-    /// The same in pieces that each fit into a command. All parts on a key are in one piece. Nil if there are too
-    /// many keys, or too many parts on one.
+    /// The shares, cut into pieces that each fit into a command. All parts on a key are in one
+    /// piece. Nil if there are too many keys, or too many parts on one key.
     func pieces(primary: KeyBytes, by router: some KeyOwners) -> [TransactionPiece]? {
         typealias Load = (partCount: Int, byteCount: Int)
         var numbers: [KeyBytes: Int] = [primary: 0]  // ordered: looked up only
@@ -101,7 +101,8 @@ extension Transaction {
             pieces[indexes[key]].conditions.append(number)
         }
         for (number, key) in stepKeys.enumerated() { pieces[indexes[key]].steps.append(number) }
-        // Last, so that a doomed attempt rarely leaves them behind.
+        // The `enlist` pieces come last, so that a doomed attempt rarely leaves keys at the
+        // primary.
         let lists = Transaction.lists(of: pieces.dropFirst().flatMap(\.keys))
         return pieces
             + lists.map { TransactionPiece(route: pieces[0].route, keys: $0, isForPrimary: true) }
