@@ -14,17 +14,18 @@ public struct RedisReader: ~Copyable {
     }
 
     private struct Argument {
-        /// In `input`. If it is negative, its complement is in `qualified`.
+        /// The argument's offset in `input`. If `start` is negative, `~start` is the offset in
+        /// `qualified`.
         var start: Int
         var count: Int
     }
 
-    /// Longer values can't be stored.
+    /// The longest argument. The store can't hold a longer value.
     public static let argumentSizeLimitBytes = 1 << 20
-    /// What is written can't be longer either.
+    /// The longest command, with all its arguments.
     private static let commandSizeLimitBytes = 32 << 20
     private static let argumentCountLimit = 1 << 20
-    /// Longer arguments than this are refused at once, as in Redis.
+    /// An argument that announces a greater length is a protocol error, as in Redis.
     private static let bulkSizeLimitBytes = 512 << 20
     private static let lineSizeLimitBytes = 64 << 10
 
@@ -38,12 +39,12 @@ public struct RedisReader: ~Copyable {
     private var missing = 0
     /// How many bytes of an argument must still be dropped.
     private var dropping = 0
-    /// The rest of the current command is dropped.
+    /// Whether the current command exceeds a limit, so that the rest of it is dropped.
     private var isTooLarge = false
 
     public init() {}
 
-    /// Has just read a command with these words.
+    /// Creates a reader whose current command consists of `words`.
     init(_ words: [[UInt8]]) {
         for word in words {
             arguments.append(Argument(start: input.count, count: word.count))
@@ -52,9 +53,10 @@ public struct RedisReader: ~Copyable {
         position = input.count
     }
 
-    /// Received bytes that haven't been parsed yet.
+    /// The number of received bytes that haven't been parsed yet.
     public var waitingByteCount: Int { input.count - position }
-    /// The memory for these and for the arguments of the current command. A million may be empty.
+    /// The memory that the input and the current command's argument list take. The list counts
+    /// because a command may have a million empty arguments.
     public var keptByteCount: Int {
         input.count + arguments.count * MemoryLayout<Argument>.stride
     }
@@ -77,7 +79,7 @@ public struct RedisReader: ~Copyable {
     /// The total size of all arguments.
     var sizeBytes: Int { arguments.reduce(0) { $0 + $1.count } }
 
-    /// The bytes are valid only during the call.
+    /// Calls `body` with the argument at `index`. The bytes are valid only during the call.
     @inline(__always)
     public func withArgument<Result>(
         _ index: Int, _ body: (UnsafeRawBufferPointer) -> Result
@@ -97,7 +99,8 @@ public struct RedisReader: ~Copyable {
 
     var words: [[UInt8]] { (0..<count).map { self[$0] } }
 
-    /// Puts a prefix before the command's keys. The number of its arguments may be wrong.
+    /// Prepends a database's prefix to the command's keys. This is safe even if the command has the
+    /// wrong number of arguments.
     mutating func qualify(_ command: RedisCommand, by prefix: [UInt8]) {
         let keys = command.keys
         guard keys.first > 0 else { return }
@@ -130,7 +133,8 @@ public struct RedisReader: ~Copyable {
                 else { return .malformed("invalid multibulk length") }
                 missing = max(0, count)
             } else {
-                // Whole lines, too: they may arrive at once, with values that can't be stored.
+                // Limit complete lines too: a long line may arrive in one piece, with a value that
+                // is too large to store.
                 guard line.count <= RedisReader.lineSizeLimitBytes else {
                     return .malformed("too big inline request")
                 }
@@ -153,13 +157,15 @@ public struct RedisReader: ~Copyable {
             input.removeAll(keepingCapacity: input.capacity <= 64 << 10)
             position = 0
         } else if position >= 64 << 10, position >= waitingByteCount {
-            // A client that never pauses would fill the memory. Moving the rest costs little.
+            // Drop the parsed bytes, or a client that never pauses would fill the memory. The
+            // unparsed rest is no longer than they are, so moving it is cheap.
             input.removeFirst(position)
             position = 0
         }
     }
 
-    /// More bytes are needed. Frees the space of those that were parsed.
+    /// Returns `none` to ask for more bytes. Drops the parsed bytes unless the current command
+    /// still needs them.
     private mutating func wait() -> Event {
         if missing == 0 || isTooLarge, position > 0 {
             input.removeFirst(position)
@@ -168,7 +174,8 @@ public struct RedisReader: ~Copyable {
         return .none
     }
 
-    /// Returns an event if the argument isn't complete or isn't valid.
+    /// Parses one argument. Returns nil on success, or the event to report if the argument is
+    /// incomplete or invalid.
     private mutating func takeBulk() -> Event? {
         let start = position
         guard start < input.count else { return wait() }
@@ -232,8 +239,9 @@ public struct RedisReader: ~Copyable {
 // MARK: Lines of words
 
 extension RedisReader {
-    /// Splits a line as Redis does: into words separated by spaces, some of them in `"…"` or `'…'`.
-    /// The words overwrite the line, because they are never longer.
+    /// Splits a line as Redis does: into words separated by spaces, which may be quoted with `"…"`
+    /// or `'…'`. The words overwrite the line, because unquoting never makes a word longer. Returns
+    /// false if the quotes are unbalanced.
     private mutating func splitWords(_ line: Range<Int>) -> Bool {
         var index = line.lowerBound
         var out = index

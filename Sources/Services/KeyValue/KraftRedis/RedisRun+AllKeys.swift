@@ -2,16 +2,17 @@ import KraftBase
 import KraftKeyValue
 import RaftCore
 
-// Commands on the keys of all groups. Each group has its own call, so the results aren't from the
-// same moment.
+// Commands on the keys of all groups. Each group gets its own call, so the combined result is not a
+// consistent snapshot.
 
 extension RedisRun {
-    /// Tokens and cursors have no room for more.
+    /// The most groups that tokens and cursors can encode.
     private static let groupLimit = 1 << 16
 
-    /// Adds `DBSIZE`, `RANDOMKEY` or `FLUSHDB`. Returns false if it has to wait for the next run.
+    /// Adds `DBSIZE`, `RANDOMKEY`, `FLUSHDB` or `FLUSHALL`. Returns false if the run isn't empty,
+    /// so that the command must wait for the next run.
     ///
-    /// - `random`: determines which key is returned.
+    /// - `random`: determines which key `RANDOMKEY` returns.
     mutating func add(
         onAllKeys command: RedisCommand, _ reader: borrowing RedisReader, _ groups: RedisGroups,
         database: Int, random: UInt64
@@ -41,7 +42,7 @@ extension RedisRun {
         return true
     }
 
-    /// Adds `INFO`, which has this text beside the numbers of keys. The run must be empty.
+    /// Adds `INFO`. Its answer is `information`, followed by the key counts. The run must be empty.
     mutating func add(information: String, _ groups: RedisGroups) {
         self.information = information
         addToAll(.information, .reads, groups, database: nil)
@@ -53,7 +54,7 @@ extension RedisRun {
         let number = database.map { [$0] } ?? []
         let none = UnsafeRawBufferPointer(start: nil, count: 0)
         begin(kind, shape)
-        // The answer isn't made by a single call, so the calls can't have further commands.
+        // The answer combines the replies of all calls, so no further command may join the run.
         isClosed = true
         for group in groups.numbers {
             addCall(of: group) { call in
@@ -93,7 +94,8 @@ extension RedisRun {
 
     // MARK: Answers
 
-    /// `INFO` must work while groups don't. Then it has no numbers of keys.
+    /// Writes the answer to `INFO`. The command must work even while a group is unavailable, and
+    /// then leaves out the key counts.
     mutating func writeInformation(_ out: inout RedisWriter) {
         var counts = [Int64](repeating: 0, count: 2 * KeyDatabase.count)
         let isWhole = calls.indices.allSatisfy { call in
@@ -128,12 +130,13 @@ extension RedisRun {
             let isRead = calls[index].takeReplies { reader throws(ByteReader.Malformed) in
                 let reply = try EditReply(from: &reader)
                 guard case .number(let ownCount) = reply else { return }
-                // Another node may say anything.
+                // The count may come from another node, so an overflow must not trap.
                 count &+= ownCount
                 guard case .someKey(let random) = shape,
                     case .value(let own) = try EditReply(from: &reader)
                 else { return }
-                // Each key has the same probability, whichever group is asked first.
+                // Weight each group by its key count, so that the order of the groups doesn't
+                // matter.
                 let chance = StateEncoder.mix(random &+ UInt64(index)) % UInt64(max(1, count))
                 if key == nil || chance < ownCount { key = Array(own) }
             }
@@ -157,8 +160,8 @@ extension String {
 }
 
 extension RedisRun.Call {
-    /// Replies with the number of keys and one of them: the first one after a position derived from
-    /// `random`.
+    /// Replies with the number of keys, and with the first key from a table position that is
+    /// derived from `random`.
     static func replyWithSomeKey(
         near random: UnsafeRawBufferPointer, from store: borrowing KeyValueStore,
         _ replies: inout ByteWriter

@@ -1,10 +1,10 @@
 import KraftBase
 import KraftKeyValue
 
-// The answers that are made of a group's replies.
+// Turns a group's replies into the answers that Redis would give.
 
 extension RedisRun.Call {
-    /// Writes a command's answer, which consists of the next replies.
+    /// Consumes a command's replies from `reader`, and writes the command's answer.
     static func write(
         _ shape: RedisRun.ReplyKind, _ reader: inout ByteReader, _ out: inout RedisWriter
     ) throws(ByteReader.Malformed) {
@@ -73,7 +73,8 @@ extension RedisRun.Call {
         }
     }
 
-    /// Both ends are inclusive. Negative ones count from the end.
+    /// The byte range that `GETRANGE` selects. Both bounds are inclusive, and a negative bound
+    /// counts from the end of the value.
     private static func range(_ first: Int64, _ last: Int64, of count: Int) -> Range<Int> {
         if first < 0, last < 0, first > last { return 0..<0 }
         let count = Int64(count)

@@ -1,25 +1,25 @@
 import KraftBase
 import KraftKeyValue
 
-// The bytes of a call, and the way through its replies.
+// Builds a call's payload, and consumes the call's replies in order as the answers are written.
 
 extension RedisRun.Call {
-    /// The commands that are under way, encoded: a command of the store, or the input of `replies`.
+    /// The encoded commands that are in flight: a command of the store, or the input of `replies`.
     public var payload: [UInt8] {
         let isRead = reads.count > 0
         let all = isRead ? reads.bytes : edits.bytes
         guard progress.open.count < progress.count else { return all }
-        // Edits begin with a mark.
+        // The first byte of edits is a marker, which every payload of edits must repeat.
         let index = progress.position(of: progress.open, in: (isRead ? 0 : 1)..<all.count)
         return isRead ? Array(all[index]) : [all[0]] + all[index]
     }
 
-    /// Whether only one command is under way.
+    /// Whether exactly one command is in flight.
     public var isSingle: Bool { progress.open.count == 1 }
 
     var sizeBytes: Int { reads.count > 0 ? reads.count : edits.bytes.count }
 
-    /// Whether a value of the next command that wasn't written yet was omitted.
+    /// Whether the group omitted a value from its replies to the next unanswered command.
     func isOmitted(_ shape: RedisRun.ReplyKind) -> Bool {
         guard failures.first?.position != position else { return false }
         if position == replies.count { return isCut }
@@ -32,7 +32,7 @@ extension RedisRun.Call {
         }
     }
 
-    /// Looks at the next replies.
+    /// Counts the next `count` replies as cache hits or misses, without consuming them.
     func countHits(among count: Int, _ counts: inout RedisCounts) {
         guard failures.isEmpty else { return }
         replies.bytes.withUnsafeBytes { bytes in
@@ -47,7 +47,8 @@ extension RedisRun.Call {
         }
     }
 
-    /// The next command that wasn't written yet, encoded. It won't be written.
+    /// Returns the encoded reads of the next unanswered command. This call then skips that
+    /// command's answer.
     mutating func takeUnwritten() -> [UInt8] {
         writtenCount += 1
         let command = (writtenCount - 1)..<writtenCount
@@ -85,7 +86,7 @@ extension RedisRun.Call {
             return out.error(failure.error)
         }
         if let error, position == replies.count { return out.error(error) }
-        // `EXEC` doesn't get here then.
+        // A refused transaction answers 0, as `MSETNX` does. A refused `EXEC` never gets here.
         if isRefused { return out.number(0) }
         let isRead = takeReplies { reader throws(ByteReader.Malformed) in
             try RedisRun.Call.write(shape, &reader, &out)
@@ -93,8 +94,11 @@ extension RedisRun.Call {
         if !isRead { out.error(RedisProblem.malformedReply.text) }
     }
 
-    /// Writes the answers of a `SET` and of the `GET` behind it. If the `SET` was refused with all that follows it, as
-    /// when the memory is full, returns the read that the `GET` needs instead.
+    /// Writes the answers to a `SET` and to the `GET` of the same key that follows it.
+    ///
+    /// - Returns: Nil if both answers were written. If the `SET` and all later commands were
+    ///   refused, for example because memory is full, the payload of the read that must answer the
+    ///   `GET`.
     mutating func writeSetAndGet(
         at start: Int, _ out: inout RedisWriter, _ counts: inout RedisCounts
     ) -> [UInt8]? {
@@ -116,8 +120,8 @@ extension RedisRun.Call {
         return nil
     }
 
-    /// Passes on the replies that haven't been used yet. They are read in place, not copied.
-    /// Returns false if they are malformed.
+    /// Calls `body` with the unconsumed replies, without copying them, and consumes what `body`
+    /// reads. Returns false if the replies are malformed.
     mutating func takeReplies(
         _ body: (inout ByteReader) throws(ByteReader.Malformed) -> Void
     ) -> Bool {

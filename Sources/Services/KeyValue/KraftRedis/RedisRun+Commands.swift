@@ -1,9 +1,10 @@
 import KraftKeyValue
 
-// What each command on keys reads from its group, or changes there.
+// Translates each Redis command on keys into reads or edits of its group's store.
 
 extension RedisRun {
-    /// Adds what a command does to its call. Returns how the answer is made of the replies.
+    /// Adds a command's reads or edits to its call. Returns how to build the command's answer from
+    /// the group's replies.
     static func add(
         _ command: RedisCommand, _ reader: borrowing RedisReader, to call: inout Call
     ) throws(RedisProblem) -> ReplyKind {

@@ -1,12 +1,14 @@
 import KraftBase
 import KraftKeyValue
 
-// What a call that reads asks for, and the replies of a group's state.
+// The payload of a read call, and how a store replies to it. The payload is a list of reads. Each
+// read is a `Part` (one byte), the key's length (two bytes) and the key.
 
 extension RedisRun.Call {
-    /// Reads from the store what the payload of a reading call asks for. Ignores a malformed rest.
+    /// Performs the reads in a payload, and returns the encoded replies. Stops at the first
+    /// malformed read.
     ///
-    /// - `limit`: once the replies have this size, further values are omitted.
+    /// - `limit`: once the replies have this size in bytes, further values are omitted.
     public static func replies(
         to reads: UnsafeRawBufferPointer, from store: borrowing KeyValueStore, at now: GroupTime,
         limit: Int = RedisRun.replyLimitBytes
@@ -49,7 +51,8 @@ extension RedisRun.Call {
         return replies
     }
 
-    /// Notes that the keys of reading calls were used. Ignores a malformed rest.
+    /// Marks the keys whose value or presence a payload reads as used, for eviction. Stops at the
+    /// first malformed read.
     package static func noteUse(of reads: UnsafeRawBufferPointer, in store: inout KeyValueStore) {
         var reader = ByteReader(reads)
         while let (part, key) = nextRead(&reader) {
@@ -62,7 +65,7 @@ extension RedisRun.Call {
         [RedisRun.Part.value.rawValue, UInt8(key.count & 255), UInt8(key.count >> 8)] + key
     }
 
-    /// The next thing to read. Nil at the end, and at a malformed rest.
+    /// Decodes the next read. Returns nil at the end of the payload, or if the read is malformed.
     static func nextRead(
         _ reader: inout ByteReader
     ) -> (part: RedisRun.Part, key: UnsafeRawBufferPointer)? {
@@ -72,7 +75,8 @@ extension RedisRun.Call {
         return (part, key)
     }
 
-    /// `done` if the key doesn't expire.
+    /// The milliseconds from `start` to `expiry`. The reply is `none` for a missing key, and `done`
+    /// for a key that doesn't expire.
     private static func reply(_ expiry: GroupTime?, since start: GroupTime) -> EditReply {
         guard let expiry else { return .none }
         guard expiry != .never else { return .done }
@@ -82,7 +86,8 @@ extension RedisRun.Call {
 }
 
 extension KeyValueStore {
-    /// - `number`: nil for all databases, as nodes of format 3 ask.
+    /// The number of keys in a database. A nil `number` counts all databases, which is what nodes
+    /// of format 3 ask for.
     func keyCount(inDatabase number: UInt8?) -> Int {
         number.map { census(ofDatabase: Int($0) % KeyDatabase.count).keyCount } ?? keyCount
     }

@@ -2,11 +2,11 @@ import KraftBase
 import KraftKeyValue
 import RaftCore
 
-// Commands that take effect together although their keys are in several groups, and those between
-// `MULTI` and `EXEC`. Each of their edits, and each key that they read, is a step of one transaction.
+// Commands that must be atomic across groups, and the commands between `MULTI` and `EXEC`. Each
+// edit and each read of such a command becomes a step of one transaction.
 
 extension RedisRun {
-    /// The place of the only call. Adds it if necessary.
+    /// The index of the run's only call, which holds the transaction. Adds the call if necessary.
     mutating func placeOfTransaction() -> Int {
         guard calls.isEmpty else { return 0 }
         var transaction = Transaction()
@@ -15,11 +15,12 @@ extension RedisRun {
         return 0
     }
 
-    /// Commands that arrive together share a transaction until it has so many steps. Larger ones would
-    /// meet the locks of others too often.
+    /// Pipelined commands share a transaction up to this number of steps. A larger transaction
+    /// would conflict with the locks of others too often.
     private static let sharedStepLimit = 16
 
-    /// Whether the transaction can take another command with so many arguments. Each may be a key.
+    /// Whether the transaction has room for another command. Each argument counts as one step,
+    /// because it may be a key.
     func hasRoom(for argumentCount: Int) -> Bool {
         let stepCount = calls.first?.transaction?.steps.count ?? 0
         return stepCount + argumentCount <= RedisRun.sharedStepLimit
@@ -27,7 +28,8 @@ extension RedisRun {
 
     // MARK: EXEC
 
-    /// Begins the answer to `EXEC`. The run must be empty.
+    /// Starts the transaction of `EXEC`, with a condition for each watched key. The run must be
+    /// empty.
     mutating func begin(_ queue: RedisQueue) {
         begin(.transaction, .exec(queue.count))
         isClosed = true
@@ -40,7 +42,7 @@ extension RedisRun {
 
     /// Adds a queued command on keys.
     mutating func add(queued command: RedisCommand, _ reader: borrowing RedisReader) {
-        // The groups don't matter, only whether these can be keys.
+        // This only validates the keys. Their groups don't matter in a transaction.
         if case .failure(let problem) = RedisRun.group(command, reader, { _ in 0 }) {
             return add { $0.error(problem.text) }
         }
@@ -48,7 +50,8 @@ extension RedisRun {
         append(command, reader, to: placeOfTransaction())
     }
 
-    /// Begins the answer to `EXEC`. Returns false if no answers of commands follow.
+    /// Writes the array header of the answer to `EXEC`. Returns false if it wrote an error or a
+    /// null array instead, so that the commands' answers must not follow.
     func beginAnswers(_ count: Int, _ out: inout RedisWriter) -> Bool {
         if let error = calls.first?.error {
             out.error(error)
@@ -64,9 +67,9 @@ extension RedisRun {
 
     // MARK: Keys of several groups
 
-    /// Reads the keys of a command, which may be in several groups. The run must be empty.
+    /// Adds reads of a command's keys, with one call for each group. The run must be empty.
     ///
-    /// - Returns: the place of each key's call.
+    /// - Returns: For each key, the index of its call.
     mutating func add(
         keysOf reader: borrowing RedisReader, reading parts: [Part],
         route: (UnsafeRawBufferPointer) -> Int?
@@ -74,7 +77,7 @@ extension RedisRun {
         begin(.reads, nil)
         var indexes: [Int] = []
         indexes.reserveCapacity(reader.count)
-        /// The place of each group's call, by the group's number. There may be many of both.
+        /// The index of each group's call, by group number. It avoids a search for each key.
         var callOfGroup: [Int?] = []
         for key in 1..<reader.count {
             let group = reader.withArgument(key, route) ?? 0
@@ -154,7 +157,7 @@ extension RedisProblem {
 }
 
 extension RedisRun.Call {
-    /// Makes the edit that was just added a step of the transaction.
+    /// Turns the pending edit into a step of the transaction.
     mutating func endStep(on key: [UInt8]) {
         guard let key = KeyValueStore.Key(key) else {
             preconditionFailure("a key is checked before its command is added")
@@ -163,12 +166,12 @@ extension RedisRun.Call {
         edits = EditWriter()
     }
 
-    /// Reads a key in the transaction, so that the answer sees the steps before.
+    /// Adds a read as a step of the transaction, so that the read sees the earlier steps' writes.
     mutating func addStep(reading part: RedisRun.Part, of key: [UInt8]) {
         key.withUnsafeBytes { bytes in
             switch part {
             case .value, .length: edits.add(.read, key: bytes)
-            // One asks for the time of expiry, zero for the remaining time.
+            // The number 1 asks for the time of expiry, and 0 for the remaining time.
             case .expiry: edits.add(.readExpiry, key: bytes, number: 1)
             default: edits.add(.readExpiry, key: bytes)
             }
@@ -181,9 +184,10 @@ extension RedisRun.Call {
         for step in transaction?.steps ?? [] { transaction?.require(step.key, version: .zero) }
     }
 
-    /// The latest lock, taken at `last` or earlier, on a key that the call reads. Nil if there is none.
+    /// The log index of the newest lock on any key that a read call reads, ignoring locks taken
+    /// after `last`. Nil if there is no such lock.
     ///
-    /// - `payload`: of a call that reads.
+    /// - `payload`: the read call's payload.
     public static func lock(
         of payload: UnsafeRawBufferPointer, in store: borrowing KeyValueStore, upTo last: LogIndex
     ) -> LogIndex? {
@@ -200,16 +204,16 @@ extension RedisRun.Call {
         return latest
     }
 
-    /// Whether the call reads several keys that must be from one moment, such as those of `MGET`.
+    /// Whether a read call reads several keys that must form a consistent snapshot, as `MGET` does.
     ///
-    /// - `payload`: of a call that reads.
+    /// - `payload`: the read call's payload.
     public static func readsOneMoment(_ payload: UnsafeRawBufferPointer) -> Bool {
         var first: UnsafeRawBufferPointer?
         var reader = ByteReader(payload)
         while let (part, key) = nextRead(&reader) {
-            // The keys will be read again, and then compared.
+            // These reads are validated later, by comparing the keys' stamps or fingerprints.
             if part == .stamp || part == .fingerprint { return false }
-            // What concerns all keys needn't be from one moment.
+            // A read of all keys, such as a count, needs no consistent snapshot.
             guard part.isOfKey else { continue }
             if let first, !first.elementsEqual(key) { return true }
             first = key

@@ -1,22 +1,25 @@
 import KraftBase
 import KraftKeyValue
 
-/// The state of a client's connection, and the commands that need nothing else.
+/// The state of one client connection, such as its name and selected database. It answers the
+/// commands that touch no keys.
 public struct RedisSession: Sendable {
     /// The version of Redis that this server is compatible with.
     static let version = "7.0.15"
 
     static let wrongPassword = "WRONGPASS invalid username-password pair or user is disabled."
 
-    /// A `RedisAuthorizer` has seen the passwords of `AUTH` and `HELLO`.
+    /// Whether tokens are required. If so, a `RedisAuthorizer` has already checked the password of
+    /// each `AUTH` and `HELLO` that gets here.
     var checksTokens = false
-    /// The cluster uses format 4 or a later one.
+    /// Whether the cluster uses format 4 or later.
     var isUpgraded = true
     var database = 0
     private var name = ""
-    /// Reads may be answered from this node's state, even if other nodes are ahead.
+    /// Whether reads may be answered from this node's state, which may be stale. `READONLY` sets
+    /// it.
     public private(set) var allowsLocalReads = false
-    /// The connection ends after the last answer.
+    /// Whether the connection closes after the last answer.
     public private(set) var isEnding = false
 
     public init() {}
@@ -42,7 +45,8 @@ public struct RedisSession: Sendable {
         case .auth:
             guard reader.count <= 3 else { return out.error(RedisProblem.syntax.text) }
             authenticate(reader, 1, hasUser: reader.count == 3, &out)
-        // Its effect is that of `RedisQueue`. After `MULTI` it has none, because `EXEC` ends it anyway.
+        // `RedisQueue` forgets the watched keys. After `MULTI` the command has no effect, because
+        // `EXEC` forgets them anyway.
         case .unwatch: out.simple("OK")
         case .select:
             do throws(RedisProblem) {
@@ -75,7 +79,7 @@ public struct RedisSession: Sendable {
         }
     }
 
-    /// The number of a database, in an argument.
+    /// Parses the argument at `index` as a database number.
     static func database(
         _ reader: borrowing RedisReader, _ index: Int, isUpgraded: Bool
     ) throws(RedisProblem) -> Int {
@@ -140,7 +144,7 @@ public struct RedisSession: Sendable {
         out.array(0)
     }
 
-    /// Without tokens, it answers as Redis does if no password is set.
+    /// Answers `AUTH`. If tokens aren't required, it answers like a Redis without a password.
     private func authenticate(
         _ reader: borrowing RedisReader, _ index: Int, hasUser: Bool, _ out: inout RedisWriter
     ) {
@@ -156,7 +160,7 @@ public struct RedisSession: Sendable {
         checksTokens || reader[index] == Array("default".utf8)
     }
 
-    /// Thousands of idle clients may have one each.
+    /// The longest client name. It is short because thousands of idle clients may each have a name.
     fileprivate static let nameSizeLimitBytes = 256
 
     private static func isName(_ text: String) -> Bool {
@@ -180,7 +184,7 @@ public struct RedisSession: Sendable {
                 "id=\(facts().connection) name=\(name) age=0 idle=0 flags=N db=\(database) sub=0 psub=0 "
                     + "multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 "
                     + "events=r cmd=client resp=\(out.version)\n")
-        // Client libraries announce their names. Nobody reads them.
+        // Client libraries send these when they connect. They are accepted and ignored.
         case ("setinfo", 4), ("no-evict", 3), ("no-touch", 3): out.simple("OK")
         default: out.error("ERR not_implemented CLIENT \(reader.word(1).uppercased())")
         }
@@ -188,7 +192,7 @@ public struct RedisSession: Sendable {
 }
 
 extension RedisReader {
-    /// A short argument in lower case, for options.
+    /// The first 64 bytes of an argument in lower case, for matching options.
     package func word(_ index: Int) -> String {
         withArgument(index) { String(decoding: $0.prefix(64), as: UTF8.self).lowercased() }
     }

@@ -1,20 +1,21 @@
-/// Writes answers in the client's version of the protocol. Commands have the form of an array.
+/// Encodes answers in the version of the Redis protocol (RESP) that the client has chosen. It can
+/// also encode a command, which is an array of bulk strings.
 public struct RedisWriter: Sendable {
     /// Bytes for the client. The owner removes them once they are sent.
     public var bytes: [UInt8] = []
-    /// 2 or 3.
+    /// The protocol version: 2 or 3.
     public var version = 2
 
     public init() {}
 
-    /// A short text without line breaks, such as `OK`.
+    /// Writes a simple string, such as `OK`. The text must have no line breaks.
     public mutating func simple(_ text: StaticString) {
         append("+")
         append(text)
         endLine()
     }
 
-    /// - `text`: begins with an error code in capitals, such as `ERR`.
+    /// Writes an error. `text` begins with an error code in capitals, such as `ERR`.
     public mutating func error(_ text: String) {
         append("-")
         // A line break inside the text would violate the protocol.
@@ -51,20 +52,20 @@ public struct RedisWriter: Sendable {
         endLine()
     }
 
-    /// In place of an array.
+    /// Writes the null that stands for a missing array.
     public mutating func nullArray() {
         if version == 3 { append("_") } else { append("*-1") }
         endLine()
     }
 
-    /// Must be followed by `count` answers.
+    /// Writes an array's header. The caller must write `count` elements next.
     public mutating func array(_ count: Int) {
         append("*")
         append(Int64(count))
         endLine()
     }
 
-    /// Must be followed by `count` pairs of answers.
+    /// Writes a map's header, or in version 2 an array's. The caller must write `count` pairs next.
     public mutating func map(_ count: Int) {
         guard version == 3 else { return array(count * 2) }
         append("%")

@@ -1,13 +1,15 @@
 import KraftMachines
 import RaftCore
 
-/// The store's part in transactions.
+/// How the store takes part in transactions: it reports locks, checks conditions, tries the steps
+/// on a copy of their keys, and applies the resulting changes on commit.
 extension KeyValueStore: TransactionalState {
     /// The reply to a command on a key that a transaction has locked. The command has no effect.
     public static let lockedReply: [UInt8] = [lockedMark]
     static let lockedMark: UInt8 = 64
 
-    /// Whether a command, or a command of edits, was refused because of a lock. Propose it again soon.
+    /// Whether a reply says that a command, or a batch of edits, was refused because of a lock. If
+    /// so, propose it again after a short wait.
     public static func isLocked(reply: UnsafeRawBufferPointer) -> Bool {
         reply.count == 1 && reply[0] == lockedMark
     }
@@ -15,11 +17,11 @@ extension KeyValueStore: TransactionalState {
     /// Whether any key is locked by a transaction.
     public var hasLocks: Bool { !transactions.locks.isEmpty }
 
-    /// The entry that locked a key for a transaction. Nil if the key isn't locked, or only since a later
-    /// entry than `last`.
+    /// The index of the log entry that locked a key for a transaction. Nil if the key isn't locked,
+    /// or was locked after `last`.
     ///
-    /// The transaction may already be committed. A read that must see it has to wait until the lock is
-    /// gone. It needn't wait for locks that are newer than the first one that it has met.
+    /// The transaction may already be committed, so a read that must see it has to wait until the
+    /// lock is gone. The read needn't wait for locks that are newer than the first lock it met.
     public func lock(
         on key: UnsafeRawBufferPointer, upTo last: LogIndex = LogIndex(.max)
     ) -> LogIndex? {
@@ -29,7 +31,8 @@ extension KeyValueStore: TransactionalState {
         return lock.index
     }
 
-    /// The latest lock, not later than `last`, on the keys from `start` on and before `end`.
+    /// The index of the newest lock on the keys from `start` (inclusive) to `end` (exclusive),
+    /// ignoring locks taken after `last`.
     package func lock(
         from start: [UInt8], before end: [UInt8]?, upTo last: LogIndex
     ) -> LogIndex? {
@@ -44,8 +47,9 @@ extension KeyValueStore: TransactionalState {
         return table.version(at: index)
     }
 
-    /// Like a key's version, but it changes with the key's expiry too. A condition may have it in place of the version,
-    /// from format 4 on. Its highest bit tells it from one.
+    /// A hash of a key's version and expiry; 0 if the key has no value. From format 4 on, a
+    /// condition may hold a fingerprint instead of a version. The fingerprint's highest bit is set,
+    /// which distinguishes it from a version.
     package func fingerprint(of key: UnsafeRawBufferPointer) -> LogIndex {
         guard let expiry = expiry(of: key) else { return .zero }
         var hash = StableHash(seed: version(of: key).rawValue)
@@ -60,7 +64,7 @@ extension KeyValueStore: TransactionalState {
         }
     }
 
-    /// Whether some edit is on a locked key. The bytes must be valid.
+    /// Whether any edit touches a locked key, or removes all keys. The bytes must be valid edits.
     func areLocked(edits bytes: UnsafeRawBufferPointer) -> Bool {
         var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes.dropFirst()))
         while reader.remaining > 0, let edit = try? EditView(from: &reader) {
@@ -69,7 +73,8 @@ extension KeyValueStore: TransactionalState {
         return false
     }
 
-    /// The keys of a command or of edits, each once. Nil for anything else, and for edits that remove all keys.
+    /// The distinct keys of an encoded command or batch of edits. Nil for any other bytes, and for
+    /// edits that remove all keys.
     public static func keys(ofEncoded command: UnsafeRawBufferPointer) -> [Key]? {
         guard command.first == EditView.mark else {
             let view = CommandView(command) ?? GuardedCommand.view(command)?.1
@@ -86,10 +91,10 @@ extension KeyValueStore: TransactionalState {
         return Transaction.distinct(keys)
     }
 
-    // MARK: Carrying out
+    // MARK: Execution
 
-    /// The limit of a transaction's replies without those that are left out. One message between nodes
-    /// must have room for them.
+    /// The most bytes that a transaction's replies may have, not counting omitted values. The
+    /// replies must fit into one message between nodes.
     private static let replyLimitBytes = 6 << 20
 
     package func attempt(
@@ -99,12 +104,12 @@ extension KeyValueStore: TransactionalState {
             let actual = condition.key.bytes.withUnsafeBytes { version(of: $0) }
             return .failure(.refused(.condition(index, actual: actual)))
         }
-        // The steps are carried out on a copy of their keys, because a later one may fail.
+        // Execute the steps on a copy of their keys, because a later step may fail.
         let keys = Transaction.distinct(transaction.steps.map(\.key))
         var copy = KeyValueStore(tableSeed: table.seed)
         copy.time = time
-        // All replicas do this, and other groups have to wait. So the values are limited, not only the
-        // commands.
+        // Every replica does this work while other groups wait. So the size of the values is
+        // limited, as well as the size of the commands.
         var valueSize = 0
         if transaction.allowsBulk {
             for step in transaction.steps {
@@ -140,7 +145,8 @@ extension KeyValueStore: TransactionalState {
             let isTooLong = replySize > Transaction.sizeLimitBytes
             let reply = isTooLong && mayOmit ? EditReply.omitting(writer.bytes) : writer.bytes
             returnedSize += reply.count
-            // Nobody could ever read again what a `GETDEL` has removed.
+            // A write's reply can't be omitted: the value that `GETDEL` removed can't be read
+            // again.
             guard !transaction.needsReplies || returnedSize <= KeyValueStore.replyLimitBytes
             else { return .failure(.tooLarge) }
             replies.append(reply)
@@ -152,7 +158,8 @@ extension KeyValueStore: TransactionalState {
         return .success(TransactionResult(changes: changes, replies: replies))
     }
 
-    /// The values of so many keys are within `Transaction.valueLimitBytes`, however long they are.
+    /// Up to this number of steps, the values can't exceed `Transaction.valueLimitBytes`, even if
+    /// each has the maximum size.
     private static let certainStepLimit = Transaction.valueLimitBytes / valueSizeLimitBytes
 
     package mutating func performIfCertain(
@@ -189,7 +196,7 @@ extension KeyValueStore: TransactionalState {
         }
     }
 
-    /// Carries out a step and writes its reply. Returns the reply if the step stops the transaction.
+    /// Executes a step and writes its reply. Returns the reply if the step aborts the transaction.
     private mutating func perform(
         _ command: UnsafeRawBufferPointer, at context: ApplyContext, _ writer: inout ByteWriter
     ) -> Reply? {
@@ -210,7 +217,7 @@ extension KeyValueStore: TransactionalState {
         }
     }
 
-    /// What has to happen to a key in `other` so that it is as here.
+    /// The change that makes the key in `other` equal to the key in this store.
     private func effect(
         on key: UnsafeRawBufferPointer, since other: KeyValueStore
     ) -> TransactionTable.Effect {
@@ -249,7 +256,7 @@ extension KeyValueStore: TransactionalState {
 }
 
 extension EditReply {
-    /// A shorter reply in place of one that is a value.
+    /// Replaces a reply that is a value with `omitted`. Returns any other reply unchanged.
     fileprivate static func omitting(_ reply: [UInt8]) -> [UInt8] {
         let isValue = reply.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
@@ -264,7 +271,7 @@ extension EditReply {
 }
 
 extension Transaction {
-    /// Adds a command. If it can't be carried out (the reply would be `conflict` or `tooLarge`), the
+    /// Adds a command. If the store refuses it (the reply would be `conflict` or `tooLarge`), the
     /// whole transaction has no effect.
     ///
     /// ```swift
@@ -280,10 +287,11 @@ extension Transaction {
         add(writer.bytes, on: command.key)
     }
 
-    /// Adds edits of one key. Unlike a command, an edit that can't be carried out doesn't stop the
-    /// others. It is a part of the replies.
+    /// Adds edits of one key. Unlike a command, an edit that fails doesn't abort the transaction.
+    /// The step's reply reports the failure.
     ///
-    /// - `edits`: at least one, all of them on `key`. Not `removeAll`.
+    /// - Parameter edits: At least one edit, all of them on `key`, and no `removeAll`.
+    /// - Parameter key: The key that the edits change or read.
     public mutating func add(_ edits: EditWriter, on key: KeyValueStore.Key) {
         precondition(!edits.isEmpty, "a step needs an edit")
         add(edits.bytes, on: key)
@@ -291,7 +299,7 @@ extension Transaction {
 }
 
 extension Transaction.Refusal {
-    /// The store refuses a command.
+    /// The refusal for the step at `index`, to whose command the store gave `reply`.
     static func step(_ index: Int, _ reply: KeyValueStore.Reply) -> Transaction.Refusal {
         var writer = ByteWriter()
         reply.encode(into: &writer)
@@ -300,7 +308,7 @@ extension Transaction.Refusal {
 }
 
 extension KeyValueStore.Reply {
-    /// The reply of a transaction's step. Nil if it isn't that of a command.
+    /// Decodes the reply of a transaction's step. Nil if the bytes aren't a command's reply.
     package init?(bytes: [UInt8]) {
         let reply = bytes.withUnsafeBytes { bytes -> KeyValueStore.Reply? in
             var reader = ByteReader(bytes)
@@ -312,7 +320,7 @@ extension KeyValueStore.Reply {
 }
 
 extension TransactionCommand {
-    /// Nil for bytes that aren't exactly one command that a store can carry out.
+    /// Decodes a command. Nil unless the bytes are exactly one command that a store can execute.
     init?(ofStore bytes: UnsafeRawBufferPointer) {
         guard let command = TransactionCommand(bytes), command != .seal,
             command.share?.steps.allSatisfy(\.isOfStore) ?? true
@@ -322,12 +330,12 @@ extension TransactionCommand {
 }
 
 extension Transaction.Step {
-    /// Whether its value can be read again if the reply is left out.
+    /// Whether the step is a read, whose value can be read again if its reply is omitted.
     fileprivate var isRead: Bool {
         command.starts(with: [EditView.mark, EditOperation.read.rawValue])
     }
 
-    /// Whether it is a command that nothing can refuse, and that leaves no expiry.
+    /// Whether the step is a command that can't be refused and that sets no expiry.
     fileprivate var isCertain: Bool {
         command.withUnsafeBytes { bytes in
             guard let view = CommandView(bytes), view.ifVersion == nil, case .never = view.expiry
@@ -337,7 +345,7 @@ extension Transaction.Step {
         }
     }
 
-    /// Whether it certainly replaces or deletes its key's value, without looking at it.
+    /// Whether the step is a blind write: it replaces or deletes the value without reading it.
     fileprivate var isBlind: Bool {
         command.withUnsafeBytes { bytes in
             var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes.dropFirst()))
@@ -367,7 +375,7 @@ extension Transaction.Step {
 }
 
 extension TransactionTable.Effect {
-    /// Whether a store can have planned this.
+    /// Whether the effect is valid for a store: its value fits, and its expiry can be stored.
     var isOfStore: Bool {
         guard case .record(let value, _, let expiry) = self else { return true }
         return value.count <= KeyValueStore.valueSizeLimitBytes

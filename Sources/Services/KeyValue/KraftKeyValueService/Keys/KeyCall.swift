@@ -2,7 +2,7 @@ import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
 
-/// What can be done with one key. Each has a route.
+/// The operations on one key. Each operation has its own HTTP route.
 enum KeyAction: CaseIterable {
     case get, put, delete, append, increment
 
@@ -32,14 +32,14 @@ enum KeyAction: CaseIterable {
     }
 }
 
-/// A request about one key, with all that its headers ask.
+/// A parsed request on one key, with the session and preconditions from its headers.
 struct KeyCall {
-    /// What goes to another node, if this one can't answer.
+    /// The request to forward to another node if this node can't answer.
     private(set) var request: ServerRequest
     let work: KeyRequest
     /// The session of a write.
     let session: SessionUse?
-    /// They decide on the status of the answer.
+    /// `If-Match` and `If-None-Match`, which can change the answer's status.
     let preconditions: Preconditions?
 
     init(_ action: KeyAction, _ request: ServerRequest) throws(HTTPFault) {
@@ -57,7 +57,8 @@ struct KeyCall {
             if let version = try request.parameters.unsigned("if_version") {
                 all = all.and(.oneOf([LogIndex(version)]))
             }
-            // Nodes of format 3 ignore the headers and can't apply a `GuardedCommand`, but know this.
+            // Nodes of format 3 ignore the headers and can't apply a `GuardedCommand`. They do
+            // understand `if_version`, so use it where it says the same.
             if let version = all.ifVersion, action == .put || action == .delete {
                 self.request.parameters.set("if_version", to: "\(version.rawValue)")
             } else if !all.isAlwaysTrue {

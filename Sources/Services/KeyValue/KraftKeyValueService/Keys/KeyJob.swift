@@ -4,7 +4,8 @@ import KraftKeyValueCalls
 import KraftMultiRaft
 import KraftServer
 
-/// One HTTP request on a key, from its start to its answer. Loop-confined, and used again for later requests.
+/// Runs one HTTP request on a key, from its start to its answer. A job is confined to the loop, and
+/// is reused for later requests.
 final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
     private struct Open {
         var request: LoopRequest
@@ -12,12 +13,12 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
         var read: (key: KeyValueStore.Key, isLocal: Bool)?
         var session: SessionToken?
         var preconditions: Preconditions?
-        /// What the replica on this node has answered.
+        /// The result of the read, if this node's replica served it.
         var found: KeyValueStore.Answer?
     }
 
     private unowned let loop: KeyLoop
-    // Unchecked: accesses can't overlap, and each request makes several.
+    // Exclusivity checks are off: accesses can't overlap, and each request makes several.
     @exclusivity(unchecked) private var current: Open?
     @exclusivity(unchecked) private var encoded = ByteWriter()
     @exclusivity(unchecked) private var body: [UInt8] = []
@@ -43,7 +44,7 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
         if case .write(let write) = work, keyspace.format >= .withStoreEdits {
             write.markLock(in: &command, isLasting: keyspace.format >= .withLastingLocks)
         }
-        // Each connection would keep the memory of its longest value.
+        // Release a large buffer, or each job would keep the memory of its longest value.
         if command.count > 4 << 10 { encoded = ByteWriter() }
         keyspace.propose(
             command, on: work.key.bytes, in: session.map { .given($0.tag) } ?? .pooledIfForwarded,
@@ -73,7 +74,8 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
         var reader = ByteReader(reply)
         guard node.isNone, case .written(let version)? = try? KeyValueStore.Reply(from: &reader)
         else { return answer(job, HTTPAnswer(reply, group: group, index: index)) }
-        // The most frequent answer to a write: what `KeyRequest.answer` gives, without its strings.
+        // Fast path for the most common answer to a write. It builds the same bytes as
+        // `KeyRequest.answer`, without intermediate strings.
         body.removeAll(keepingCapacity: true)
         body.append(contentsOf: #"{"group":""#.utf8)
         body.append(contentsOf: group.string.utf8)
@@ -97,7 +99,7 @@ final class KeyJob: MachineRead<KeyValueStore>, @unchecked Sendable {
             loop.store.counts.note(hits: 1, misses: 0)
         }
         if case .value(let value, let version) = found, job.preconditions == nil, node.isNone {
-            // The most frequent answer to a read.
+            // Fast path for the most common answer to a read.
             return job.request.answer(body: value) { headers in
                 headers.add("Content-Type", "application/octet-stream")
                 headers.add("Kraft-Group", group.string)

@@ -2,25 +2,26 @@ import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
 
-/// Carries out HTTP requests on keys, on the node's loop.
+/// Executes HTTP requests on keys, on the node's loop.
 ///
 /// `@unchecked Sendable`: loop-confined.
 final class KeyLoop: @unchecked Sendable {
     let sessions: SessionKeeper
     let store: StoreKeyspace
-    /// By the requests' places. Unchecked: accesses can't overlap, and each request makes several.
+    /// One reusable job for each request slot, indexed by `LoopRequest.place`. Exclusivity checks
+    /// are off: accesses can't overlap, and each request makes several.
     @exclusivity(unchecked) private var jobs: [KeyJob] = []
 
     init(_ store: StoreKeyspace, _ sessions: SessionKeeper) {
         (self.store, self.sessions) = (store, sessions)
     }
 
-    /// Returns false if another node must be asked over HTTP.
+    /// Starts a request. Returns false if it must be forwarded to another node over HTTP instead.
     func take(_ request: LoopRequest, _ action: KeyAction) throws(HTTPFault) -> Bool {
         guard let keyspace = store.current else { return false }
         while jobs.count <= request.place { jobs.append(KeyJob(self)) }
         let job = jobs[request.place]
-        // Nodes of format 3 don't say at which index they have carried a call out.
+        // Nodes of format 3 don't report the log index at which they executed a call.
         job.staysHere = keyspace.format < .withPeerCalls
         if let key = request.withPlainPart({ KeyValueStore.Key(copying: $0) }) {
             let work = try KeyRequest(action, key, QueryParameters(), body: request.body)

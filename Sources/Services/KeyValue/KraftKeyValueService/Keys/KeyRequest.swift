@@ -2,7 +2,8 @@ import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
 
-/// What a request about a key asks of the store, read from route, parameters and body.
+/// The store operation that an HTTP request on a key asks for, parsed from its route, parameters
+/// and body.
 enum KeyRequest: Equatable {
     case read(KeyValueStore.Key, ReadConsistency)
     case write(KeyValueStore.Command)
@@ -16,7 +17,8 @@ enum KeyRequest: Equatable {
         }
     }
 
-    /// - `condition`: what a write asks of its key's version, unless `if_version` says it all.
+    /// - `condition`: a write's condition on the key's version. Nil if there is none, or if
+    ///   `if_version` expresses it.
     init(
         _ action: KeyAction, _ key: KeyValueStore.Key, _ parameters: QueryParameters, body: [UInt8],
         condition: VersionCondition? = nil
@@ -61,7 +63,7 @@ enum KeyRequest: Equatable {
         }
         let bound = Int64(milliseconds ?? stalenessDefaultMilliseconds)
         switch parameters["consistency"] {
-        // These are fresher than any bound.
+        // Linearizable and lease reads satisfy any bound on staleness.
         case nil, "linearizable": return .linearizable
         case "lease": return .lease
         case "local" where milliseconds == nil: return .local
@@ -104,7 +106,8 @@ enum KeyRequest: Equatable {
             if case .version(let actual) = conflict { fault.version = actual }
             throw fault
         case .locked:
-            // Only within a session, whose answer to this sequence can't change any more.
+            // This happens only in a session. The session has recorded this reply for the sequence
+            // number, so a retry needs another number.
             var fault = HTTPFault.inGroup(
                 group, .conflict,
                 "a transaction had locked the key: send the write again with a new sequence")
@@ -154,7 +157,8 @@ extension HTTPAnswer {
         var reader = ByteReader(reply)
         do throws(HTTPFault) {
             guard let reply = try? KeyValueStore.Reply(from: &reader) else {
-                // The command has been applied, so no other code would be correct.
+                // The command has been applied, so the error must not promise that it had no
+                // effect.
                 throw .inGroup(group, .outcomeUnknown, "applied, but its reply can't be read")
             }
             self = try KeyRequest.answer(reply, group: group, index: index)
@@ -165,10 +169,11 @@ extension HTTPAnswer {
 }
 
 extension HTTPFault {
-    /// The answer to an error of a request about a key.
+    /// Converts the error of a request on a key into an HTTP fault.
     static func ofKey(_ error: KraftError, address: (NodeID) -> String?) -> HTTPFault {
         var fault = HTTPFault(error, address: address)
-        // Conflicts of the value are replies, not errors.
+        // A conflict with the key's value arrives as a reply. As an error, `conflict` means that
+        // the group was split.
         if error.code == .conflict { fault.reason = .divided }
         return fault
     }

@@ -6,14 +6,15 @@ import KraftServer
 /// `If-Match` and `If-None-Match` of a request about a key (RFC 9110, section 13). A key's entity tag
 /// is its version in quotes.
 struct Preconditions: Sendable, Equatable {
-    /// The limit of tags in one header.
+    /// The most tags that one header may list.
     static let tagLimit = VersionCondition.versionLimit / 2
 
     private var ifMatch: VersionCondition?
     private var ifNoneMatch: VersionCondition?
 
-    /// Nil if the request has neither. Throws `bad_request` for all other preconditions, and for a
-    /// partial write: ignoring these would overwrite what the client wants to keep.
+    /// Parses the headers. Returns nil if the request has neither of the two. Throws `bad_request`
+    /// for any other precondition, and for a partial write: ignoring those would overwrite data
+    /// that the client wants to keep.
     init?(_ headers: [HTTPAnswer.Header]) throws(HTTPFault) {
         for header in headers where !header.name.lowercased().hasPrefix("kraft-") {
             let name = header.name
@@ -36,12 +37,12 @@ struct Preconditions: Sendable, Equatable {
         if ifMatch == nil, ifNoneMatch == nil { return nil }
     }
 
-    /// What both headers ask of the key's version.
+    /// The condition that the two headers together put on the key's version.
     var condition: VersionCondition { (ifMatch ?? .noneOf([])).and(ifNoneMatch ?? .noneOf([])) }
 
-    /// Turns the answer to a read, or to a write that was refused for the key's version, into 304 or
-    /// 412 if one of the headers is the reason (section 13.2.2). Other errors come first, so a key
-    /// without a value is read as 404 (section 13.2.1).
+    /// Changes an answer to 304 or 412 if a precondition fails (section 13.2.2). This applies to a
+    /// successful read, and to a write that was refused because of the key's version. Other errors
+    /// take precedence, so reading a key without a value stays 404 (section 13.2.1).
     func applied(to answer: HTTPAnswer, isRead: Bool) -> HTTPAnswer {
         guard answer.status == (isRead ? 200 : 409), let version = answer.keyVersion else {
             return answer
@@ -61,7 +62,7 @@ struct Preconditions: Sendable, Equatable {
     }
 }
 
-/// The value of one such header. Tags that no key can have are left out.
+/// The parsed value of `If-Match` or `If-None-Match`. Tags that no key can have are left out.
 private struct Tags {
     var isAny = false
     var strong: [LogIndex] = []
@@ -104,7 +105,7 @@ private struct Tags {
 }
 
 extension HTTPAnswer {
-    /// The version that the answer to a request about a key names.
+    /// The key's version, if this answer gives it in a header or in its body.
     fileprivate var keyVersion: LogIndex? {
         if let text = header("Kraft-Version") { return UInt64(text).map { LogIndex($0) } }
         let version =

@@ -5,14 +5,14 @@ import KraftKeyValueCalls
 import KraftMultiRaft
 import KraftServer
 
-/// The parameters of `GET /v1/kv`, which returns a part of the keys of all groups, in byte order.
+/// A range scan, `GET /v1/kv`. It returns one page of keys from all groups, in byte order.
 struct ScanRequest: Equatable {
     static let parameters = ["start", "end", "prefix", "limit", "encoding"]
     static let limitDefault = 1_000
     static let limitRange: ClosedRange<UInt64> = 1...10_000
 
     var start: [UInt8] = []
-    /// The first key after the range. Nil if there is no such limit.
+    /// The exclusive end of the range. Nil if the range has no upper bound.
     var end: [UInt8]?
     var limit = ScanRequest.limitDefault
     /// Whether all keys and values are base64, in the parameters and in the response.
@@ -45,7 +45,7 @@ struct ScanRequest: Equatable {
     ) throws(HTTPFault) -> [UInt8]? {
         guard let text = parameters[name], !text.isEmpty else { return nil }
         guard isBase64 else { return Array(text.utf8) }
-        // Not everybody encodes a plus sign, which then arrives as a space.
+        // Some clients don't percent-encode a plus sign, which then arrives as a space.
         guard let data = Data(base64Encoded: text.replacingOccurrences(of: " ", with: "+")) else {
             throw .badRequest("\(name): must be base64, as encoding=base64 says")
         }
@@ -54,7 +54,8 @@ struct ScanRequest: Equatable {
 
     // MARK: Answering
 
-    /// The most that an answer takes while it is made: as pages, as items, and twice as text.
+    /// The most memory that building the answer takes. The data exists as pages, as items, and
+    /// twice as text.
     var memoryBytes: Int {
         6 * min(KeyScan.sizeLimitBytes, limit * KeyValueStore.valueSizeLimitBytes)
     }
@@ -73,7 +74,7 @@ struct ScanRequest: Equatable {
                 }
             }
             if let found { return try answer(found.items, next: found.next) }
-            // Keys have moved meanwhile, so the scan starts again.
+            // Keys have moved to another group, so the scan starts again.
             if keyspace.router.version == router.version {
                 try? await Task.sleep(for: .milliseconds(5))
             }
@@ -116,7 +117,7 @@ struct ScanRequest: Equatable {
         var rest: String?
         if let next { rest = try continuation(at: next, after: &items) }
         let found = items.map { item in
-            // One binary key or value must not cost the others their text.
+            // Encode each key and value on its own, so that only the binary ones become base64.
             var info = ScanInfo.Item()
             (info.key, info.keyEncoding) = text(item.key)
             (info.value, info.encoding) = text(item.value)
@@ -126,8 +127,8 @@ struct ScanRequest: Equatable {
         return .body(ScanInfo(items: found, next: rest))
     }
 
-    /// How many items fit into one answer. JSON writes a control character as up to six bytes, so values that
-    /// consist of those would take more than `memoryBytes`.
+    /// How many items fit into one answer. JSON escapes a control character with up to six bytes,
+    /// so values full of control characters could otherwise exceed `memoryBytes`.
     private func countThatFits(_ items: [KeyScan.Item]) -> Int {
         guard !isBase64 else { return items.count }
         var sizeBytes: Int = 0
@@ -138,13 +139,16 @@ struct ScanRequest: Equatable {
         return excess.map { max(1, $0) } ?? items.count
     }
 
-    /// Also says if it is base64 although text was asked for.
+    /// Encodes a key or value. `encoding` is "base64" if the client asked for text but the bytes
+    /// aren't UTF-8.
     private func text(_ bytes: [UInt8]) -> (String, encoding: String?) {
         if !isBase64, let text = String(validating: bytes, as: UTF8.self) { return (text, nil) }
         return (Data(bytes).base64EncodedString(), isBase64 ? nil : "base64")
     }
 
-    /// The `start` with which a client goes on at a key. If no text leads there, items are left for the next answer.
+    /// The `start` parameter with which the client continues the scan at `key`. If no UTF-8 text
+    /// can express that position, this moves items from the end of this page to the next page until
+    /// one can.
     private func continuation(
         at key: [UInt8], after items: inout ArraySlice<KeyScan.Item>
     ) throws(HTTPFault) -> String {
@@ -152,7 +156,7 @@ struct ScanRequest: Equatable {
         var key = key
         while let last = items.last {
             if let text = String(validating: key, as: UTF8.self) { return text }
-            // There is no key between the two.
+            // No key lies between `last.key` and `key`, so any text in that gap will do.
             if let text = String(firstAfter: last.key), !key.lexicographicallyPrecedes(text.utf8) {
                 return text
             }
@@ -165,12 +169,12 @@ struct ScanRequest: Equatable {
 }
 
 extension String {
-    /// The first text behind some bytes, in the order of the bytes. Nil if there is none.
+    /// The smallest text whose UTF-8 sorts after `bytes`. Nil if there is none.
     init?(firstAfter bytes: [UInt8]) {
         var scalars: [Unicode.Scalar] = []
         var rest = bytes[...]
         for scalar in String(decoding: bytes, as: UTF8.self).unicodeScalars {
-            // What isn't text was replaced.
+            // Stop at the first invalid byte, which decoding has replaced.
             guard rest.starts(with: scalar.utf8) else { break }
             scalars.append(scalar)
             rest = rest.dropFirst(scalar.utf8.count)
@@ -186,9 +190,9 @@ extension String {
 }
 
 extension Unicode.Scalar {
-    /// The first one whose UTF-8 is behind some bytes. Nil if there is none.
+    /// The smallest scalar whose UTF-8 sorts after `bytes`. Nil if there is none.
     fileprivate init?(firstAfter bytes: ArraySlice<UInt8>) {
-        /// Surrogates, which no text has, are left out.
+        /// Numbers the scalars without gaps, by skipping the surrogates.
         func scalar(_ number: UInt32) -> Unicode.Scalar? {
             Unicode.Scalar(number < 0xD800 ? number : number + 0x800)
         }

@@ -8,9 +8,9 @@ import KraftServer
 struct TransactionBody {
     private(set) var transaction = Transaction()
 
-    /// For each of its steps, the place among the writes.
+    /// For each step of `transaction`, its index in the request's `writes`.
     private var places: [Int] = []
-    /// The writes for other services, and their places.
+    /// The indexes in `writes` of the writes for other services, which `visits` holds.
     private var visitPlaces: Set<Int> = []
     private var visits:
         [(participant: any TransactionParticipant, writes: [(path: String, write: JSON)])] = []
@@ -75,7 +75,8 @@ struct TransactionBody {
         }
     }
 
-    /// Returns the body with an empty object in the place of each write for a guest.
+    /// Parses the body, and moves the writes for other participants into `visits`. In the returned
+    /// JSON an empty object replaces each of them, so the other writes keep their indexes.
     private mutating func takeVisits(
         of participants: [any TransactionParticipant], from body: [UInt8]
     )
@@ -104,10 +105,10 @@ struct TransactionBody {
         return .object(members)
     }
 
-    /// Whether it has no writes for other services.
+    /// Whether the transaction has no writes for other services.
     var isOfKeys: Bool { visits.isEmpty }
 
-    /// What it needs of a token.
+    /// The permissions that the caller's token needs for this transaction.
     func accesses() throws -> [AccessRequest] {
         try transaction.keys.map {
             AccessRequest(.write, .one($0.bytes), in: KeyValueService.keyspace)
@@ -140,7 +141,7 @@ struct TransactionBody {
 
     // MARK: Answers
 
-    /// The most frequent one, with room for the id's hex digits from byte 8 on.
+    /// A template for the answer to a commit. The id's 16 hex digits go at byte offset 8.
     private static let committed = HTTPAnswer.body(
         TransactionInfo(txn: String(repeating: "0", count: 16)))
 

@@ -3,10 +3,11 @@ import KraftRedis
 import KraftTLS
 import Synchronization
 
-/// Runs scripts with Lua 5.1, and keeps those that this node has seen.
+/// Runs scripts with Lua 5.1, and caches the sources of the scripts that this node has seen.
 final class LuaInterpreter: RedisInterpreter {
     private static let timeLimitMilliseconds = 1_000
-    /// Beyond it, the older half is forgotten. Clients then send their scripts again.
+    /// The size of the script cache. When it is full, the older half is dropped, and clients send
+    /// those scripts again.
     private static let keptLimitBytes = 8 << 20
 
     private struct Kept {
@@ -87,7 +88,8 @@ final class LuaInterpreter: RedisInterpreter {
         var text = UnsafeMutableBufferPointer<CChar>.allocate(capacity: 1)
     }
 
-    /// Compiled once, which is half of the work of a short script.
+    /// The prelude's bytecode. It is compiled once, because compiling it is half the work of
+    /// running a short script.
     private static let prelude: [UInt8] = {
         var code = Array(LuaPrelude.text.utf8)
         _ = run(Array(LuaPrelude.compiler.utf8), memoryLimitBytes: 4 << 20) { request, text in

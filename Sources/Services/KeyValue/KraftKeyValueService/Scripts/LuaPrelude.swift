@@ -1,12 +1,13 @@
-/// The Lua program around each script. It gives the script Redis' interface and nothing else, and translates between
-/// Lua's values and the protocol. Each script has a state of its own, so it can only spoil its own answer.
+/// The Lua program that wraps each script. It exposes Redis's scripting interface and nothing else,
+/// and converts between Lua values and the Redis protocol. Each script runs in its own Lua state,
+/// so a script can corrupt only its own answer.
 enum LuaPrelude {
     /// What the program asks of its host.
     enum Request: Int32 {
         case source, input, command, hash, answer
     }
 
-    /// Answers with the bytecode of its source.
+    /// A Lua program that compiles the host's source, and answers with the bytecode.
     static let compiler = "local host = ... host(4, string.dump(loadstring(host(0, ''), '=kraft')))"
 
     static let text = #"""

@@ -1,17 +1,19 @@
-/// Lets one computation on a key run at a time on this node, in the order of their arrival. Side by side, all but one
-/// would find the key changed and run again.
+/// Runs this node's computations on a key one at a time, in order of arrival. If they ran
+/// concurrently, all but one would find the key changed and have to retry.
 struct ScriptTurns {
-    /// Those that wait, for each key that is taken.
+    /// For each key in use, the callbacks of the computations that wait for it.
     private var waiting: [[UInt8]: [() -> Void]] = [:]
 
-    /// Returns false if the key is taken. Then it gets its turn when `then` is called.
+    /// Acquires the key and returns true. If the key is in use, returns false, and `then` is called
+    /// once it is the caller's turn.
     mutating func take(_ key: [UInt8], then: @escaping () -> Void) -> Bool {
         guard waiting[key]?.append(then) == nil else { return false }
         waiting[key] = []
         return true
     }
 
-    /// Returns what to call for the next one.
+    /// Releases the key. If a computation waits for it, returns that computation's callback, which
+    /// the caller must call.
     mutating func giveBack(_ key: [UInt8]) -> (() -> Void)? {
         guard waiting[key]?.isEmpty == true else { return waiting[key]?.removeFirst() }
         waiting[key] = nil

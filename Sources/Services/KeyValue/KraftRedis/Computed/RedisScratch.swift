@@ -3,7 +3,12 @@ import KraftKeyValue
 import KraftMachines
 import RaftCore
 
-/// The copies of a computation's keys in a store of their own, and what its commands have done to them.
+/// A private store in which a computation, such as a script or `RENAME`, runs on copies of its
+/// keys.
+///
+/// The commands change only the copies. The scratch store records their writes in `transaction`,
+/// with the condition that each key they used is unchanged. Committing that transaction makes the
+/// computation take effect atomically.
 struct RedisScratch {
     private var copies: [[UInt8]: RedisComputation.Copy]  // ordered: looked up only
     private var store = KeyValueStore()
@@ -15,20 +20,21 @@ struct RedisScratch {
     /// See `RedisComputation.limitBytes`.
     var limitBytes = RedisRun.replyLimitBytes
     private var used: Set<[UInt8]> = []  // ordered: looked up only
-    /// Keys that a command has needed and that have no copy. The run is of no use then.
+    /// Keys that a command needed but that have no copy. If there are any, this attempt is void.
     private(set) var missing: [[UInt8]] = []
 
-    /// - `time`: before the expiry of each copy.
+    /// - `time`: the scratch store's clock. It must be earlier than every copy's expiry.
     init(_ copies: [[UInt8]: RedisComputation.Copy], time: GroupTime, hasLastingLocks: Bool) {
         (self.copies, self.hasLastingLocks) = (copies, hasLastingLocks)
         context = ApplyContext(index: LogIndex(1), time: time)
         transaction.allowsBulk = true
     }
 
-    /// Brings keys into the store. False if some have no copy.
+    /// Loads the copies of keys into the store, and adds a condition for each. Returns false if a
+    /// key has no copy.
     mutating func use(_ keys: [[UInt8]]) -> Bool {
         for bytes in keys where !used.contains(bytes) {
-            // The command refuses it.
+            // Skip an invalid key. The command itself refuses it.
             guard let key = KeyBytes(bytes) else { continue }
             guard let copy = copies[bytes] else {
                 missing.append(bytes)
@@ -185,7 +191,8 @@ struct RedisScratch {
         }
     }
 
-    /// Every error of the port promises that nothing took effect.
+    /// Rolls back all steps after the first `stepCount`. A failed script needs this, because its
+    /// error promises that nothing took effect.
     private mutating func undo(from stepCount: Int) {
         guard transaction.steps.count > stepCount else { return }
         let (kept, keys) = (
@@ -198,7 +205,7 @@ struct RedisScratch {
         for step in kept { _ = apply(step, isWrite: true) }
     }
 
-    /// The answer to a script's command. Nil if a key has no copy.
+    /// Runs a command that a script calls, and returns its answer. Nil if a key has no copy.
     private mutating func call(_ bytes: [UInt8], database: Int) -> [UInt8]? {
         var reader = RedisReader()
         var out = RedisWriter()
