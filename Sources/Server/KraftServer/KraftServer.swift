@@ -4,15 +4,7 @@ import Logging
 import ServiceLifecycle
 import Synchronization
 
-/// The HTTP port of a node: its groups, the cluster, backups, health, metrics, the admin page, and the routes of services.
-///
-/// <!-- snippet: let kraft: KraftMultiRaft -->
-/// ```swift
-/// try await KraftServer(kraft, http: "127.0.0.1:8001").run()
-/// ```
-///
-/// The server neither starts the node nor shuts it down. In a `ServiceGroup`, list it after the node. It adds
-/// `http=host:port` to the node's `info`, so that other nodes pass requests on to it.
+/// PLACEHOLDER
 public final class KraftServer: Service, Sendable {
     /// The limit of open connections of a port. Further ones wait in the kernel's queue.
     public static let connectionLimit = OpenFiles.connectionLimit(most: 4_096, ports: 2)
