@@ -180,7 +180,7 @@ package final class LocalCluster: Sendable {
         return port
     }
 
-    /// The Redis port of one of these nodes by its place, or of the next one that is alive.
+    /// The Redis port of the node at `index` in `ids`, or of the next node that is alive.
     package func redisPort(from index: Int, among ids: [Int]) -> UInt16? {
         // Not lazy: that would ask twice, and a node may die in between.
         ids.indices.map { ids[(index + $0) % ids.count] }

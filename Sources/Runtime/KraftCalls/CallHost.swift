@@ -125,7 +125,7 @@ extension CallHost {
         return inspect { $0.intermediary(to: node, now: now) }
     }
 
-    /// The birth time for a brief session that starts now; nil if no brief session can start.
+    /// The start time for a brief session that starts now; nil if no brief session can start.
     var sessionBirth: GroupTime? {
         let now = now
         return inspect { $0.sessionBirth(now: now) }

@@ -3,7 +3,7 @@ import KraftDirectory
 extension KraftError {
     /// The error for an outcome; nil if the request succeeded.
     ///
-    /// - Parameter hindrance: The reason why the group can't serve, if known.
+    /// - Parameter blockingReason: The reason why the group can't serve, if known.
     package init?(
         _ outcome: Completion.Outcome, group: GroupName?, blockingReason: String? = nil
     ) {

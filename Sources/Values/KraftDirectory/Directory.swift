@@ -197,7 +197,7 @@ public struct Directory: Hashable, Sendable {
 
     /// Adds a group to the table, and gives it an id if it has none.
     ///
-    /// - Parameter place: The group's index among the groups that one command adds.
+    /// - Parameter index: The group's index among the groups that one command adds.
     private mutating func add(
         _ shape: GroupDescriptor, to keyspace: GroupName?, copies: Int, _ index: Int, isPinned: Bool
     ) throws(Refusal) {

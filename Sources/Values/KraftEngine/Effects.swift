@@ -1,7 +1,7 @@
 import KraftRouting
 import RaftCore
 
-/// What the engine wants done. After each turn the driver carries out all of it and then clears it.
+/// What the engine wants done. After each turn the driver executes all of it and then clears it.
 ///
 /// The order between the lists doesn't matter, because an effect appears only once everything it
 /// depends on is durable. An answer, a vote or an acknowledgement appears only in a turn after the
@@ -113,7 +113,7 @@ public struct Completion {
         /// The change doesn't fit the group's members, or names a node that isn't in the cluster. For a
         /// split: the group doesn't own the keys, or has no others.
         case badChange = 21
-        /// The session is unknown or has expired, so this attempt was not carried out. An earlier
+        /// The session is unknown or has expired, so this attempt was not executed. An earlier
         /// attempt with the same sequence may have been.
         case sessionExpired = 30
         /// A session with this id is open, but with another time to live.

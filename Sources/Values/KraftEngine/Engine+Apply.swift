@@ -412,7 +412,7 @@ public struct ApplyWork {
     }
 
     /// The same work, but others can follow the machine's progress: the index of each command is
-    /// stored before the command is carried out. Not if these aren't the indexes of the log.
+    /// stored before the command is executed. Not if these aren't the indexes of the log.
     package func noting(in progress: UnsafeMutablePointer<UInt64>) -> ApplyWork {
         guard versionBase == 0 else { return self }
         var work = self
@@ -431,7 +431,7 @@ public struct ApplyWork {
 }
 
 extension StateMachine {
-    /// Carries out one piece of work. See `Engine.endTurn`.
+    /// Executes one piece of work. See `Engine.endTurn`.
     public mutating func apply(_ work: ApplyWork, replies: inout ReplyBuffer) {
         if let context = work.advance { advance(at: context) }
         if work.isEarly { return apply(early: work.batch, replies: &replies) }

@@ -168,7 +168,7 @@ extension Engine {
 
     // MARK: What a core wants
 
-    /// Carries out a group's `raftEffects`. Writes the records first, so that each message knows
+    /// Executes a group's `raftEffects`. Writes the records first, so that each message knows
     /// which batch it must wait for.
     mutating func absorb(
         _ slot: Int, entries: UnsafeRawBufferPointer = .init(start: nil, count: 0), now: Instant

@@ -167,7 +167,7 @@ extension Engine {
         package var durableIndex: LogIndex
     }
 
-    /// What differs whenever a group has changed visibly. Costs less than a glance.
+    /// What differs whenever a group has changed visibly. Costs less than a summary of the group.
     package struct GroupMark: Equatable {
         private var term: Term
         private var commitIndex: LogIndex

@@ -2,10 +2,10 @@ import KraftRouting
 import RaftCore
 
 /// One whole node as one deterministic value: groups, the shared log, framing, liveness and
-/// requests. It does no IO and reads no clock; a driver passes in events and carries out `effects`.
+/// requests. It does no IO and reads no clock; a driver passes in events and executes `effects`.
 ///
 /// A turn is any number of `step` and request calls, then `endTurn`, which applies what is
-/// committed to the state machines. Then the driver carries out `effects` and clears them. The same
+/// committed to the state machines. Then the driver executes `effects` and clears them. The same
 /// events give the same effects in every process.
 ///
 /// The engine is assembled from the pieces below. Each keeps its own state and knows none of the
@@ -48,15 +48,15 @@ public struct Engine: ~Copyable {
     var reclaim: Reclaim
     /// Groups that wait until their entries are read back.
     var readers = GroupQueue()
-    /// The batch with this life's boot record. No other node may learn of this life before it is
-    /// durable.
+    /// The batch with the current boot record. No other node may learn of this boot epoch before it
+    /// is durable.
     var bootBatch: UInt64 = 0
     /// The log was damaged once, so this node may have forgotten entire replicas.
     public let isForgetful: Bool
     /// The same, also because the node had another data folder before.
     var mayHaveForgotten: Bool { isForgetful || roster.isSuccessor }
     var lastRemovalBatch: UInt64 = 0
-    /// Where this life's first batch goes.
+    /// Where this boot epoch's first batch goes.
     package let lifeStart: LogMark
 
     // Work on groups.
@@ -94,7 +94,7 @@ public struct Engine: ~Copyable {
 
     /// Recovers the node from what is durable in `directory`.
     ///
-    /// - `boot`: a random number that no other life of this node has used.
+    /// - `boot`: a random number that no other boot epoch of this node has used.
     /// - `seed`: seeds the engine's own random numbers.
     ///
     /// Throws `configuration` for limits that can't work, `storage` when the log can't be trusted or
@@ -176,7 +176,8 @@ public struct Engine: ~Copyable {
         }
     }
 
-    /// Whether this life's boot record is durable, so that other nodes may learn of this life.
+    /// Whether the current boot record is durable, so that other nodes may learn of this boot
+    /// epoch.
     var isIntroduced: Bool { bootBatch <= log.completed }
 
     // MARK: Turns
@@ -216,7 +217,7 @@ public struct Engine: ~Copyable {
         }
     }
 
-    /// Ends a turn. Afterwards `effects` is complete, and must be carried out before the next turn
+    /// Ends a turn. Afterwards `effects` is complete, and must be executed before the next turn
     /// ends.
     ///
     /// - `apply`: passes committed commands to their group's state machine, appends one reply for

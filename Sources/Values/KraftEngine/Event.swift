@@ -128,7 +128,7 @@ public protocol LogDirectory {
     mutating func rewrite(
         segment number: UInt64, offset: Int, _ bytes: UnsafeRawBufferPointer
     ) throws(KraftError)
-    /// Makes all files and the folder durable. An earlier life may have written data without
+    /// Makes all files and the folder durable. An earlier boot epoch may have written data without
     /// syncing it, so nothing may be trusted before this.
     mutating func sync() throws(KraftError)
     /// Which log the folder's parts belong to. Nil, the default, if the folder keeps no such marks.

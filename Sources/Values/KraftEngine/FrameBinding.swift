@@ -1,6 +1,6 @@
 import CXXHash
 
-/// Ties a frame to its place: its connection, its direction and the frames before it. Both ends
+/// Ties a frame to its position: its connection, its direction and the frames before it. Both ends
 /// compute the same bindings, so they aren't sent.
 ///
 /// This keeps out stale and misdirected bytes. It doesn't authenticate the sender: anybody who can

@@ -12,7 +12,7 @@ struct Hello: Hashable {
     var node: NodeID
     /// The node that the sender expects on the other side.
     var expected: NodeID
-    /// Random for each life of a node.
+    /// Random for each boot epoch of a node.
     var boot: UInt64
     /// Identifies the sender's data folder. Drawn at random when the folder is created.
     var store: UInt64 = 0
@@ -125,7 +125,8 @@ struct Hello: Hashable {
         return nil
     }
 
-    /// A stranger's input may end up in a log, so everything but plain ASCII is replaced by dots.
+    /// An unknown peer's input may end up in a log, so everything but plain ASCII is replaced by
+    /// dots.
     private func printable(_ text: String) -> String {
         String(
             text.unicodeScalars.prefix(64).map { (" "..."~").contains($0) ? Character($0) : "." })

@@ -5,10 +5,10 @@ import RaftCore
 /// Users may supply another format, for example an encrypted or compressed one. It must be the same
 /// on all nodes.
 ///
-/// Each frame is tied to its place by a `FrameBinding`. `seal` and `isSound` get the same binding
-/// for the same frame, and different ones for different frames. A format's checksum must depend on
-/// it. Otherwise bytes replayed from an old connection would be accepted, and their writes would
-/// take effect twice.
+/// Each frame is tied to its position by a `FrameBinding`. `seal` and `isSound` get the same
+/// binding for the same frame, and different ones for different frames. A format's checksum must
+/// depend on it. Otherwise bytes replayed from an old connection would be accepted, and their
+/// writes would take effect twice.
 public protocol WireFormat: Sendable {
     /// Bytes that `seal` puts before a body.
     var headerSize: Int { get }

@@ -91,7 +91,7 @@ enum NodeMessage {
     /// Tells the receiver that it is a member, with everything it needs to create its replica.
     struct Invitation {
         var group: GroupID
-        /// The life of the receiver in which the replica was added; 0: unknown.
+        /// The boot epoch of the receiver in which the replica was added; 0: unknown.
         var boot: UInt64
         var record: GroupRecord
         /// In place of `boot`: this isn't an invitation. The sender only reports which group it

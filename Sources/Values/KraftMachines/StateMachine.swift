@@ -17,7 +17,7 @@ import RaftCore
 /// In return, Kraft promises:
 ///
 /// - Only one thread at a time uses a group's machine.
-/// - Commands arrive in log order, each exactly once in the life of the machine.
+/// - Commands arrive in log order, each exactly once in the lifetime of the machine.
 /// - After a restart, the machine is rebuilt from its latest snapshot and the log, unless it is a
 ///   `DiskStateMachine`.
 ///

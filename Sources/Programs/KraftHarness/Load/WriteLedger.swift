@@ -1,11 +1,11 @@
 /// What one writer wrote, and what its keys may hold.
 ///
-/// The writer has a fixed number of places, each with a key. The first keys hold values, and a write
+/// The writer has a fixed number of slots, each with a key. The first keys hold values, and a write
 /// sets one to the write's number. The others are counters: a write adds one and answers the sum, which
 /// shows whether all earlier ones were kept.
 ///
-/// A write whose outcome is unknown may take effect once, at any time. Its place gets another key, so
-/// each key must hold exactly what was acknowledged last, or what that one write made of it.
+/// A write whose outcome is unknown may take effect once, at any time. Its slot gets another key,
+/// so each key must hold exactly what was acknowledged last, or what that one write made of it.
 package struct WriteLedger: Sendable {
     package enum Verdict: Sendable, Equatable {
         case right
@@ -61,20 +61,20 @@ package struct WriteLedger: Sendable {
     private var abandoned: [Key] = []
     private var lastNumber = 0
 
-    /// - `name`: of a key by its number. The number modulo `count` is the key's place.
+    /// - `name`: of a key by its number. The number modulo `count` is the key's slot.
     package init(values: Int = 0, counters: Int, name: @escaping @Sendable (Int) -> String) {
         (valueCount, self.name) = (values, name)
         current = (0..<values + counters).map { Key(name: name($0), number: $0) }
     }
 
-    /// How many places there are.
+    /// How many slots there are.
     package var count: Int { current.count }
     package subscript(place: Int) -> Key { current[place] }
     /// All that have been written to.
     package var keys: [Key] { current.filter(\.isUsed) + abandoned }
     package var hasRoom: Bool { abandoned.count < WriteLedger.openLimit }
 
-    /// Returns the command of a write that is about to be sent. A place has at most one under way.
+    /// Returns the command of a write that is about to be sent. A slot has at most one in flight.
     @discardableResult
     package mutating func begin(_ index: Int) -> [String] {
         lastNumber += 1

@@ -76,7 +76,7 @@ struct NodeClient {
                     complaints.append("set KRAFT_TOKEN, or give --token")
                 }
                 exit = NodeClient.exit(status: answer.status, isDetailed: hasDetailedExits)
-                // A proxy may answer so after the node has carried the request out.
+                // A proxy may answer so after the node has executed the request.
                 if answer.status >= 500, error == nil, method != .get {
                     complaints.append("the request may or may not have taken effect")
                     if hasDetailedExits { exit = NodeExit.outcomeUnknown }

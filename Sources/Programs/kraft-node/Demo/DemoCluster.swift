@@ -37,7 +37,7 @@ final class DemoCluster: Sendable {
 
     // MARK: Clients
 
-    /// To the node at a place, or to the next one while that is down.
+    /// Connects to the node at `index`, or to the next node while that node is down.
     func wire(from index: Int) -> CommandWire {
         RedisConnection.wire { [self] _ in
             nodes.redisPort(from: index, among: places.withLock { $0 })

@@ -52,7 +52,7 @@ struct TokenRequirement {
         }
     }
 
-    /// Waits for the nodes that this one meets first, and returns their objection.
+    /// Waits for the nodes that this one meets first, and returns their reason to reject it.
     func watch(_ kraft: KraftMultiRaft) async -> KraftError? {
         guard isUnexplained else { return nil }
         let status = await kraft.status()

@@ -3,7 +3,7 @@ import KraftBase
 /// Parses the settings one by one, and collects what is wrong with them. A wrong one reads as if it weren't set.
 final class SettingsReader {
     private let layers: [SettingsLayer]
-    /// Each setting from the first layer in which it is set, and the place of that layer.
+    /// Each setting from the first layer in which it is set, and the index of that layer.
     private var found: [SettingsField: (entry: SettingsLayer.Entry, place: Int)] = [:]
     private var problems: [(field: SettingsField?, line: String)]
     var warnings: [String]
@@ -36,7 +36,7 @@ final class SettingsReader {
 
     func text(_ field: SettingsField) -> String? { found[field]?.entry.text }
 
-    /// The place of the layer that sets the field.
+    /// The index of the layer that sets the field.
     func position(of field: SettingsField) -> Int? { found[field]?.place }
 
     /// Whether the field is named somewhere, but has no value.

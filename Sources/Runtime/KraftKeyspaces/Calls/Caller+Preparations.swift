@@ -34,7 +34,7 @@ extension Caller {
         let preparation = ClosureCall { [self] outcome in
             contact.isPreparing = false
             do throws(KraftError) {
-                // Nodes in format 3 reject the request for a birth time.
+                // Nodes in format 3 reject the request for a start time.
                 if case .open(session: 0) = work, case .failure(let error) = outcome,
                     error.code == .badRequest
                 {

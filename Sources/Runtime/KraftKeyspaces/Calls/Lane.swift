@@ -100,7 +100,7 @@ final class Lane {
 
     /// Returns a group's contact. A group that the routing doesn't list gets a temporary contact.
     ///
-    /// - Parameter place: The group's likely index among the router's owners. It saves a lookup.
+    /// - Parameter index: The group's likely index among the router's owners. It saves a lookup.
     func contact(_ group: GroupName, at index: Int = 0) -> GroupContact {
         if contacts.indices.contains(index), contacts[index].name == group {
             return contacts[index]

@@ -87,8 +87,8 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
         history.withLock { $0.wasOpened(at: start) }
     }
 
-    /// Fetches a fresh birth time for a brief session. If that fails, further numbers keep the
-    /// previous birth time. That is safe, because groups refuse a birth time that is too old.
+    /// Fetches a fresh start time for a brief session. If that fails, further numbers keep the
+    /// previous start time. That is safe, because groups refuse a start time that is too old.
     private func renewBirth(deadline: ContinuousClock.Instant) async {
         let start = Environment.now
         guard let birth = await keyspace.onLoop.sessionBirth(deadline: deadline) else { return }
@@ -117,7 +117,7 @@ extension Keyspace {
     /// Opens or renews the session in every group of the keyspace.
     ///
     /// - Returns: Nil if all groups have opened the session. If `mayBeBrief` is set and a group has
-    ///   no room, the birth time of a brief session to use instead.
+    ///   no room, the start time of a brief session to use instead.
     fileprivate func openSession(
         _ id: SessionID, mayBeBrief: Bool, deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> GroupTime? {
@@ -151,7 +151,7 @@ extension Keyspace {
 }
 
 extension LoopKeyspace {
-    /// Asks a node for the birth time of a brief session that starts now. Nil if the cluster has no
+    /// Asks a node for the start time of a brief session that starts now. Nil if the cluster has no
     /// brief sessions, or the request fails.
     func sessionBirth(deadline: ContinuousClock.Instant) async -> GroupTime? {
         guard let group = table.claims.first?.group,

@@ -12,10 +12,10 @@ struct SessionHistory: Sendable {
     /// A ring: element `i` is the highest used number that equals `i` modulo the ring's size, or 0.
     /// A lower number with the same remainder has left the window that groups remember.
     private var numbers = [UInt64](repeating: 0, count: SessionNumbers.limit)
-    /// Nil unless the session is brief. Holds the birth time for unused numbers, and when that
-    /// birth time was requested.
+    /// Nil unless the session is brief. Holds the start time for unused numbers, and when that
+    /// start time was requested.
     private var young: (birth: GroupTime, since: ContinuousClock.Instant)?
-    /// `births[i]` is the birth time with which `numbers[i]` was first used.
+    /// `births[i]` is the start time with which `numbers[i]` was first used.
     private var births = [GroupTime](repeating: .zero, count: SessionNumbers.limit)
 
     init(_ now: ContinuousClock.Instant) { lastUse = now }
@@ -38,7 +38,7 @@ struct SessionHistory: Sendable {
         lastUse = max(lastUse, time)
     }
 
-    /// Whether the session is brief, and its birth time is too old for further numbers.
+    /// Whether the session is brief, and its start time is too old for further numbers.
     func needsBirth(at now: ContinuousClock.Instant) -> Bool {
         young.map { $0.since + SessionPool.briefUse <= now } ?? false
     }
@@ -48,7 +48,7 @@ struct SessionHistory: Sendable {
     }
 
     /// The tag that every attempt with this number carries. Call `use` first. Nil if the session is
-    /// brief and the number's birth time has left the ring.
+    /// brief and the number's start time has left the ring.
     func tag(of number: UInt64, in id: SessionID) -> SessionTag? {
         guard young != nil else { return SessionTag(session: id, sequence: number) }
         let index = Int(number % UInt64(numbers.count))

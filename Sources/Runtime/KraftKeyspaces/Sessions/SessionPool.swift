@@ -7,7 +7,7 @@
 ///
 /// There are two kinds of session:
 ///
-/// - A brief session costs no log entry to open. Its tags carry its birth time, which is the
+/// - A brief session costs no log entry to open. Its tags carry its start time, which is the
 ///   cluster's time when the session started, and groups expire brief sessions oldest first. The
 ///   pool prefers this kind, and retires each session after `briefUse`.
 /// - An opened session is registered through the group's log. Only successful commands keep it
@@ -17,7 +17,7 @@
 /// starts a session and calls `add`. See docs/decisions/0041-brief-sessions.md.
 package struct SessionPool: Sendable {
     package static let timeToLive: Duration = .seconds(60)
-    /// How long a brief session takes new commands. The rest of its life is for their retries.
+    /// How long a brief session takes new commands. The rest of its lifetime is for their retries.
     static let briefUse: Duration = .seconds(10)
     /// The most sessions in a pool. The limit for opened sessions is lower, because a group has a
     /// fixed capacity for them and can't evict them.
@@ -25,7 +25,7 @@ package struct SessionPool: Sendable {
 
     package enum Kind: Sendable {
         case opened
-        /// Holds the birth time, or nil if the node that receives a command adds the birth time to
+        /// Holds the start time, or nil if the node that receives a command adds the start time to
         /// its tag.
         case brief(GroupTime?)
     }
@@ -88,7 +88,7 @@ package struct SessionPool: Sendable {
         return Ticket(session: id, tag: tag, number: number, taken: now)
     }
 
-    /// Releases a ticket. A success extends the life of an opened session, and `sessionExpired`
+    /// Releases a ticket. A success extends the lifetime of an opened session, and `sessionExpired`
     /// removes the session.
     ///
     /// - Parameter failure: Nil if the command was executed.

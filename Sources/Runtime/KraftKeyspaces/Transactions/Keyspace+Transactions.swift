@@ -213,7 +213,7 @@ public struct SpanningTransaction: Sendable {
     /// later.
     ///
     /// A node in format 3 would look for another keyspace's keys in its own keyspace, and roll back
-    /// a committed transaction. The check asks for a brief session's birth time, which nodes give
+    /// a committed transaction. The check asks for a brief session's start time, which nodes give
     /// out only from format 4 on. The format never goes back, so a success is cached.
     private func checkCluster(deadline: ContinuousClock.Instant) async throws(KraftError) {
         let first = keyspaces[0]

@@ -53,7 +53,8 @@ final class TransactionRun {
 
     /// Starts the first attempt.
     ///
-    /// - Parameter isPatient: Whether to retry unavailable or overloaded groups until the deadline.
+    /// - Parameter keepsRetrying: Whether to retry unavailable or overloaded groups until the
+    ///   deadline.
     /// - Parameter then: Called once. It is called before this method returns if the transaction is
     ///   empty or rejected.
     func start(

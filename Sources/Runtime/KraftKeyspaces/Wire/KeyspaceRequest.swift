@@ -5,8 +5,8 @@ package struct KeyspaceRequest: Codable, BinaryCodable {
         case claims
         /// Like `claims`, but first makes the named group track its keys.
         case track
-        /// Session 0 asks for the birth of a brief session instead: 8 bytes, or none if there can
-        /// be no such session. Nodes of format 3 refuse that as `badRequest`.
+        /// Session 0 asks for the start time of a brief session instead: 8 bytes, or none if there
+        /// can be no such session. Nodes of format 3 refuse that as `badRequest`.
         case open(session: UInt64)
         /// A `TransactionCommand`. Session 0 is none, here and for `propose`.
         case transact(command: [UInt8], session: UInt64, sequence: UInt64, epoch: UInt64)

@@ -1,6 +1,6 @@
 import KraftCalls
 
-/// Carries out the steps of a `BackupService` on a simulated node.
+/// Executes the steps of a `BackupService` on a simulated node.
 struct SimulatedBackupHost: BackupHost {
     let host: SimulatedHost
     let keyspace: HostedKeyspace

@@ -11,7 +11,7 @@ package final class SimulatedClient: CallNetwork, @unchecked Sendable {
 
     package let requestTimeout = Duration.seconds(5)
     package var errorBlockingCalls: KraftError?
-    /// Of 1,000 requests, how many lose their connection. The node may still carry them out.
+    /// Of 1,000 requests, how many lose their connection. The node may still execute them.
     package var lossPermille = 0
     /// Stands between the client and the nodes. It may answer by itself, or pass the request on with `send`.
     package var intercept:

@@ -13,7 +13,8 @@ package protocol ConductedMachine: SplittableStateMachine, SendableMetatype {
     static func directoryReply(_ reply: Reply) -> DirectoryReply?
 }
 
-/// The shell around each simulated node's `NodeAgent`. It carries the effects out, and decides nothing.
+/// The shell around each simulated node's `NodeAgent`. It executes the effects, and decides
+/// nothing.
 ///
 /// The directory's leader is killed now and then before, during and after each kind of effect.
 package final class SimulatedNodeAgents<Machine: ConductedMachine> {
@@ -28,7 +29,8 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
     }
 
     private static var directory: String { GroupName.directory.string }
-    /// The conductors' time passes so many times as fast, because a run would take minutes otherwise.
+    /// The node agents' time passes so many times as fast, because a run would take minutes
+    /// otherwise.
     private static var speedUp: UInt64 { 5 }
     /// How long the directory or a group may take to answer.
     private static var timeout: Nanoseconds { .milliseconds(500) }
@@ -134,7 +136,7 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
         run(agent.nodeAgent.look(seen, at: now)[...], agent)
     }
 
-    /// Carries effects out one after the other, unless the node dies.
+    /// Executes effects one after the other, unless the node dies.
     private func run(_ effects: ArraySlice<NodeAgent.Effect>, _ agent: Agent) {
         let node = agent.node
         guard let effect = effects.first, simulation.isRunning(node), self.agent(of: node) === agent

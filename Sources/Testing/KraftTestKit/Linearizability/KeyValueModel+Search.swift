@@ -280,7 +280,7 @@ extension KeyValueModel.Answer {
         }
     }
 
-    /// Whether this answers a write that was carried out.
+    /// Whether this answers a write that was executed.
     var isWrite: Bool {
         switch self {
         case .value, .missing, .conflict: false

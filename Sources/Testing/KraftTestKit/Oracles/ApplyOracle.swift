@@ -1,7 +1,7 @@
 import RaftCore
 
-/// I5: every replica, in every life of its node, applies the same commands at the same indexes and
-/// reaches the same state.
+/// I5: every replica, in every boot epoch of its node, applies the same commands at the same
+/// indexes and reaches the same state.
 struct ApplyOracle {
     private struct Track {
         /// The hash of the command applied at each index; nil if there is none.

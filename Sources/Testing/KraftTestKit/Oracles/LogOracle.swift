@@ -59,7 +59,8 @@ struct LogOracle {
         return (max(0, Int(now.commit.rawValue) - Int(known.rawValue)), nil)
     }
 
-    /// Checks I2, that a leader commits only what it may, and that nothing goes back within a life.
+    /// Checks I2, that a leader commits only what it may, and that nothing goes back within a boot
+    /// epoch.
     private static func compare(
         _ node: NodeID, _ before: GroupSample, _ now: GroupSample, _ terms: Terms
     ) -> Finding? {

@@ -47,8 +47,8 @@ struct SessionOracle {
         var isForgotten = false
     }
 
-    /// Sessions with a shorter life may expire early: after an election, the group's clock is as
-    /// old as the last entry was when the new leader applied it.
+    /// Sessions with a shorter lifetime may expire early: after an election, the group's clock is
+    /// as old as the last entry was when the new leader applied it.
     private static let lastingMilliseconds: UInt64 = 3_600_000
 
     // All of these are only used for look-ups, never iterated.

@@ -20,7 +20,7 @@ struct DependencyGraph {
     private struct Edge {
         var from: Int
         var to: Int
-        /// The accesses that show it, by their places. Nil for real time.
+        /// The accesses that show it, by their indexes. Nil for real time.
         var reason: (first: Int, second: Int)?
     }
 

@@ -5,7 +5,7 @@ import RaftCore
 ///
 /// Swarm testing (Groce et al., 2012): each seed enables a random subset of the faults and draws
 /// new settings, so that rare combinations occur and common faults don't hide others. Three of four
-/// seeds are clusters of 5 nodes and 16 groups; the others have another shape.
+/// seeds are clusters of 5 nodes and 16 groups; the others have other sizes.
 public struct Plan: Sendable {
     public var seed: UInt64
     public var nodes = 5

@@ -54,10 +54,10 @@ final class Replica<Machine: StateMachine> {
     @exclusivity(unchecked) var isRemoved = false
     /// The disk of its machine has failed, or will at its next use.
     var isFailing = false
-    /// The replica's state when the oracles last saw it in this life of the node.
+    /// The replica's state when the oracles last saw it in this boot epoch of the node.
     @exclusivity(unchecked) var lastLook: GroupSample?
     @exclusivity(unchecked) var lastMark: Engine.GroupMark?
-    /// The last command that was applied in this life of the node.
+    /// The last command that was applied in this boot epoch of the node.
     @exclusivity(unchecked) var appliedIndex = LogIndex.zero
     /// The group's time at that command.
     @exclusivity(unchecked) var time = GroupTime.zero
@@ -77,7 +77,7 @@ final class SimulatedNode<Machine: StateMachine> {
     let position: Int
     let id: NodeID
     let disk: SimulatedDisk
-    /// Incremented at each start. Events for an earlier life are dropped.
+    /// Incremented at each start. Events for an earlier boot epoch are dropped.
     @exclusivity(unchecked) var life = 0
     /// Whether the computer has power. It may still run no process, and then refuses connections.
     @exclusivity(unchecked) var hasPower = false
@@ -115,7 +115,7 @@ final class SimulatedNode<Machine: StateMachine> {
     /// The engine's outbound and the driver's inbound connections. `connection` is a position in
     /// `Simulation.connections`.
     @exclusivity(unchecked) var connections: [(id: ConnectionID, connection: Int, side: Int)] = []
-    /// Inbound connections from strangers, which aren't nodes.
+    /// Inbound connections from unknown peers, which aren't nodes.
     @exclusivity(unchecked) var strangers: [ConnectionID] = []
     /// Connections that were closed in this turn. The engine may have sent on them before it
     /// learned that.

@@ -16,7 +16,7 @@ extension Simulation {
                 && !connection.isAnsweredWithOldBytes
         }
         guard !earlier.isEmpty, nodes[listener].isUp else { return }
-        // The newest connections are from lives of the nodes that are still valid.
+        // The newest connections are from boot epochs of the nodes that are still valid.
         let bytes = networkRandom.pick(Array(earlier.suffix(3))).kept[side]
         note("node \(to) hears \(bytes.count) old bytes of node \(from) again")
         if side == 0 {

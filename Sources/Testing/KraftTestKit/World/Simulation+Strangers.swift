@@ -27,7 +27,7 @@ public enum UnknownPeerConduct: CaseIterable, Sendable {
     case impostor
 }
 
-/// What a stranger does at one moment.
+/// What an unknown peer does at one moment.
 enum UnknownPeerStep {
     case dial
     case send([UInt8])
@@ -35,8 +35,8 @@ enum UnknownPeerStep {
 }
 
 extension Simulation {
-    /// A stranger connects to a node and misbehaves. This must cost nothing but the stranger's own
-    /// connection.
+    /// An unknown peer connects to a node and misbehaves. This must cost nothing but that peer's
+    /// own connection.
     public func meetStranger(_ conduct: UnknownPeerConduct, at node: NodeID) {
         let target = nodes[position(of: node)]
         guard target.isUp else { return }
@@ -45,7 +45,7 @@ extension Simulation {
         visit(target, saying: portions(of: conduct, target: target), hangsUp: conduct != .silence)
     }
 
-    /// A stranger connects to a node and sends these portions.
+    /// An unknown peer connects to a node and sends these portions.
     func visit(
         _ target: SimulatedNode<Machine>, saying portions: [[UInt8]], hangsUp: Bool = true
     ) {
@@ -156,7 +156,7 @@ extension Simulation {
         return Array(hello.block.bytes)
     }
 
-    /// Passes a stranger's step on to the node. Returns whether the engine got an event.
+    /// Passes an unknown peer's step on to the node. Returns whether the engine got an event.
     func meet(
         _ step: UnknownPeerStep, _ id: ConnectionID, _ node: SimulatedNode<Machine>,
         _ box: EngineBox

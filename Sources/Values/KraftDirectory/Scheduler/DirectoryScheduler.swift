@@ -64,7 +64,7 @@ public struct DirectoryScheduler: Sendable {
     public private(set) var hasUrgentWork = false
     /// Counts the calls of `next`, so that the leader hints cycle through all groups.
     private var turn = 0
-    /// When this steward first saw the plan that creates the tokens.
+    /// When this scheduler first saw the plan that creates the tokens.
     private var tokensWantedSince: Instant?
     /// The leader hints to send to all nodes. Each call of `next` replaces them.
     public private(set) var leaders = LeaderHints()
@@ -515,7 +515,7 @@ extension DirectoryTable {
     /// parent's numeric suffixes are replaced by a number from the table's version on, so names
     /// don't grow with each generation.
     ///
-    /// - Parameter place: Distinguishes the names that are chosen at the same version.
+    /// - Parameter index: Distinguishes the names that are chosen at the same version.
     package func newName(besides group: GroupName, _ index: Int) -> GroupName? {
         var parts = group.string.split(separator: ".", omittingEmptySubsequences: false)
         while parts.count > 1, parts.last.map({ $0.allSatisfy(\.isNumber) }) ?? false {

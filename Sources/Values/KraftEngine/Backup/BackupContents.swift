@@ -4,8 +4,8 @@ import RaftCore
 /// The keys of a backup, whichever groups they were in, with nothing under way any more.
 ///
 /// Keys on their way between groups come from the giver's parcel unless the receiver has them. A
-/// transaction takes effect if its home had committed it, and is undone otherwise. In a backup that
-/// is one cut, the groups would have come to the same after a power failure.
+/// transaction takes effect if its primary had committed it, and is undone otherwise. In a backup
+/// that is one cut, the groups would have come to the same after a power failure.
 package struct BackupContents<Machine: SplittableStateMachine & TransactionalState & Sendable>:
     Sendable
 {
@@ -135,7 +135,8 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
 
     // MARK: Dividing
 
-    /// For each file, the places of the parts that it may have keys of. The parts must be disjoint.
+    /// For each file, the indexes of the parts that it may have keys of. The parts must be
+    /// disjoint.
     private func takers(among parts: [KeyPart]) -> [[Int]] {
         var indexes: [KeyPart: Int] = [:]  // ordered: only for look-ups
         for (index, part) in parts.enumerated() { indexes[part] = index }

@@ -99,7 +99,7 @@ extension EntryKind {
 }
 
 extension StateMachine {
-    /// Carries out commands of format 2. One that can't be decoded was refused then, so it is now.
+    /// Executes commands of format 2. One that can't be decoded was refused then, so it is now.
     mutating func apply(early batch: CommittedBatch, replies: inout ReplyBuffer) {
         while replies.count < batch.count {
             apply(batch.from(replies.count), replies: &replies)

@@ -7,7 +7,7 @@ struct BootstrapMismatch {
     /// The most that the groups on this node's other loops hold; nil if they have no groups of users.
     var otherLoops: Holding?
 
-    /// Returns whether this is news.
+    /// Returns whether this changes what is known about the node.
     mutating func note(_ node: NodeID, _ founding: Founding, _ holding: Holding? = nil) -> Bool {
         if let index = nodes.firstIndex(where: { $0.node == node }) {
             let old = nodes[index]

@@ -61,7 +61,7 @@ extension Engine {
                 continue
             }
             members.append(member.node)
-            // Only of nodes that were accepted once, this one knows a life.
+            // This node knows a boot epoch only for nodes that it has accepted before.
             if member.identity.lives > 0 { agreeing.append(member.node) }
         }
         isOutvoted = bootstrapMismatch.isOutvoted(

@@ -125,7 +125,7 @@ extension Engine {
         let id = invitation.group
         if mayHaveForgotten, invitation.boot != lives.boot, !hasParent(of: record) {
             // This node may have held this very replica and forgotten it, unless the replica was
-            // added in this life of the node.
+            // added in this boot epoch of the node.
             rare.invitationsDoubted += 1
             record.isDamaged = true
         }

@@ -42,7 +42,7 @@ struct GroupQueue: ~Copyable {
         return slot
     }
 
-    /// Undoes the latest `add` if it was for this group. Otherwise the group keeps its place and
+    /// Undoes the latest `add` if it was for this group. Otherwise the group keeps its position and
     /// may be added again.
     mutating func takeBack(_ slot: Int) {
         isWaiting[slot] = false

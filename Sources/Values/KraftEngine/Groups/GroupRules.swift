@@ -6,7 +6,7 @@ struct GroupRules: Hashable, Sendable {
     /// The least that is added to log indexes to get versions: see `Descriptor.versionBase`.
     private(set) var versionBase: UInt64 = 0
     /// Nil while commands may write any key. Otherwise they may write only those that the group owns, which are
-    /// these until it has a shape.
+    /// these until it has a descriptor.
     var confinement: KeyPart?
 
     mutating func skipVersions(upTo time: GroupTime, at index: LogIndex) {

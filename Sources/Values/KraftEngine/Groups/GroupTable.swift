@@ -16,8 +16,8 @@ struct GroupTable: ~Copyable {
     private var announcedCount = 0
     private var ids = SlotTable()
     private var names = SlotTable()
-    /// Users choose the names. The seed is random in each life, so nobody can choose names that all
-    /// collide in the table. Lookups give the same results with any seed.
+    /// Users choose the names. The seed is random in each boot epoch, so nobody can choose names
+    /// that all collide in the table. Lookups give the same results with any seed.
     private let seed: UInt64
     private var lastSerial: UInt64 = 0
     private var beginnings = Beginnings()
@@ -32,7 +32,8 @@ struct GroupTable: ~Copyable {
     private var successors: [GroupID: GroupID] = [:]  // ordered: looked up only
     /// The last replica of each group removed here. Neither it nor an older one may return.
     private var formerReplicas: [GroupID: ReplicaID] = [:]  // ordered: looked up only
-    /// The outcomes of membership changes in groups that this node was removed from in this life.
+    /// The outcomes of membership changes in groups that this node was removed from in this boot
+    /// epoch.
     // ordered: looked up only
     private var formerChanges: [GroupName: [Membership.FinishedChange]] = [:]
 
@@ -147,7 +148,7 @@ struct GroupTable: ~Copyable {
         vacatedSlots.append(slot)
     }
 
-    /// A turn begins, so the driver has carried out the effects of the last one.
+    /// A turn begins, so the driver has executed the effects of the last one.
     mutating func turnBegins() {
         guard announcedCount > 0 else { return }
         freeSlots += vacatedSlots.prefix(announcedCount)

@@ -6,7 +6,7 @@ package struct SlotTable: Sendable {
 
     private var slots: [Int32] = Array(repeating: SlotTable.void, count: 16)
     private var live = 0
-    /// The number of places in use, including those of removed slots.
+    /// The number of buckets in use, including those of removed slots.
     private var used = 0
 
     package init() {}

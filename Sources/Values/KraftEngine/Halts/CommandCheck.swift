@@ -64,7 +64,7 @@ public struct CommandCheck {
 /// How each group's commands are checked. There may be many groups, but there are few types.
 struct CommandChecks {
     private var checks: [CommandCheck] = []
-    /// A place in `checks` by slot; -1 for none.
+    /// An index into `checks`, by slot; -1 for none.
     private var places: [Int16] = []
 
     mutating func set(_ check: CommandCheck, of slot: Int) {

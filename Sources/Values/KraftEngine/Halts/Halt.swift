@@ -43,9 +43,9 @@ extension Engine {
             now: now)
     }
 
-    /// The process trapped while it applied this entry of the group. This life of the node doesn't
-    /// apply the group until `startGroup`, so that the node can serve the others. Call this right
-    /// after `openGroup`.
+    /// The process trapped while it applied this entry of the group. This boot epoch of the node
+    /// doesn't apply the group until `startGroup`, so that the node can serve the others. Call this
+    /// right after `openGroup`.
     public mutating func haltTrapped(_ slot: GroupSlot, at index: LogIndex, now: Instant) {
         let slot = slot.rawValue
         // Another replica has applied the command, and this one has its state.

@@ -47,7 +47,7 @@ extension Engine {
     private mutating func greeted(
         _ handshake: Handshake, _ kind: FrameKind, _ body: UnsafeRawBufferPointer, now: Instant
     ) {
-        // No other node may rely on this life before its boot record is durable.
+        // No other node may rely on this boot epoch before its boot record is durable.
         guard isIntroduced else {
             effects.closes.append(handshake.connection)
             return

@@ -135,7 +135,7 @@ struct PeerReport {
     var unknownPeerRefusedAt = Instant.zero
     /// Since when an older copy of the peer's folder has been answering.
     var copySince = Instant.never
-    /// How long a stranger counts. Whoever is refused tries again every few seconds.
+    /// How long an unknown peer is remembered. A refused peer tries again every few seconds.
     static let strangerMemory = Nanoseconds.seconds(30)
     /// What its wall clock showed last.
     var wallClock: ClusterClock.Reading?

@@ -2,7 +2,7 @@ import RaftCore
 
 /// The other nodes that this one knows, and the connections to them.
 ///
-/// A node has the same place here and in the `Roster`. Places are never reused.
+/// A node has the same index here and in the `Roster`. Indexes are never reused.
 struct Peers: ~Copyable {
     /// What a connection is for.
     enum Use: Hashable {
@@ -41,7 +41,7 @@ struct Peers: ~Copyable {
         return nil
     }
 
-    /// The place of a node that is connected.
+    /// The index of a node that is connected.
     func readyPosition(of node: NodeID) -> Int? {
         for index in all.indices where all[index].node == node {
             return all[index].isReady ? index : nil
@@ -49,7 +49,7 @@ struct Peers: ~Copyable {
         return nil
     }
 
-    /// The place of a node, if the connection on which it asked something is still up.
+    /// The index of a node, if the connection on which it asked something is still up.
     func readyPosition(of node: NodeID, on connection: ConnectionID) -> Int? {
         guard let index = readyPosition(of: node), all[index].connection == connection else {
             return nil

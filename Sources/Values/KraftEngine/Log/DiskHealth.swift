@@ -12,8 +12,8 @@ struct DiskHealth {
 
     /// The log can't grow for lack of space, or its latest write found none.
     private(set) var isFull = false
-    /// The log may lack space for another segment. Either none was prepared in this life yet, or
-    /// the disk was full and the log has only reused its own segments since.
+    /// The log may lack space for another segment. Either none was prepared in this boot epoch yet,
+    /// or the disk was full and the log has only reused its own segments since.
     private(set) var isTight = true
     /// There is nowhere to write, and nodes that could lead instead have been asked to. The groups
     /// that this node still leads are read-only.

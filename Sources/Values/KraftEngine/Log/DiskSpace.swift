@@ -73,7 +73,8 @@ package struct DiskSpace: Hashable, Sendable {
 
 /// What a node tells its peers about its disk, whenever that changes.
 struct DiskReport: Equatable {
-    /// About how long a log write takes. Rounded down to `stepMilliseconds`, so a quick disk has no news.
+    /// About how long a log write takes. Rounded down to `stepMilliseconds`, so a quick disk causes
+    /// no updates.
     var writeMilliseconds: UInt16 = 0
     /// See `DiskSpace.isFull`.
     var isFull: Bool = false

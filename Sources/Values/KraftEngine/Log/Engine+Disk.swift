@@ -175,7 +175,7 @@ extension Engine {
     /// The member that should lead a group in place of this node: the one that has most of the log,
     /// and among equals the one with the lowest id.
     ///
-    /// - `isFit`: whether the node at a place in `peers` is a candidate.
+    /// - `isFit`: whether the node at an index of `peers` is a candidate.
     func successor(of slot: Int, now: Instant, isFit: (Int) -> Bool) -> NodeID? {
         let raft = groups[slot].raft
         var best: Int?

@@ -159,7 +159,7 @@ extension Engine {
         while let handshake = durability.nextJoin(upTo: log.completed) { answerJoin(handshake) }
         answerDeclined(now: now)
         checkpointsWritten(now: now)
-        // The first write makes this life's boot record durable, so other nodes may learn of it
+        // The first write makes the current boot record durable, so other nodes may learn of it
         // now.
         if bootBatch > 0, isIntroduced {
             bootBatch = 0

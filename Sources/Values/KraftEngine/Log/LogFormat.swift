@@ -68,7 +68,7 @@ enum RecordKind: UInt8 {
     case hardState = 2
     case groupCreated = 3
     case groupRemoved = 4
-    /// A new life of this node began.
+    /// A new boot epoch of this node began.
     case boot = 5
     /// The roster entry of a node: its address, or that it left.
     case roster = 6
@@ -186,7 +186,7 @@ struct BatchHeader: Hashable {
     var writeSequence: UInt64
     /// The newest segment prepared so far. If it is missing, records in it may be lost, too.
     var prepared: UInt64
-    /// The life of the node that wrote it.
+    /// The boot epoch of the node that wrote it.
     var life: NodeLists.Life
 
     func encode(to target: UnsafeMutableRawPointer, nonce: UInt64, offset: Int) {
@@ -292,7 +292,7 @@ struct RecordHeader: Hashable {
     }
 
     /// The record at `start` in `bytes`, which start at `offset` in the segment. Nil if the record
-    /// is incomplete, or belongs to another place or an earlier use of the segment.
+    /// is incomplete, or belongs to another position or an earlier use of the segment.
     static func decode(
         _ bytes: UnsafeRawBufferPointer, at start: Int, nonce: UInt64, offset: Int
     ) -> (header: RecordHeader, payload: UnsafeRawBufferPointer)? {

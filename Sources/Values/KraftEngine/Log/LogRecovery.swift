@@ -32,12 +32,12 @@ struct RecoveredLog {
     var isTailTorn = false
     /// The end of the log is lost, so any record may have been superseded by a lost one.
     var isEndLost = false
-    /// Places where acknowledged records may be lost. All groups that may be affected are marked.
-    /// There may also be groups of which nothing else is left.
+    /// Positions where acknowledged records may be lost. All groups that may be affected are
+    /// marked. There may also be groups of which nothing else is left.
     var damages: [LogDamage] = []
 }
 
-/// A place in a log that doesn't hold what was written there.
+/// A position in a log that doesn't hold what was written there.
 public struct LogDamage: Hashable, Sendable {
     public var segment: UInt64
     /// The earliest offset that may be damaged.
@@ -75,7 +75,7 @@ struct RecoveredGroup {
     /// The group may have lost entries or votes that it acknowledged. The rest is genuine but may
     /// be outdated.
     var isDamaged = false
-    /// The group's own records say that it is damaged, even if the damaged place itself is gone.
+    /// The group's own records say that it is damaged, even if the damaged data itself is gone.
     var isMarkedDamaged = false
     var origin: GroupOrigin?
 }
@@ -252,10 +252,10 @@ struct LogRecovery {
         }
     }
 
-    /// The previous life may have ended because the sync of its last write failed. The system may
-    /// then treat the bytes as written and keep returning them, so that another sync would succeed
-    /// without making them durable. So write them again before syncing. This changes nothing in a
-    /// durable write, and completes the valid part of an incomplete one.
+    /// The previous boot epoch may have ended because the sync of its last write failed. The system
+    /// may then treat the bytes as written and keep returning them, so that another sync would
+    /// succeed without making them durable. So write them again before syncing. This changes
+    /// nothing in a durable write, and completes the valid part of an incomplete one.
     private func writeLastAgain(_ directory: inout some LogDirectory) throws(KraftError) {
         guard let write = lastWrite, let block = write.block,
             write.start.segment == log.end.segment,

@@ -12,7 +12,7 @@ public struct LogReport: Sendable {
     public var groups: [Group] = []
     /// The log's owner, according to the first readable segment header.
     public var owner: Owner?
-    /// Places where acknowledged records may be lost. A node that starts on this log needs help
+    /// Positions where acknowledged records may be lost. A node that starts on this log needs help
     /// from other nodes. Empty if the log is sound.
     public var damages: [Damage] = []
     /// What follows the last complete batch: an interrupted write, or one that is in progress right

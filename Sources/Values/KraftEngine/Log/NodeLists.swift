@@ -1,7 +1,8 @@
 import KraftRouting
 import RaftCore
 
-/// What the log records about the node itself: its lives, the other nodes, and removed groups.
+/// What the log records about the node itself: its boot epochs, the other nodes, and removed
+/// groups.
 ///
 /// Copied to the end of the log, in parts, when the segment with the older records is to be freed.
 /// Each part adds to the earlier ones and removes nothing.
@@ -28,9 +29,9 @@ struct NodeLists {
         var identity: PeerIdentity
     }
 
-    /// The newest life's record; nil for a new folder.
+    /// The newest boot record; nil for a new folder.
     var boot: BootRecord?
-    /// The newest lives, ascending, with the random number of each. At most `lifeLimit`.
+    /// The newest boot epochs, ascending, with the random number of each. At most `lifeLimit`.
     var lives: [Life] = []
     static let lifeLimit = 4_096
     /// The newest entry of each node.

@@ -75,10 +75,11 @@ struct SharedLog {
     private(set) var nextSequence: UInt64
     /// All batches up to this one are durable.
     private(set) var completed: UInt64
-    /// The last batch of this life with a record of a group.
+    /// The last batch of this boot epoch with a record of a group.
     private var lastOfGroups: UInt64 = 0
-    /// Everything that this life has promised for its groups is in the batches up to this one. It
-    /// doesn't rise with the node's own records: otherwise nodes would log each other's for ever.
+    /// Everything that this boot epoch has promised for its groups is in the batches up to this
+    /// one. It doesn't rise with the node's own records: otherwise nodes would log each other's for
+    /// ever.
     private(set) var promised: UInt64 = 0
     /// Where the last durable batch ends.
     private var durableEnd: LogPosition

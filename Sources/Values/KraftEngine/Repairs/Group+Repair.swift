@@ -106,10 +106,11 @@ extension Group {
 
     // MARK: Vouching
 
-    /// Records in which life of its node each member of the newest configuration was added. A
-    /// replica that was added in the current life of its node can't have lived there before.
+    /// Records in which boot epoch of its node each member of the newest configuration was added. A
+    /// replica that was added in the current boot epoch of its node can't have existed there
+    /// before.
     ///
-    /// - `boot`: the current life of a node; 0 if it isn't known.
+    /// - `boot`: the current boot epoch of a node; 0 if it isn't known.
     mutating func noteVouchers(_ boot: (NodeID) -> UInt64) {
         let index = raft.configurations[raft.configurations.count - 1].index
         guard raft.log.term(at: index) == raft.term else { return }
@@ -122,13 +123,13 @@ extension Group {
         }
     }
 
-    /// The life of its node in which the replica was added; 0 if unknown.
+    /// The boot epoch of its node in which the replica was added; 0 if unknown.
     func voucher(for replica: Replica) -> UInt64 {
         vouchers.first { $0.replica == replica }?.boot ?? 0
     }
 }
 
-/// In which life of its node a replica was added; 0 if that isn't known.
+/// In which boot epoch of its node a replica was added; 0 if that isn't known.
 struct Voucher {
     var replica: Replica
     var boot: UInt64

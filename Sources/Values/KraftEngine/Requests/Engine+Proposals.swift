@@ -92,7 +92,7 @@ extension Engine {
             let first = position
             var count = 0
             var size = stage.stampSize(of: proposals[Int(position)])
-            // A shape has no timestamp, so the next command must begin a run.
+            // A `shape` entry has no timestamp, so the next command must begin a run.
             let runLimit = proposals[Int(position)].kind == .shape ? 0 : runLimit
             while position >= 0 {
                 let entrySize = proposals[Int(position)].entrySize
@@ -240,7 +240,7 @@ extension Engine {
     private mutating func expireOrphans(of slot: Int, now: Instant) -> Instant {
         guard groups[slot].hasOrphans else { return .never }
         let (ended, next) = groups[slot].orphans.expire(now: now)
-        // This node's log doesn't hold them, so their places aren't kept.
+        // This node's log doesn't hold them, so no positions are kept for them.
         for orphan in ended { settle(orphan, of: slot, .unknown) }
         return next
     }

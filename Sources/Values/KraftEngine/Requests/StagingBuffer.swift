@@ -53,13 +53,13 @@ struct StagingBuffer {
         bytes.bytes(proposal.offset..<(proposal.offset + proposal.count))
     }
 
-    /// Writes the first proposal of a run as an entry, which has a timestamp unless it is a shape. It
-    /// takes `stampSize` more than `entrySize`. Returns where the next entry goes.
+    /// Writes the first proposal of a run as an entry, which has a timestamp unless its kind is
+    /// `shape`. It takes `stampSize` more than `entrySize`. Returns where the next entry goes.
     func writeFirst(
         _ proposal: Proposal, stamp: GroupTime, to target: UnsafeMutableRawPointer
     ) -> UnsafeMutableRawPointer {
         guard stampSize(of: proposal) > 0 else { return write(proposal, stamp: stamp, to: target) }
-        // Written behind its place, so that the stamp fits between the header and the rest.
+        // Written after its usual position, so that the stamp fits between the header and the rest.
         let end = write(proposal, stamp: stamp, to: target + EntryStamp.size)
         let kind: EntryKind = proposal.route == 0 ? .stampedCommand : .stampedRoutedCommand
         let payload = proposal.entrySize - LogFormat.entryHeaderSize + EntryStamp.size
@@ -73,7 +73,7 @@ struct StagingBuffer {
     func stampSize(of first: Proposal) -> Int { first.kind == .command ? EntryStamp.size : 0 }
 
     /// Writes a proposal as an entry and returns where the next one goes. `stamp` is used only for
-    /// session entries and some shapes.
+    /// session entries and some `shape` entries.
     @inline(__always)
     func write(
         _ proposal: Proposal, stamp: GroupTime, to target: UnsafeMutableRawPointer

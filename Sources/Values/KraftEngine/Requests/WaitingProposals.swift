@@ -50,7 +50,7 @@ struct WaitingProposals {
         stagedCount += 1
     }
 
-    /// Removes all staged proposals. Returns the place of the first; -1 if there are none.
+    /// Removes all staged proposals. Returns the index of the first; -1 if there are none.
     mutating func takeStaged() -> Int32 {
         defer { (firstStaged, stagedCount) = (-1, 0) }
         return firstStaged
@@ -76,8 +76,8 @@ struct WaitingProposals {
         return first
     }
 
-    /// Ends the wait for one entry. Returns who was waiting; nil if nobody was. The entry's place
-    /// is kept until the entries before it are applied.
+    /// Ends the wait for one entry. Returns who was waiting; nil if nobody was. The entry's
+    /// position is kept until the entries before it are applied.
     mutating func end(at index: LogIndex, _ term: Term?) -> Origin? {
         var (low, high) = (0, logged.count)
         while low < high {

@@ -1,19 +1,20 @@
 import RaftCore
 
-/// The lives of this node on its data folder, and what it promised in them.
+/// The boot epochs of this node on its data folder, and what it promised in them.
 ///
-/// Each life has a sequence number and a random number. Other nodes remember both, and how far the
-/// log was durable. Thereby a node learns that it runs on an older copy of its folder.
+/// Each boot epoch has a sequence number and a random number. Other nodes remember both, and how
+/// far the log was durable. Thereby a node learns that it runs on an older copy of its folder.
 struct BootEpochs {
-    /// What the log says about this life.
+    /// What the log says about this boot epoch.
     private(set) var record: BootRecord
-    /// Until then, promises that earlier lives made with their beats may still bind this node.
+    /// Until then, promises that earlier boot epochs made with their beats may still bind this
+    /// node.
     let votesHeldUntil: Instant
-    /// The known lives, by their numbers.
+    /// The known boot epochs, by their numbers.
     private var known: [UInt64: NodeLists.Life] = [:]  // ordered: looked up only
     private let oldest: UInt64
 
-    /// Begins a life.
+    /// Begins a boot epoch.
     ///
     /// - `store`: the id by which others know the folder.
     /// - `boot`: its random number.
@@ -23,7 +24,7 @@ struct BootEpochs {
         founding: Founding, now: Instant
     ) {
         let lists = recovered.lists
-        // Also count lives whose boot record was lost.
+        // Also count boot epochs whose boot record was lost.
         let lives = max(lists.boot?.lives ?? 0, lists.lives.last?.number ?? 0)
         let promised = recovered.lists.boot?.holdMilliseconds ?? 0
         let isBootLost = recovered.isEndLost || lives > (lists.boot?.lives ?? 0)
@@ -43,31 +44,32 @@ struct BootEpochs {
         votesHeldUntil = now + .milliseconds(UInt64(held))
     }
 
-    /// If the end of the log is lost, lives that other nodes remember may be lost with it. Their
-    /// numbers must not be used again, so this skips more numbers than any node has lives. It skips
-    /// more each time, because the log always continues in a later segment. This node needn't know
-    /// the lost lives: all its groups are damaged, so nothing that it still holds counts.
+    /// If the end of the log is lost, boot epochs that other nodes remember may be lost with it.
+    /// Their numbers must not be used again, so this skips more numbers than any node has boot
+    /// epochs. It skips more each time, because the log always continues in a later segment. This
+    /// node needn't know the lost boot epochs: all its groups are damaged, so nothing that it still
+    /// holds counts.
     static func skipped(by recovered: RecoveredLog) -> UInt64 {
         recovered.isEndLost ? recovered.end.segment << 20 : 0
     }
 
-    /// The random number of this life.
+    /// The random number of this boot epoch.
     var boot: UInt64 { record.boot }
     var current: NodeLists.Life { .init(number: record.lives, boot: record.boot) }
 
-    /// The newest lives, ascending.
+    /// The newest boot epochs, ascending.
     var newest: [NodeLists.Life] {
         known.values.sorted { $0.number < $1.number }.suffix(NodeLists.lifeLimit)
     }
 
     /// Whether this node can be the one that another node remembers. If not, this node runs on an
-    /// older copy of its folder: it doesn't know the lives after the copy was made, has had different
-    /// ones, or has continued a life's log before its end.
+    /// older copy of its folder: it doesn't know the boot epochs after the copy was made, has had
+    /// different ones, or has continued a boot epoch's log before its end.
     func include(_ remembered: PeerIdentity) -> Bool {
         guard remembered.store == record.store, remembered.lives >= max(1, oldest) else {
             return true
         }
-        // Earlier lives that are missing were lost by damage.
+        // Earlier boot epochs that are missing were lost by damage.
         guard let life = known[remembered.lives] else { return remembered.lives < record.lives }
         let next = known[life.number + 1]?.firstBatch ?? .max
         return life.boot == remembered.boot && remembered.durable < next
@@ -81,14 +83,14 @@ struct BootEpochs {
 
     // MARK: Promises
 
-    /// When all promises of earlier lives have expired.
+    /// When all promises of earlier boot epochs have expired.
     var promiseDeadline: Instant {
         let isLonger = record.earlierLeaseMilliseconds > record.leaseMilliseconds
         return isLonger ? votesHeldUntil : .never
     }
 
-    /// Forgets the promises of earlier lives once they have expired. Returns whether `record` has
-    /// changed.
+    /// Forgets the promises of earlier boot epochs once they have expired. Returns whether `record`
+    /// has changed.
     mutating func forgetEarlierPromises(now: Instant) -> Bool {
         guard now >= promiseDeadline else { return false }
         record.earlierLeaseMilliseconds = 0

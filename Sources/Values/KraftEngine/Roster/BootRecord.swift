@@ -1,15 +1,16 @@
 import RaftCore
 
-/// Written at the start of each life of a node.
+/// Written at the start of each boot epoch of a node.
 struct BootRecord: Hashable, BinaryCodable {
     var store: UInt64
     var lives: UInt64
-    /// What this life promises with each beat. The next life waits until that promise has expired.
+    /// What this boot epoch promises with each beat. The next boot epoch waits until that promise
+    /// has expired.
     var leaseMilliseconds: UInt32
-    /// The longest promise of earlier lives, kept until one life has lasted that long. Several
-    /// lives may end before the promise expires.
+    /// The longest promise of earlier boot epochs, kept until one boot epoch has lasted that long.
+    /// Several boot epochs may end before the promise expires.
     var earlierLeaseMilliseconds: UInt32
-    /// The random number of this life, sent in the handshake.
+    /// The random number of this boot epoch, sent in the handshake.
     var boot: UInt64
     var founding = Founding.unknown
     /// The record was read from a log of format 2, where it ends before the founding.

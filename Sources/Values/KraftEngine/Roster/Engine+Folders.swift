@@ -4,7 +4,8 @@ import RaftCore
 /// made promises (`docs/decisions/0013-store-identity.md`).
 ///
 /// Such a folder keeps its data, but all its replicas count as damaged, and the others refuse it until
-/// it is let in again. An older copy first takes another id, so that it is a stranger like an empty one.
+/// it is let in again. An older copy first takes another id, so that it is an unknown peer, as an
+/// empty folder is.
 extension Engine {
     // MARK: What others remember of this node
 
@@ -46,7 +47,7 @@ extension Engine {
         _ = writeRecord(.identity, roster.succession.record, about: configuration.node)
         guard isCopy else { return }
         lives.rename(to: nextStore)
-        // Like a life, the id must be durable before others learn of it.
+        // Like a boot record, the id must be durable before others learn of it.
         bootBatch = writeRecord(.boot, lives.record)
         effects.closes += handshakes.removeAll()
         for index in peers.indices where !peers[index].link.isDown { dropLink(index, now: now) }
@@ -91,8 +92,9 @@ extension Engine {
         _ = writeRecord(.nodeLists, lists)
     }
 
-    /// A stranger has answered this node. If it is an older copy of the peer's folder, it is let in once
-    /// the true folder has been away for a while, and all others serve the groups without it.
+    /// An unknown folder has answered this node. If it is an older copy of the peer's folder, it is
+    /// let in once the true folder has been away for a while, and all others serve the groups
+    /// without it.
     mutating func considerCopy(_ hello: Hello, at index: Int, now: Instant) {
         guard hello.copyOf != 0, !roster.isStranger(hello.copyOf, at: index) else { return }
         peers[index].report.copySince = min(peers[index].report.copySince, now)

@@ -90,7 +90,7 @@ extension Engine {
         if roster.count > 0 { joining.seekMajority(from: now + .seconds(5)) }
     }
 
-    /// Logs and applies an entry if it is news. Returns its batch, or nil if it isn't news.
+    /// Logs and applies an entry if it changes the roster. Returns its batch, or nil otherwise.
     mutating func learn(_ entry: RosterEntry, now: Instant) -> UInt64? {
         guard let news = roster.news(in: entry) else { return nil }
         let wasSuccessor = roster.isSuccessor
@@ -158,7 +158,7 @@ extension Engine {
 
     // MARK: Telling
 
-    /// Sends news to all connected peers, including a node that has just left.
+    /// Sends an update to all connected peers, including a node that has just left.
     private mutating func broadcastRoster(_ entries: [RosterEntry]) {
         for index in peers.indices where peers[index].isReady { sendRoster(entries, to: index) }
     }
@@ -198,7 +198,7 @@ extension Engine {
 
     // MARK: The log
 
-    /// Logs that the promises of earlier lives have expired.
+    /// Logs that the promises of earlier boot epochs have expired.
     mutating func forgetEarlierPromises(now: Instant) {
         if lives.forgetEarlierPromises(now: now) { _ = writeRecord(.boot, lives.record) }
     }

@@ -8,8 +8,8 @@ struct PeerIdentity: Hashable, BinaryCodable {
     var store: UInt64 = 0
     var lives: UInt64 = 0
     var boot: UInt64 = 0
-    /// The node has said in that life that its log is durable up to this batch. Not part of the
-    /// encoding, because format 3 lacks it.
+    /// The node has said in that boot epoch that its log is durable up to this batch. Not part of
+    /// the encoding, because format 3 lacks it.
     var durable: UInt64 = 0
 
     /// Why the sender of `hello`, if it has this folder, isn't the node that was known here. Nil if it

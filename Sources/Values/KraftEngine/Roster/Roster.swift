@@ -6,7 +6,7 @@ import RaftCore
 /// wins. The roster decides which nodes are dialled and let in. Each group decides which members
 /// vote.
 ///
-/// A node has the same place here and in `Peers`. Places are never reused.
+/// A node has the same index here and in `Peers`. Indexes are never reused.
 struct Roster {
     struct Member {
         let node: NodeID
@@ -81,7 +81,7 @@ struct Roster {
     enum Change {
         /// The entry is about this node.
         case own
-        /// The node wasn't known before. It gets the next place.
+        /// The node wasn't known before. It gets the next index.
         case added
         /// - `isBack`: the node had left the cluster before.
         case changed(place: Int, isBack: Bool, isMoved: Bool)
@@ -153,7 +153,7 @@ struct Roster {
 
     /// Everything this node knows, including about itself.
     ///
-    /// - `isConnected`: by place. Only of these nodes it is certain where they are now.
+    /// - `isConnected`: by index. Only the addresses of connected nodes are known to be current.
     func entries(isConnected: (Int) -> Bool) -> [RosterEntry] {
         [own] + members.indices.map { isConnected($0) ? members[$0].record : members[$0].entry }
     }
@@ -163,7 +163,7 @@ struct Roster {
         position(of: node).map { members[$0].record } ?? own
     }
 
-    /// What is known about a node once `entry` has been heard; nil if that is no news.
+    /// What is known about a node once `entry` has been heard; nil if the entry changes nothing.
     func news(in entry: RosterEntry) -> RosterEntry? {
         var entry = entry
         entry.movedTo = ""
@@ -338,8 +338,8 @@ struct Roster {
     mutating func announced(_ address: String, at index: Int, isReached: Bool) -> Bool {
         guard !address.isEmpty else { return false }
         let isConfigured = members[index].generation == 0
-        // A configuration may have another address for the same place. So what counts is what the
-        // node said when it was met first.
+        // A configuration may have another address for the same endpoint. So what counts is what
+        // the node said when it was met first.
         let before = isConfigured ? members[index].announcedAddress : members[index].address
         if before.isEmpty || !isConfigured { members[index].announcedAddress = address }
         guard !before.isEmpty else { return true }
@@ -355,7 +355,7 @@ struct Roster {
         return hadMoved
     }
 
-    /// Another node is connected to this one at `address`. Returns whether that is news.
+    /// Another node is connected to this one at `address`. Returns whether that changes anything.
     mutating func isSeen(_ index: Int, at address: String) -> Bool {
         guard ![members[index].address, members[index].newAddress].contains(address) else {
             return false

@@ -6,8 +6,8 @@ import RaftCore
 /// Nobody opens, touches or closes a brief session. Its first command creates it. A full table
 /// never refuses a session, but evicts the oldest one.
 ///
-/// Each command's tag carries its session's birth, which is the time at which the session began.
-/// Sessions end in order of birth, and `horizon` is the last session that ended. The group
+/// Each command's tag carries its session's start time (`birth` in the code).
+/// Sessions end in order of start time, and `horizon` is the last session that ended. The group
 /// therefore knows every session born after `horizon` that has sent it a command, and it refuses
 /// the commands of all earlier sessions. An evicted session can't be mistaken for a new one. This
 /// holds however wrong the clocks are, and also after two groups' sessions are merged.
@@ -94,8 +94,9 @@ struct BriefSessions: Sendable {
 
     /// Ends the oldest sessions whose lifetime has passed.
     ///
-    /// A session stays if a wrong clock has put its birth in the future. Ending that session would
-    /// move `horizon` into the future, and the group would refuse every session born before then.
+    /// A session stays if a wrong clock has put its start time in the future. Ending that session
+    /// would move `horizon` into the future, and the group would refuse every session born before
+    /// then.
     mutating func expire(at clock: UInt64) {
         while count > 0, entries[0].session.expiry < clock,
             entries[0].key.birth + BriefSessions.lifeMilliseconds < clock
@@ -172,7 +173,7 @@ extension FormatVersion {
 }
 
 extension Engine {
-    /// The birth time for a brief session that begins now. Nil if brief sessions are unavailable,
+    /// The start time for a brief session that begins now. Nil if brief sessions are unavailable,
     /// because the cluster's format is too old or this node doesn't know the time.
     package func sessionBirth(now: Instant) -> GroupTime? {
         let time = clock.time(at: now)

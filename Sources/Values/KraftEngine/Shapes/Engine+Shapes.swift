@@ -255,7 +255,7 @@ extension Engine {
         return name
     }
 
-    // MARK: Births
+    // MARK: Pending splits
 
     /// The child's state machine has its first state, and the child serves from now on. Until a
     /// snapshot is durable, a restart must rebuild that state.

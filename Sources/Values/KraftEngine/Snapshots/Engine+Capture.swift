@@ -102,7 +102,7 @@ extension Engine {
     }
 
     /// Starts the captures that are due, at the end of a turn. Nothing more is applied before the
-    /// driver carries them out.
+    /// driver executes them.
     mutating func startCaptures() {
         while let slot = snapshots.captures.next(limit: limits.captureLimit) {
             guard groups[slot].isRunning, !groups[slot].isRestoring, groups[slot].capture == nil,

@@ -7,7 +7,7 @@ struct EngineState {
     /// Of format 5. It is written only if there are rules, or a split isn't over.
     private static let version: UInt8 = 3
     private static let plainVersion: UInt8 = 2
-    /// Of format 2. It has neither a clock nor a shape.
+    /// Of format 2. It has neither a clock nor a descriptor.
     static let earlyVersion: UInt8 = 1
 
     var name: GroupName
@@ -69,7 +69,7 @@ struct EngineState {
             if try reader.readFlag() { child = GroupID(try reader.read(UInt64.self)) }
             guard child != nil || rules != GroupRules() else { throw ByteReader.Malformed() }
         }
-        // Only groups that keep track of their keys have a shape, at the end.
+        // Only groups that keep track of their keys have a descriptor, at the end.
         if reader.remaining > 0, !isEarly {
             shape = try KeyRangeState(from: &reader)
             guard shape?.descriptor.epoch == epoch else { throw ByteReader.Malformed() }

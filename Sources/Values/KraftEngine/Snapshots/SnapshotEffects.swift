@@ -1,6 +1,6 @@
 import RaftCore
 
-/// Capture the group's state machine as it is **now**, in the turn that carries out this effect.
+/// Capture the group's state machine as it is **now**, in the turn that executes this effect.
 /// Exactly the entries up to `name.position` are applied. Then, off the event loop, write the file
 /// with `SnapshotEncoder`, sync it, give it its name, and sync the folder. Answered by
 /// `snapshotCaptured` or `snapshotCaptureFailed`.

@@ -2,7 +2,7 @@ import KraftRouting
 import RaftCore
 
 /// The snapshots that a node is taking, fetching and sending, and those that were replaced. All are
-/// limited by `EngineConfiguration.Snapshots`, except for one place per group in each queue.
+/// limited by `EngineConfiguration.Snapshots`, except for one item per group in each queue.
 struct SnapshotTraffic: ~Copyable {
     var captures = SnapshotCaptures()
     var fetches = SnapshotFetches()

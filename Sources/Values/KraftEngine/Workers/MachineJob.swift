@@ -74,7 +74,7 @@ struct WorkerState: Equatable {
     var hasFolder = false
     /// Another replica needs a snapshot that has the machine's state.
     var isCopyWanted = false
-    /// What the group owns until it has a shape; nil outside keyspaces.
+    /// What the group owns until it has a descriptor; nil outside keyspaces.
     var firstPart: KeyPart?
     /// When `RangeOrder.confine` may be ordered again.
     var nextConfinement = Instant.zero

@@ -82,7 +82,8 @@ struct RecordPages: Sendable {
 
     // MARK: Many records
 
-    /// Takes out the records of a part. Ranges move as whole pages. Hashes need a look at each key.
+    /// Takes out the records of a part. Ranges move as whole pages. With hashes, each key is
+    /// checked.
     mutating func split(off part: KeyPart) -> RecordPages {
         var other = RecordPages()
         guard !part.isEmpty else { return other }
