@@ -1,12 +1,13 @@
-/// Whether the loop may begin a write that could make it wait. Times are nanoseconds.
+/// Decides whether the loop may begin a write that could block it. Times are nanoseconds.
 ///
-/// A write that must not wait is refused whenever the file's time of change is to be updated, which is most of the time. That
-/// update waits only for a disk that is slow. So the loop risks it right after the disk has been quick.
+/// The kernel refuses a non-blocking write whenever the file's modification time needs an update,
+/// which is most of the time. That update blocks only on a slow disk. So the loop takes the risk
+/// right after the disk has been fast.
 package struct DiskTrust {
     private static let quickWrite: UInt64 = 5_000_000
     private static let span: UInt64 = 2_000_000
     private static let longBeginning: UInt64 = 1_000_000
-    /// The loop waits for at most one part in so many of its time.
+    /// The loop may be blocked for at most `1 / waitShare` of its time.
     private static let waitShare: UInt64 = 20
 
     private var trustedUntil: UInt64 = 0

@@ -9,9 +9,25 @@ package protocol EventLoopDelegate: AnyObject {
     func loopTurnEnds()
 }
 
-/// One thread that owns one libuv loop.
+/// One thread that owns one libuv loop. A node runs its network IO and its timers on it.
 ///
-/// Loop-confined members may be used only on that thread (and before `start`).
+/// State that only this thread touches is called *loop-confined*, and needs no lock. Loop-confined
+/// members may be used only on that thread (and before `start`). Other threads hand work over with
+/// `execute`, which queues a job in the inbox and wakes the loop once for a whole batch. Code on
+/// the loop must never block: `work` runs blocking calls on libuv's thread pool, and delivers their
+/// results on the loop.
+///
+/// The loop works in *turns*, so that its owner can batch:
+///
+/// 1. The first callback opens a turn and reads the clock. `now` keeps that time until the turn
+///    ends.
+/// 2. libuv delivers the events that are ready: received bytes, jobs, finished work, the timer.
+/// 3. The Swift tasks that were queued through `LoopExecutor` run.
+/// 4. The delegate gets `loopTurnEnds`, once for all of the above. It can act on everything that
+///    the turn has collected, and call `requestTurn` if work is left.
+///
+/// The loop keeps each object with an open handle alive. `stop` closes them all, and the thread
+/// ends when the work in flight is done. The loop knows nothing of Raft or of formats.
 ///
 /// `@unchecked Sendable`: the state that other threads use is protected by `inbox`'s mutex; the
 /// rest is loop-confined.
@@ -22,7 +38,7 @@ package final class EventLoop: @unchecked Sendable {
     private struct Inbox {
         var jobs: [Job] = []
         var tasks: [LoopTask] = []
-        /// A wake-up is in flight, so no other is needed until the loop has looked.
+        /// A wake-up is in flight, so no other is needed until the loop has emptied the inbox.
         var isWoken = false
         /// The async handle is being closed and must not be used any more.
         var isClosed = false

@@ -34,7 +34,8 @@ package struct Folder: Sendable {
         try parent.sync()
     }
 
-    /// Takes all rights from others than its owner. Does nothing where that isn't allowed.
+    /// Removes all permissions of users other than the owner. Does nothing where that isn't
+    /// allowed.
     package func makePrivate() {
         var status = stat()
         // A sticky folder, like /tmp, is meant to be shared.

@@ -79,7 +79,7 @@ package final class KernelWriter: LoopResource {
         }
     }
 
-    /// A write that is under way still ends, like work on the pool.
+    /// A write that is in flight still completes, like work on the pool.
     func closeNow() {
         isRetired = true
         guard underWay == nil, let poll = poll.take() else { return }

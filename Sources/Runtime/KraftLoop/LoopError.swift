@@ -20,9 +20,9 @@ package struct LoopError: Error, Hashable, Sendable, CustomStringConvertible {
     /// can be repeated.
     package private(set) var isOutOfFiles = false
 
-    /// Says more than the code does.
+    /// A description that is more specific than the code.
     var detail: String?
-    /// Whether the other end has said nothing in TLS, which is optional: dial it again without.
+    /// Whether the other end doesn't speak TLS while TLS is optional. Dial it again without TLS.
     package internal(set) var isPlain = false
 
     package init(_ code: Int32, _ operation: String, isOfSync: Bool = false) {

@@ -19,7 +19,8 @@ package final class NameService: Sendable {
 
     private struct Name {
         var hosts: [String] = []
-        /// Each caller begins with another address, so that one that accepts but can't help isn't always first.
+        /// Rotates the addresses, so that a host that accepts connections but can't serve isn't
+        /// always first.
         var turn = 0
         /// Nil unless the name is being looked up.
         var waiters: [@Sendable (Answer) -> Void]?

@@ -92,7 +92,7 @@ package struct NetworkAddress: Hashable, Sendable, CustomStringConvertible {
     package var isLiteral: Bool { literal != nil }
 }
 
-/// Holds a port while it lives, to find out whether the port can be had.
+/// Binds a port for the lifetime of the object, to find out whether the port is free.
 package final class PortProbe {
     private let socket: Int32
 

@@ -75,7 +75,8 @@ package enum OpenFiles {
 
     // MARK: Files
 
-    /// Opens a file or folder, if necessary in place of a spare descriptor. Pass the result to `close`.
+    /// Opens a file or folder, giving up a spare descriptor if necessary. Pass the result to
+    /// `close`.
     ///
     /// - `attempt`: returns a descriptor, or the negative errno. So does this function.
     static func open(_ attempt: () -> Int32) -> Int32 {

@@ -38,7 +38,8 @@ package final class TCPConnection: LoopResource {
     package var tag: UInt64 = 0
     /// Whether the connection stays open when the peer has ended its half of it.
     package var staysHalfOpen = false
-    /// While it is set, each read is short, so that the owner has little to keep.
+    /// Set while the peer is unauthenticated. Reads are then short, so the owner has little to
+    /// buffer.
     package var isStranger = false
     private var hasPeerEnded = false
     let loop: EventLoop
@@ -412,7 +413,7 @@ package final class TCPConnection: LoopResource {
         closeNow()
     }
 
-    /// Ends the connection after this time. Nil takes that back.
+    /// Ends the connection after this time. Nil cancels the timeout.
     func limitTime(milliseconds: UInt64?) {
         if let timeLimit = timeLimit.take() { uv_close(kraft_uv_handle(timeLimit), freeHandle) }
         guard let milliseconds, state != .closed else { return }

@@ -2,10 +2,24 @@ import KraftMachines
 import KraftRouting
 import RaftCore
 
-/// A state machine that keeps the tables of a `SQLiteModel` in a SQLite database, so they may be larger than memory.
+/// A state machine that keeps the tables of a `SQLiteModel` in a SQLite database, so they may be
+/// larger than memory.
 ///
-/// All commands since the last checkpoint share one transaction, and only `persist` commits it. So a command costs no
-/// sync of its own, and a crash leaves exactly the state of a checkpoint.
+/// You write the model: a schema, and functions that run SQL for each command and query. The
+/// machine adds durability, snapshots, splits and merges. Each replica of a group has its own
+/// database.
+///
+/// All commands since the last checkpoint share one SQLite transaction. Only `persist` commits it,
+/// together with the checkpoint. So a command costs no sync of its own, and a crash leaves exactly
+/// the state of a checkpoint. The Raft log has the commands after it.
+///
+/// Each command runs in a savepoint. If the model throws, only that command is rolled back, on
+/// every replica alike. An error of the disk or of memory affects only one replica, so it must not
+/// become a reply: it sets `failure`, and the machine executes nothing more.
+///
+/// Each row belongs to the key in its table's key column. A split moves the rows of some keys to
+/// another database, and a merge copies them in. A snapshot streams the rows from a connection of
+/// its own, so no table has to fit into memory.
 public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskStateMachine,
     @unchecked Sendable
 {
@@ -28,14 +42,20 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     private var ownership: KeyOwnership?
     private var findings = ConfinementFindings()
 
-    /// - `cacheSizeBytes`: the memory for pages of this group's database, at least 64 KiB. The operating system caches
-    ///   the file too.
+    /// Creates a machine without rows. It opens no file yet.
+    ///
+    /// - Parameter model: The schema, and the code of commands and queries.
+    /// - Parameter cacheSizeBytes: The memory for pages of this group's database, at least 64 KiB.
+    ///   The operating system caches the file too.
     public init(_ model: Model, cacheSizeBytes: Int = 4 << 20) {
         (self.model, self.cacheSizeBytes) = (model, max(cacheSizeBytes, 64 << 10))
     }
 
-    /// Throws a `DatabaseError` if the model's schema is wrong or breaks a rule. Otherwise you learn that only when
-    /// replicas fail to open.
+    /// Checks the model's schema. Without this call, you learn of a mistake only when replicas fail
+    /// to open.
+    ///
+    /// - Throws: A `DatabaseError` if the schema is invalid or breaks a rule of
+    ///   `SQLiteModel.schema`.
     public static func checkSchema() throws {
         _ = try Store(schema, at: .temporary, cacheSizeBytes: 1 << 20)
     }
@@ -49,7 +69,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         try Store(Self.schema, at: location, cacheSizeBytes: cacheSizeBytes)
     }
 
-    /// Any error of `body` ends the machine for good.
+    /// Runs `body`. Any error that it throws sets `failure`, which stops the machine permanently.
     private func latching<Value>(_ body: () throws -> Value) throws -> Value {
         if let failure { throw failure }
         do { return try body() } catch {
@@ -68,7 +88,10 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
 
     // MARK: Commands and queries
 
-    /// Carries out one command, and throws what the model throws. For tests of a model without a cluster.
+    /// Executes one command, for tests of a model without a cluster.
+    ///
+    /// - Returns: The model's reply.
+    /// - Throws: What the model throws.
     public func execute(
         _ command: Command, at context: ApplyContext = ApplyContext(index: LogIndex(1))
     ) throws -> Reply {

@@ -54,7 +54,8 @@ public protocol SQLiteModel: Sendable {
     /// See `StateMachine.addsData`. True by default.
     static func addsData(_ command: Command) -> Bool
 
-    /// Carries out a committed command. It must do the same on every replica. If it throws, it has no effect.
+    /// Executes a committed command. It must do the same on every replica. If it throws, it has no
+    /// effect.
     func apply(_ command: Command, at context: ApplyContext, in db: Database) throws -> Reply
 
     /// The reply to a command that has thrown and was rolled back. With nil, the default, the proposer gets

@@ -14,7 +14,8 @@ final class ClusterHandler: Sendable {
     private let exposures: @Sendable () -> [String]
     private let isLeaving: @Sendable () -> Bool
     private let allows: @Sendable (AccessRequest, ServerRequest) -> Bool
-    /// Not the directory's: how often clients ask must not change what placement measures.
+    /// Separate from the directory's rates, so that how often clients ask can't change what
+    /// placement measures.
     private let rates = Mutex(CommandRates())
     private let readinessState = Mutex(Readiness())
 
@@ -123,7 +124,8 @@ final class ClusterHandler: Sendable {
             throw fault
         }
         let groups = await manager.status().groups
-        // Without a directory, a node learns of a split elsewhere only when one of its requests meets it.
+        // Without a directory, a node learns of a split on other nodes only when one of its
+        // requests meets it.
         if !request.isForwarded, table.division != nil,
             !Set(table.claims.map(\.group)).isSubset(of: groups.map(\.name))
         {

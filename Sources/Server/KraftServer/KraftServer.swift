@@ -4,7 +4,31 @@ import Logging
 import ServiceLifecycle
 import Synchronization
 
-/// PLACEHOLDER
+/// Serves a node over HTTP: its groups, the cluster, backups, health, metrics, the admin page, and
+/// the routes of services.
+///
+/// <!-- snippet: let kraft: KraftMultiRaft -->
+/// ```swift
+/// try await KraftServer(kraft, http: "127.0.0.1:8001").run()
+/// ```
+///
+/// The server neither starts the node nor shuts it down. In a `ServiceGroup`, list it after the node. It adds
+/// `http=host:port` to the node's `info`, so that other nodes forward requests to it.
+///
+/// The server has no state that must outlive the process, and knows no service's keys or commands.
+/// Each `KraftService` opens its own keyspaces and contributes its routes. A request goes through
+/// these steps:
+///
+/// 1. The port parses the request's head on the node's event loop, and finds the route.
+/// 2. The server checks the `BrowserPolicy`, and the token against the route's `Permission`.
+/// 3. The port collects the body. All bodies in flight share one budget, `bodyBudgetBytes`.
+/// 4. The route answers, either on the loop or in a task. The loop saves two thread switches, and
+///    all requests that arrive in one turn of the loop are proposed together.
+/// 5. If the route throws a fault with a `forwardTarget`, the server forwards the request to
+///    another node, over the existing connection between the peers. So a client needn't know which
+///    nodes hold a group. Streamed backups and restores aren't forwarded.
+///
+/// Every error but `outcome_unknown` guarantees that the request did not take effect.
 public final class KraftServer: Service, Sendable {
     /// The limit of open connections of a port. Further ones wait in the kernel's queue.
     public static let connectionLimit = OpenFiles.connectionLimit(most: 4_096, ports: 2)
@@ -14,7 +38,7 @@ public final class KraftServer: Service, Sendable {
 
     /// How long `/readyz` fails while all else is served, before the server stops.
     private static let noticeTime = Duration.milliseconds(500)
-    /// How long requests that are under way may take after that.
+    /// How long requests in flight may take after that.
     private static let lastRequestsTime = Duration.seconds(2)
 
     /// The node that is served.
@@ -23,7 +47,7 @@ public final class KraftServer: Service, Sendable {
     let relay: Relay
     let dispatcher: Dispatcher
     let browsers: BrowserPolicy
-    /// What is wrong with the ports that it has opened.
+    /// Security warnings about the ports that the server has opened.
     let exposures = Mutex([String]())
     /// `/readyz` fails, because the server is about to stop.
     let isLeaving = Atomic(false)
@@ -32,9 +56,13 @@ public final class KraftServer: Service, Sendable {
     private let services: [any KraftService]
     private let hasRun = Atomic(false)
 
-    /// - `http`: where to listen, as `host:port`. Port 0 picks a free one.
-    /// - `services`: they are started in this order. If two routes fit a request, the earlier one gets it.
-    /// - `browsers`: which web pages may use the port.
+    /// Creates a server. It opens no port until `run`.
+    ///
+    /// - Parameter kraft: The node to serve.
+    /// - Parameter http: Where to listen, as `host:port`. Port 0 picks a free port.
+    /// - Parameter services: The services, which are started in this order. If two routes match a
+    ///   request, the earlier route gets it.
+    /// - Parameter browsers: Which web pages may use the port.
     public init(
         _ kraft: KraftMultiRaft, http: String, services: [any KraftService] = [],
         browsers: BrowserPolicy = BrowserPolicy()
@@ -47,10 +75,11 @@ public final class KraftServer: Service, Sendable {
 
     /// Serves until graceful shutdown, cancellation, or the end of the node. Can be called once.
     ///
-    /// At a graceful shutdown, `/readyz` fails for half a second first. Requests that are under way then have two
-    /// seconds to end before the port closes.
+    /// At a graceful shutdown, `/readyz` fails for half a second first. Requests in flight then
+    /// have two seconds to end before the port closes.
     ///
-    /// Throws `configuration` if it can't listen, and what the node's start or a service throws.
+    /// - Throws: `configuration` if the server can't listen, and any error of the node's start or
+    ///   of a service.
     public func run() async throws { try await run { _ in } }
 
     /// Like ``run()``, and calls `onListening` with the port's address once it is open.
@@ -66,7 +95,8 @@ public final class KraftServer: Service, Sendable {
                 + WatchRoutes(self).routes,
             serviceCount: services.count)
         defer { dispatcher.end() }
-        // Services may wait for the cluster. If that waits to be founded, only the port can end the wait.
+        // Services may wait for the cluster. A cluster that awaits initialization needs the port
+        // first.
         let listensFirst = await kraft.awaitsInitialization
         if !listensFirst {
             for service in services { try await start(service) }
@@ -84,7 +114,7 @@ public final class KraftServer: Service, Sendable {
             relay.attach(nil)
             kraft.agent.setCourier(nil)
         }
-        // Not children of this task: they go on while the services drain.
+        // The services run in an unstructured task, so that they keep running while they drain.
         let work = Task {
             do { try await serve(startsServices: listensFirst) } catch {
                 ender.finish(throwing: error)
@@ -110,7 +140,8 @@ public final class KraftServer: Service, Sendable {
         if let failure { throw failure }
     }
 
-    /// Tells load balancers to go elsewhere, then takes no more requests, and waits for those under way.
+    /// Fails `/readyz` so that load balancers stop sending requests. Then stops accepting requests,
+    /// and waits for those in flight.
     package func leave() async {
         isLeaving.store(true, ordering: .relaxed)
         try? await Task.sleep(for: KraftServer.noticeTime)
@@ -153,20 +184,21 @@ public final class KraftServer: Service, Sendable {
         }
         book.own = address.description
         do throws(KraftError) { try await kraft.amendInfo(["http": address.description]) } catch {
-            // Then other nodes can't pass requests on to this one. Everything else works.
+            // Then other nodes can't forward requests to this node. Everything else works.
             kraft.logger.warning(
                 "other nodes don't learn this node's HTTP port", metadata: ["error": "\(error)"])
         }
     }
 
-    /// Opens another port on the node's loop, for a service's own protocol. It stays open until the server stops gracefully, or the
-    /// node shuts down.
+    /// Opens another port on the node's loop, for a service's own protocol. The port stays open
+    /// until the server stops gracefully, or the node shuts down.
     ///
-    /// - `address`: `host:port`. Port 0 picks a free one.
-    /// - `name`: stands for it in `KraftConfiguration.tlsOptional`, in metrics and in warnings.
-    /// - `make`: is called once, on the loop.
-    ///
-    /// Returns the port's address. Throws `configuration` if it can't listen.
+    /// - Parameter address: `host:port`. Port 0 picks a free port.
+    /// - Parameter name: The port's name in `KraftConfiguration.tlsOptional`, in metrics and in
+    ///   warnings.
+    /// - Parameter make: Creates the handler. It is called once, on the loop.
+    /// - Returns: The port's address.
+    /// - Throws: `configuration` if the server can't listen.
     public func listen(
         on address: String, named name: String,
         _ make: @escaping @Sendable (ServicePort) -> any PortHandler
@@ -210,7 +242,8 @@ public final class KraftServer: Service, Sendable {
         }
     }
 
-    /// Whether the request's token allows something more, for answers that list only what a client may see.
+    /// Whether the request's token also allows `access`. Use it for answers that list only what a
+    /// client may see.
     public func allows(_ access: AccessRequest, for request: ServerRequest) -> Bool {
         guard let gate = kraft.configuration.gate, let identity = request.identity else {
             return true
@@ -218,8 +251,9 @@ public final class KraftServer: Service, Sendable {
         return (try? gate.check(identity, access)) != nil
     }
 
-    /// Answers a request with `here`. If that throws a fault with `elsewhere`, another node answers. The server does
-    /// this for each route; call it to see or change the other node's answer.
+    /// Answers a request with `here`, and forwards it to another node if `here` throws a fault with
+    /// a `forwardTarget`. The server does this for each route; call it to see or change the other
+    /// node's answer.
     public func passingOn(
         _ request: ServerRequest, _ here: () async throws -> HTTPAnswer
     ) async throws(HTTPFault) -> HTTPAnswer {

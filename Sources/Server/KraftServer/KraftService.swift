@@ -10,8 +10,9 @@ import KraftMultiRaft
 /// }
 /// ```
 public protocol KraftService: Sendable {
-    /// The names of the keyspaces that `start` opens. Until it has, the key-value store of `kraft-node` would take
-    /// their groups for its own. One that ends in `-` stands for all that begin with it.
+    /// The names of the keyspaces that `start` opens. Without this list, the key-value store of
+    /// `kraft-node` would claim their groups before they are open. A name that ends in `-` stands
+    /// for all names that begin with it.
     var keyspaces: [String] { get }
 
     /// The label `service` of its requests' metrics. By default the type's name in lower case, without "service".
@@ -34,7 +35,8 @@ public protocol KraftService: Sendable {
     /// What `/metrics` shows of the service. Must not take long.
     func metrics() async -> [ServiceMetric]
 
-    /// Finishes what is under way, in a second or two. The HTTP port takes no more requests, and the node
+    /// Finishes the work in flight, in a second or two. The HTTP port takes no more requests, and
+    /// the node
     /// still runs.
     func drain() async
 
@@ -43,9 +45,9 @@ public protocol KraftService: Sendable {
     func discard(_ group: GroupName, deadline: ContinuousClock.Instant) async throws -> Bool
 }
 
-/// A number for each of a service's things, such as its queues.
+/// A metric with one value for each of a service's objects, such as its queues.
 public struct ServiceMetric: Sendable {
-    /// A counter's ends in `_total`.
+    /// The metric's name. A counter's name ends in `_total`.
     public var name: String
     public var help: String
     /// The name of the label that tells the things apart. Empty if there is only one number.
@@ -64,7 +66,7 @@ public struct ServiceMetric: Sendable {
 public protocol TransactionParticipant: Sendable {
     /// The one field that such a write has.
     var writeName: String { get }
-    /// Fields within it whose JSON is passed on as `JSON.raw`.
+    /// Fields within it whose JSON is kept as `JSON.raw`.
     var verbatimFields: [String] { get }
 
     /// What the write needs of the request's token.

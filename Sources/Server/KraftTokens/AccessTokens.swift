@@ -15,6 +15,18 @@ import Synchronization
 /// try await KraftServer(kraft, http: "0.0.0.0:8001", services: [tokens]).run()
 /// ```
 ///
+/// The tokens are stored in a Raft group of their own. Each node polls that group and keeps a copy
+/// in memory, so checking a token needs no network round trip. A file keeps the copy for a restart
+/// without a quorum. A revocation reaches all nodes that have a quorum within a second. The other
+/// nodes refuse writes with the token after ten seconds.
+///
+/// A token is an id and a secret, joined by a dot. The group stores a salt and a hash of the token,
+/// never the secret. The secret is derived from the salt and an admin token, so a node can compute
+/// it again for protocols that sign their requests.
+///
+/// Admin tokens come from a file on each node instead of the group, so they work before the group
+/// exists.
+///
 /// A program without a server calls ``run(on:)`` in a task.
 public final class AccessTokens: Sendable {
     /// A token that was just made. Nothing shows its secret again.
@@ -39,10 +51,12 @@ public final class AccessTokens: Sendable {
     /// Never leaves this process: see `standIn`.
     private let standInSecret = Cryptography.random(byteCount: 32).hex
 
-    /// - `adminTokenFile`: has tokens with the role `admin`, one a line. Give all nodes the same. It is read again
-    ///   when it changes.
+    /// Reads the admin tokens. The other tokens are read once the service runs.
     ///
-    /// Throws `configuration` if the file has none.
+    /// - Parameter adminTokenFile: A file of tokens with the role `admin`, one a line. Give all
+    ///   nodes the same file. It is read again when it changes.
+    /// - Parameter logger: Gets warnings about the file and about stale tokens.
+    /// - Throws: `configuration` if the file has no token.
     public init(adminTokenFile: String, logger: Logger = Logger(label: "kraft")) throws(KraftError)
     {
         let logger = logger.withoutWaiting
@@ -58,7 +72,7 @@ public final class AccessTokens: Sendable {
         AccessGate(isOptional: isOptional, identify: identity(of:), check: check, tokens: self)
     }
 
-    /// Whom a token stands for, as far as this node knows. Compares in constant time.
+    /// The identity of a token, as far as this node knows. Compares in constant time.
     @Sendable public func identity(of token: String) -> AccessIdentity? {
         let hash = Cryptography.hash(Array(token.utf8))
         if let admin = admins.value.identity(ofHash: hash) { return admin }
@@ -80,13 +94,14 @@ public final class AccessTokens: Sendable {
         text.utf8.count == 20 && text.allSatisfy(\.isHexDigit)
     }
 
-    /// What a `Permission.Signature` claims in place of a token whose secret this node may not know. Only this object
-    /// takes it. Empty if no token can have this id.
+    /// A substitute that a `Permission.Signature` claims for a token whose secret this node may not
+    /// know. Only this object accepts it. Empty if no token can have this id.
     package func standIn(forID id: String) -> String {
         AccessTokens.isID(id) ? Issued(id: id, secret: standInSecret).token : ""
     }
 
-    /// The first key of a token's signatures of AWS. Nil if neither the key nor the secret is known.
+    /// The first key in the derivation of a token's AWS signatures. Nil if neither the key nor the
+    /// secret is known.
     package func signingKey(of id: String) -> [UInt8]? {
         known.find(id)?.stored.signingKey ?? secret(of: id).map(StoredToken.signingKey)
     }
@@ -108,13 +123,17 @@ public final class AccessTokens: Sendable {
 
     // MARK: Managing tokens
 
-    /// Makes a token.
+    /// Creates a token.
     ///
-    /// - `name`: for lists and audit lines; 1 to 128 bytes.
-    /// - `prefixes`: the token may use only keys that begin with one of these; up to 64. Nil means all keys.
-    /// - `lifetime`: nil if it doesn't expire.
-    ///
-    /// Throws `badRequest` with the argument that is wrong, and `conflict` if there are 10,000 tokens.
+    /// - Parameter name: The name in lists and audit lines; 1 to 128 bytes.
+    /// - Parameter role: What the token may do.
+    /// - Parameter prefixes: Up to 64 prefixes. The token may use only keys that begin with one of
+    ///   them. Nil means all keys.
+    /// - Parameter lifetime: How long the token is valid; nil if it doesn't expire.
+    /// - Parameter timeout: How long to wait for the tokens' group.
+    /// - Returns: The token with its secret.
+    /// - Throws: `badRequest` with the argument that is wrong, and `conflict` if there are 10,000
+    ///   tokens.
     public func create(
         _ name: String, role: AccessRole, prefixes: [String]? = nil, lifetime: Duration? = nil,
         timeout: Duration = .seconds(5)
@@ -174,8 +193,10 @@ public final class AccessTokens: Sendable {
             .sorted { ($0.name, $0.id) < ($1.name, $1.id) }
     }
 
-    /// Ends a token: on this node when it returns, and within a second on all that reach a quorum. The others take no
-    /// writes with it after ten seconds. Throws `notFound`.
+    /// Revokes a token. This node refuses it when the call returns, and all nodes that reach a
+    /// quorum do within a second. The other nodes refuse writes with it after ten seconds.
+    ///
+    /// - Throws: `notFound` if no token has this id.
     public func revoke(_ id: String, timeout: Duration = .seconds(5)) async throws(KraftError) {
         let deadline = ContinuousClock.now + timeout
         // Somebody may give a whole token, whose secret must not get into the log or a message.

@@ -12,7 +12,7 @@ struct AdminTokens: Sendable {
 
     private let entries: [Entry]
 
-    /// Revokes those of `earlier` that are no longer in the file.
+    /// Parses the file, and revokes the tokens of `earlier` that are no longer in it.
     init(_ file: WatchedFile, replacing earlier: AdminTokens?, _ logger: Logger) throws(KraftError)
     {
         let text = String(decoding: file.bytes, as: UTF8.self).trimmingPrefix("\u{FEFF}")
@@ -53,7 +53,7 @@ struct AdminTokens: Sendable {
         entries.contains { $0.identity === identity }
     }
 
-    /// The secret of a token, derived with each of these. Tokens are made with the first.
+    /// The candidates for a token's secret, one for each admin token. `create` uses the first.
     func secrets(salt: [UInt8]) -> [String] {
         entries.map { Cryptography.signature(of: salt, key: $0.token).hex }
     }

@@ -31,7 +31,8 @@ extension AccessTokens {
         ]
     }
 
-    /// Another admin could keep the signing keys, or the means to bring its own token back, beyond its revocation.
+    /// Requires a token from the admin file. Any other admin could use a backup to keep the signing
+    /// keys, or to restore its own token after a revocation.
     private func requireAdminFile(_ request: ServerRequest) throws(KraftError) {
         guard let identity = request.identity else { throw KraftError.missingToken }
         guard isFromAdminFile(identity) else {

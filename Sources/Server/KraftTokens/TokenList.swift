@@ -16,12 +16,13 @@ struct StoredToken: Hashable, Codable, BinaryCodable, Sendable {
     var description: TokenDescription
     /// The secret is derived from this and an admin token. Without it, a token's holder could guess a short admin token.
     var salt: [UInt8]
-    /// Of the whole token.
+    /// The hash of the whole token.
     var hash: [UInt8]
     /// Checks and makes signatures of AWS, but doesn't give the secret away. Nil before `FormatVersion.withSigningKeys`.
     var signingKey: [UInt8]?
 
-    /// The first key of Signature Version 4 is longer than a block of SHA-256, so HMAC uses its hash in its place.
+    /// The first key of Signature Version 4 is longer than a block of SHA-256, so HMAC uses the
+    /// key's hash instead.
     static func signingKey(secret: String) -> [UInt8] {
         Cryptography.hash(Array("AWS4\(secret)".utf8))
     }

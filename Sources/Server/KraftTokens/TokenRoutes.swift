@@ -42,7 +42,8 @@ extension AccessTokens: KraftService {
         }
     }
 
-    /// While tokens are optional, a stranger must not make one that works afterwards.
+    /// While tokens are optional, an unauthenticated client must not create a token that works once
+    /// they are required.
     private func route(
         _ method: String, _ path: String, needs: Permission,
         _ answer: @escaping @Sendable (ServerRequest) async throws -> HTTPAnswer

@@ -97,6 +97,15 @@ public struct ByteReader {
 
 /// A value with a binary encoding, used for commands, replies and snapshots of state machines.
 ///
+/// Kraft replicates and stores only bytes, so each such value must be encoded. The bytes stay in
+/// logs and snapshots and travel between nodes, so later versions of a program must still read
+/// them: see `docs/guides/evolving-commands.md`. Bytes from a disk or a network may be damaged, so
+/// decoding throws instead of trapping.
+///
+/// Numbers, `Bool` and `String` conform, as do optionals, arrays, sets and dictionaries of
+/// conforming types. Sets and dictionaries are written in sorted order, so equal values have equal
+/// bytes on every replica.
+///
 /// A type that is also `Codable` gets both requirements for free. Implement them with `ByteWriter`
 /// and `ByteReader` where every byte and every microsecond counts.
 ///

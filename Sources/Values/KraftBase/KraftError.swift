@@ -50,7 +50,7 @@ public struct KraftError: Error, Hashable, Sendable, CustomStringConvertible {
         /// The route's epoch isn't the group's epoch. Look the key up again and retry.
         public static let staleRoute = Code(rawValue: "stale_route")
         /// The session is unknown or has expired (in HTTP: `conflict`). This attempt was not
-        /// carried out. An earlier attempt with the same sequence may have been.
+        /// executed. An earlier attempt with the same sequence may have been.
         public static let sessionExpired = Code(rawValue: "session_expired")
         /// The configuration can't work. The message names the field.
         public static let configuration = Code(rawValue: "configuration")

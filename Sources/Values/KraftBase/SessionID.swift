@@ -33,9 +33,10 @@ public struct SessionTag: Hashable, Sendable {
 
 /// Commands of brief sessions, which nobody opens: see `docs/decisions/0041-brief-sessions.md`.
 ///
-/// Their sequence has bit 62 set. Below it are 42 bits of the session's birth and 20 bits of the command's number.
+/// Their sequence has bit 62 set. Below it are 42 bits of the session's start time and 20 bits of
+/// the command's number.
 extension SessionTag {
-    /// Births are earlier than this: the year 2109.
+    /// The exclusive limit of a session's start time: the year 2109.
     package static var birthLimit: GroupTime { GroupTime(milliseconds: 1 << 42) }
 
     /// - `birth`: the cluster's time when the session began.

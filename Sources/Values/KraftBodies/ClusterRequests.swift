@@ -99,7 +99,7 @@ package struct NewGroupRequest: JSONBody {
 
 /// `/v1/groups/{name}/home`.
 package struct HomeRequest: JSONBody {
-    /// Null takes the home away, so the field must be there.
+    /// Null clears the group's leader preference, so the field is required.
     @OrNull package var datacenter: String?
     package init(datacenter: String?) { self.datacenter = datacenter }
 

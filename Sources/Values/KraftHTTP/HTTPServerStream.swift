@@ -1,8 +1,22 @@
-/// The server's side of a connection: bytes in, requests and bytes out.
+/// The server's side of an HTTP/1.1 connection: bytes in, requests and bytes out.
 ///
-/// Requests are answered one after the other. Further ones wait in a buffer, so the owner should
-/// stop reading while `waitingByteCount` is high. After `receive`, and after each answer, the owner
-/// calls `next` until it returns `none`, and sends `output`.
+/// The stream is a value without sockets, clocks or tasks. So it runs on the node's event loop,
+/// also serves requests that another node forwards, and can be tested without a network. Its owner
+/// drives it:
+///
+/// 1. Pass incoming bytes to `receive`, then call `next` until it returns `none`.
+/// 2. On `head`, call `collectBody` or `streamBody`, or answer at once. The owner can thus refuse a
+///    request before it buffers the body.
+/// 3. On `request`, `tooLarge` or `malformed`, write an answer with `beginAnswer`, `addField`,
+///    `endHead`, `addBody` and `endAnswer`. Then call `next` again until it returns `none`.
+/// 4. Send `output`, and remove the bytes that were sent. If `isEnding`, close the connection
+///    afterwards.
+///
+/// Requests are answered one after the other. Pipelined requests wait in a buffer, so the owner
+/// should stop reading while `waitingByteCount` is high.
+///
+/// The stream handles keep-alive, `Expect: 100-continue` and `HEAD`. If a request is answered
+/// early, the rest of its body is read and dropped to keep the connection, up to `dropLimitBytes`.
 public struct HTTPServerStream: ~Copyable {
     public enum Event: Equatable, Sendable {
         /// Nothing to do until more bytes arrive or the current request is answered.

@@ -22,7 +22,7 @@ enum ScratchFiles {
         return sqlite3_vfs_register(own, 0) == SQLITE_OK ? "kraft" : nil
     }()
 
-    /// Unsafe: SQLite never frees it, and changes only its place in the list.
+    /// Unsafe: SQLite never frees it, and changes only its position in the list.
     nonisolated(unsafe) private static let base = sqlite3_vfs_find(nil)
 
     /// The methods of a file with another `xWrite`, and behind them the usual ones.

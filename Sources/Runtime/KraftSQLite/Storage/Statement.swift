@@ -31,7 +31,7 @@ final class Statement {
         sqlite3_clear_bindings(handle)
     }
 
-    /// Places count from 1.
+    /// Binds a value to a parameter. Indexes start at 1.
     func bind(_ value: DatabaseValue, at index: Int32) -> Int32 {
         switch value {
         case .null: sqlite3_bind_null(handle, index)

@@ -46,8 +46,9 @@ extension Store {
 
     // MARK: Rows that were written without the check
 
-    /// Copies the rows of a group that has owned their keys. A row here that is in their way was in the wrong group,
-    /// and is deleted. `replaced` gets its description, and that of the row that takes its place.
+    /// Copies the rows of the group that owned their keys. A conflicting row in this store was in
+    /// the wrong group, and is deleted. `replaced` gets the descriptions of the deleted row and of
+    /// its replacement.
     func absorbRows(from other: Store, replaced: (String, String) -> Void) throws {
         let cursor = RowCursor(other.connection, other.tables)
         try movingRows {

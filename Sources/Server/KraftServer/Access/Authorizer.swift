@@ -4,14 +4,15 @@ import Logging
 
 /// Asks the gate about the requests on the HTTP port, and writes audit lines.
 ///
-/// Requests that another node passes on don't come by here. That node has checked them.
+/// Requests that another node forwards skip these checks, because that node has made them.
 struct Authorizer {
     /// Who has sent the current request of a connection.
     struct Visitor {
         var identity: AccessIdentity?
-        /// Its keys must be checked once the body is there.
+        /// The request's keys must be checked once the body has arrived.
         var isLimited = false
-        /// The token with which the request says that it is signed. Its body must show that.
+        /// The token that the request claims to be signed with. The signature is verified with the
+        /// body.
         var claimedToken: String?
         /// Only set if there may be an audit line, because the connection can end before the request does.
         var address: String?
@@ -45,7 +46,7 @@ struct Authorizer {
     ) throws(HTTPFault) -> Verdict {
         guard let gate else { return .pass(try RequestHead(head, routes)) }
         let found = Result { () throws(HTTPFault) in try RequestHead(head, routes) }
-        // What is wrong with a request is only told to those with a token.
+        // Only clients with a token learn what is wrong with a request.
         let role: AccessRole? =
             switch found {
             case .success(let request): request.route.needs.role

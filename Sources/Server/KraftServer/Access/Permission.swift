@@ -2,7 +2,8 @@ import KraftMultiRaft
 
 /// What a request needs to reach a route, if the node has a gate. The server checks it before the handler runs.
 ///
-/// A role alone is about all keys, so tokens with prefixes are refused. `noKeys`, `pathKey` and `keys` say what else it
+/// A role alone is about all keys, so tokens with prefixes are refused. `noKeys`, `pathKey` and
+/// `keys` say what else it
 /// is about.
 public struct Permission: Sendable {
     typealias FindKeys = @Sendable (ServerRequest) throws -> [AccessRequest]

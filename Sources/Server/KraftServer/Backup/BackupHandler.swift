@@ -44,7 +44,7 @@ struct BackupHandler {
         ]
     }
 
-    /// Otherwise a program may use the name of their keyspace itself.
+    /// Without a gate, a program may use the name of the tokens' keyspace for its own data.
     private var hasTokens: Bool { manager.configuration.gate != nil }
 
     private func group(of request: ServerRequest) throws(HTTPFault) -> GroupName {

@@ -17,7 +17,8 @@ public struct BackupManifest: Codable, Equatable, Sendable {
     /// The backup includes everything that was acknowledged before this time.
     public var begunUnixMilliseconds: Int64
     public var endedUnixMilliseconds: Int64
-    /// How keys are mapped to groups. A cluster with another router would look for them elsewhere.
+    /// How keys are mapped to groups. A cluster with another router would look for keys in the
+    /// wrong groups.
     public var router: String
     /// All groups of the routing. The backup may hold only some of them.
     public var routedGroups: [String]

@@ -1,7 +1,8 @@
 import KraftBodies
 import KraftMultiRaft
 
-/// The routes that change the cluster's shape. Each translates between HTTP and a call of `KraftCluster`.
+/// The routes that change the cluster's nodes and groups. Each translates between HTTP and a call
+/// of `KraftCluster`.
 struct ArrangementRoutes: Sendable {
     private let kraft: KraftMultiRaft
     private let services: [any KraftService]
@@ -44,7 +45,8 @@ struct ArrangementRoutes: Sendable {
                 try await delete($0)
             },
             route("POST", "/v1/groups/{group}/members", needs: .change) { request in
-                // A node of format 3 that passes this on tells the directory itself, or leads it.
+                // A node of format 3 that forwards this request tells the directory itself, or
+                // leads it.
                 return .begun(
                     try await cluster.change(
                         request.group(), MembersBody(request.body).change,

@@ -63,7 +63,8 @@ struct EarlierNodes: Sendable {
         return answer.flatMap { $0.status < 300 ? $0.body : nil }
     }
 
-    /// Lets one of them answer a request, as if the client had asked it. It asks other nodes as needed.
+    /// Lets a node of format 3 answer a request as if the client had asked it. That node forwards
+    /// it as needed.
     func handOver(
         _ request: ServerRequest, after error: KraftError
     ) async throws(HTTPFault) -> HTTPAnswer {
@@ -76,7 +77,7 @@ struct EarlierNodes: Sendable {
         return try await relay.pass(request, group: nil, instead: fault, deadline: request.deadline)
     }
 
-    /// The plans that they know.
+    /// The plans that the nodes of format 3 know.
     func plans(for request: ServerRequest) async -> [ClusterPlan.Status] {
         guard !request.isForwarded, await !kraft.cluster.earlierNodes().isEmpty else { return [] }
         return await relay.askOthers(request.path, timeout: request.timeout).flatMap(\.plans)
@@ -139,7 +140,7 @@ struct GiveBody: Equatable {
 }
 
 extension Action.Order {
-    /// The request that carries the order out. Nil for those that format 3 doesn't have.
+    /// The request that executes the order. Nil for those that format 3 doesn't have.
     var request: (path: String, body: JSON)? {
         func path(_ action: String) -> String {
             "/v1/groups/\(PercentCoding.encode(group.string.utf8))/\(action)"

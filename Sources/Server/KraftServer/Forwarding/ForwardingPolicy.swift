@@ -1,7 +1,6 @@
 import KraftMultiRaft
 
-/// Decides which nodes a request is forwarded to, and what the outcome means. `Relay` carries it
-/// out.
+/// Decides which nodes a request is forwarded to, and what the outcome means. `Relay` does the IO.
 enum ForwardingPolicy {
     /// The outcome of one attempt.
     enum Delivery: Sendable, Equatable {
@@ -38,10 +37,10 @@ enum ForwardingPolicy {
 
     /// Asks one candidate after the other until one can serve the request.
     ///
-    /// Throws `fault`, this node's own error, if all candidates report that they can't serve it
-    /// either; `unavailable` if some couldn't be asked; `outcome_unknown` if one may have carried
-    /// out a write without confirming it. In that last case, a read goes to the next candidate
-    /// instead.
+    /// - Throws: `fault`, this node's own error, if no candidate can serve the request either;
+    ///   `unavailable` if some couldn't be asked; `outcome_unknown` if a candidate may have
+    ///   executed a write without confirming it. In that last case, a read goes to the next
+    ///   candidate instead.
     static func pass(
         _ request: ServerRequest, on candidates: [NodeID], instead fault: HTTPFault,
         deadline: ContinuousClock.Instant,

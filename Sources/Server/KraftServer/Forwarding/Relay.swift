@@ -53,7 +53,8 @@ final class Relay: Sendable {
         return answer
     }
 
-    /// What the other living nodes know by themselves, as far as they say it within a second.
+    /// Asks each other live node for its local answer. Returns the answers that arrive within a
+    /// second.
     func askOthers(
         _ path: String, _ parameters: QueryParameters = QueryParameters(), timeout: Duration
     ) async -> [HTTPAnswer] {

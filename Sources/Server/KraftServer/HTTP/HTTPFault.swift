@@ -16,7 +16,7 @@ public struct HTTPFault: Error, Equatable {
     /// Set if nothing was done here and another node may be able to serve the request.
     public var forwardTarget: ForwardTarget?
 
-    /// What a client has to know that repeats its writes in a session.
+    /// The cause of a conflict, for clients that retry their writes in a session.
     public enum Reason: String, Sendable {
         /// The session has ended. An earlier attempt may have taken effect.
         case sessionExpired = "session_expired"

@@ -33,9 +33,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     @exclusivity(unchecked) private var originFields: [UInt8] = []
     /// The port needs tokens, and the client hasn't shown a valid one yet.
     @exclusivity(unchecked) private var isStranger = false
-    /// How much of the current head a stranger has sent.
+    /// How much of the current head an unauthenticated client has sent.
     private var headBytes = 0
-    /// Received bytes are being handled, so an answer needn't set that in motion.
+    /// Whether `advance` is running, so that an answer needn't start it again.
     private var isAdvancing = false
     private var reservedBytes = 0
     /// The part of `port.answers` that is this client's.
@@ -83,7 +83,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// Whether a request has begun to arrive, and its answer hasn't been sent.
     var isUnderWay: Bool { isOwing || !isClosed && request != nil }
 
-    /// Whether nobody would miss an answer if the connection ended now.
+    /// Whether the connection can be closed without losing an answer.
     var isIdle: Bool {
         guard case .socket = client else { return false }
         return !isClosed && !isOwing
@@ -493,7 +493,8 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
 
     /// Closes the connection after the queued output has been sent.
     ///
-    /// - `atOnce`: without waiting for the client to close its end, which one that has forgotten it never does.
+    /// - `atOnce`: without waiting for the client to close its end, which a client that has leaked
+    ///   the connection never does.
     func close(atOnce: Bool = false) {
         guard !isClosed else { return }
         isClosed = true

@@ -200,7 +200,8 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
 
     // MARK: The end
 
-    /// Accepts no more connections, lets each make one more request, and ends those that only wait. Returns whether any are still under way.
+    /// Accepts no more connections, lets each make one more request, and ends those that only wait.
+    /// Returns whether any are still in flight.
     @discardableResult
     func windDown() -> Bool {
         isStopping = true

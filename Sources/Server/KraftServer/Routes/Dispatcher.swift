@@ -1,7 +1,7 @@
 import KraftMultiRaft
 import Synchronization
 
-/// Has the routes, and answers requests in tasks: here, or through another node.
+/// Holds the routes and runs their handlers. Forwards a request if this node can't serve it.
 final class Dispatcher: Sendable {
     private let kraft: KraftMultiRaft
     private let relay: Relay
@@ -46,7 +46,7 @@ final class Dispatcher: Sendable {
         }
     }
 
-    /// The routes refer to the server, which refers to them.
+    /// Drops the routes, to break their reference cycle with the server.
     func end() { state.withLock { $0 = State() } }
 
     // MARK: Answers

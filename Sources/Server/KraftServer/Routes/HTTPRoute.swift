@@ -3,7 +3,7 @@ import Synchronization
 
 /// A method and a path, and how requests for them are answered.
 public final class HTTPRoute: Sendable {
-    /// What sets a route apart from most.
+    /// Special handling that a route asks for.
     public struct Options: OptionSet, Sendable {
         public let rawValue: UInt8
         public init(rawValue: UInt8) { self.rawValue = rawValue }
@@ -30,7 +30,7 @@ public final class HTTPRoute: Sendable {
 
         /// - `header`: in lower case. Requests whose value begins with `valueStart` get the route, whatever their
         ///   path and query are.
-        /// - `answer`: says an error of the server or of the handler in this protocol's words.
+        /// - `answer`: converts an error of the server or the handler to this protocol's format.
         public init(
             header: StaticString, valueStart: String,
             answer: @escaping @Sendable (HTTPFault) -> HTTPAnswer
@@ -55,24 +55,28 @@ public final class HTTPRoute: Sendable {
     let bodyLimitBytes: Int
     let options: Options
     let dialect: Dialect?
-    /// Its place in `RouteTable.services`.
+    /// The index of the route's service in `RouteTable.services`.
     let service = Atomic(0)
     let onLoop: (@Sendable (LoopRequest) throws -> Bool)?
     let answer: @Sendable (ServerRequest) async throws -> HTTPAnswer
-    /// Sends an answer that is too large to keep in memory, in place of `answer`.
+    /// Sends an answer that is too large to keep in memory, instead of `answer`.
     let longAnswer: LongAnswer?
 
-    /// - `method`: a route for `GET` also answers `HEAD`. One for `*` answers all methods, on paths that no other
-    ///   route has.
-    /// - `path`: such as `/accounts/{name}/deposits`. A name in braces stands for one segment, and `{rest...}` for
-    ///   all the rest. Traps unless it begins with a slash.
-    /// - `needs`: what a request's token must allow. There is no default, so no route is open by mistake.
-    /// - `parameters`: those that the query may have, beside `timeout_ms`. Others are refused.
-    /// - `bodyLimitBytes`: a longer body is refused.
-    /// - `onLoop`: is asked first, on the node's loop, and must not block. It returns true if it takes the request,
-    ///   and false to leave it to `answer`.
-    /// - `answer`: runs in a task. An ``HTTPFault`` or a `KraftError` that it throws gets its status, and any other
-    ///   error 500.
+    /// Creates a route.
+    ///
+    /// - Parameter method: The HTTP method. A route for `GET` also answers `HEAD`. A route for `*`
+    ///   answers all methods, on paths that no other route has.
+    /// - Parameter path: A pattern such as `/accounts/{name}/deposits`. A name in braces matches
+    ///   one segment, and `{rest...}` all the rest. Traps unless it begins with a slash.
+    /// - Parameter needs: What a request's token must allow. There is no default, so no route is
+    ///   open by mistake.
+    /// - Parameter parameters: The names that the query may have, besides `timeout_ms`. Other names
+    ///   are refused.
+    /// - Parameter bodyLimitBytes: The size of the longest body that is accepted.
+    /// - Parameter onLoop: Is called first, on the node's loop, and must not block. It returns true
+    ///   if it handles the request, and false to leave it to `answer`.
+    /// - Parameter answer: Runs in a task. An ``HTTPFault`` or a `KraftError` that it throws gets
+    ///   its status, and any other error 500.
     public convenience init(
         _ method: String, _ path: String, needs: Permission, parameters: [String] = [],
         bodyLimitBytes: Int = 64 << 10, options: Options = [], dialect: Dialect? = nil,
@@ -138,7 +142,8 @@ struct PathPattern: Sendable, CustomStringConvertible {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// - `visit`: gets the place of what stands for each name, even if the path turns out not to match.
+    /// - `visit`: gets the position of each parameter's value, even if the path turns out not to
+    ///   match.
     @inline(__always)
     func matches(_ path: UnsafeRawBufferPointer, visit: (Range<Int>) -> Void = { _ in }) -> Bool {
         var index = 0

@@ -15,7 +15,8 @@ public struct LoopRequest {
     /// How long the request may take.
     public var timeout: Duration { connection.timeout }
 
-    /// All about the request. This makes strings, which costs about as much as the rest of a simple request.
+    /// The complete request. This makes strings, which costs about as much as the rest of a simple
+    /// request.
     public var whole: ServerRequest { connection.whole }
 
     /// Whether there is no more to the request than its path and body: see `withPlainPart`.

@@ -42,7 +42,7 @@ struct RouteTable: Sendable {
     /// - `path`: still percent-encoded, without the query.
     ///
     /// Throws `not_found` for unknown paths, `bad_request` for a method that
-    /// the path doesn't have, and `unavailable` in place of these while routes are missing.
+    /// the path doesn't have, and `unavailable` instead of these while routes are missing.
     func route(_ method: String, _ path: Substring) throws(HTTPFault) -> HTTPRoute {
         guard path.first == "/" else { throw .badRequest("path: must start with '/'") }
         var path = path

@@ -11,18 +11,20 @@ public struct ServerRequest: Sendable {
     /// Still percent-encoded, without the query.
     public var path: String
     public var parameters: QueryParameters
-    /// Those of the headers that go along to another node: conditions, and those that begin with `Kraft-`.
+    /// The headers that are forwarded with the request: conditions, and those that begin with
+    /// `Kraft-`.
     public var forwardedHeaders: [HTTPAnswer.Header] = []
     public var body: [UInt8] = []
     /// When the client's `timeout_ms` ends.
     public var deadline = ContinuousClock.now
-    /// Another node has passed the request on. It isn't passed on again.
+    /// Whether another node has forwarded the request. A request is forwarded only once.
     public private(set) var isForwarded = false
-    /// Whom the request's token stands for. Nil without one, and if another node has checked it.
+    /// The identity of the request's token. Nil without a token, and if another node has checked
+    /// it.
     public internal(set) var identity: AccessIdentity?
     /// Whether it came with TLS.
     public internal(set) var isEncrypted = false
-    /// The next node is to take the request for a client's.
+    /// Whether the next node should treat the request as if a client had sent it.
     var isHandedOver = false
     /// Nil for a request that this node has made itself.
     private(set) var head: HTTPHead?
@@ -79,9 +81,11 @@ public struct ServerRequest: Sendable {
     /// The query as it was sent, without its `?`.
     public var rawQuery: String { String((head?.target ?? "").drop { $0 != "?" }.dropFirst()) }
 
-    /// What stands in the path for a name in braces, decoded. Nil if its encoding is broken.
+    /// The decoded value of a path parameter, which is a name in braces in the route's path.
     ///
-    /// - `position`: 0 for the first name of the route. Traps if there is no such name.
+    /// - Parameter position: 0 for the route's first parameter. Traps if there is no such
+    ///   parameter.
+    /// - Returns: The bytes, or nil if their encoding is broken.
     public func bytes(at position: Int) -> [UInt8]? {
         PercentCoding.decode((pattern?.parts(of: path) ?? [])[position])
     }
@@ -114,7 +118,7 @@ public struct ServerRequest: Sendable {
         }
     }
 
-    // MARK: Passing on
+    // MARK: Forwarding
 
     /// The request as HTTP. Nil if it can't be represented.
     func bytes(timeout: Duration, from node: NodeID) -> [UInt8]? {

@@ -3,10 +3,11 @@ import KraftDirectory
 import KraftLoop
 import KraftMultiRaft
 
-/// What the admin page shows of the whole cluster. All open pages share it, so they cost as much as one.
+/// What the admin page shows of the whole cluster. All open pages share one overview, so more pages
+/// cost no more.
 ///
-/// Nodes are asked about themselves each time. Groups cost more, so they are looked at as rarely as there are many,
-/// and at once when something changes about the nodes.
+/// Nodes are asked about themselves each time. Groups cost more: the more there are, the less often
+/// they are inspected. A change in the nodes triggers an inspection at once.
 actor Overview {
     private struct Reading {
         var diagnosis: Diagnosis
@@ -24,7 +25,7 @@ actor Overview {
         }
     }
 
-    /// Counted once for each look, because pages ask far more often.
+    /// Counted once for each inspection of the groups, because pages ask far more often.
     private struct Tally {
         var statuses: [Explanation.Status: Int] = [:]
         var loads: [NodeID: (leads: Int, replicas: Int)] = [:]
@@ -47,7 +48,8 @@ actor Overview {
     private var document: (json: JSON, at: ContinuousClock.Instant)?
     private var groupsDocument: JSON?
     private var history = ClusterHistory()
-    /// What nodes have told, also those that have restarted since or are away. The newest first.
+    /// The events that nodes have reported, newest first. Includes nodes that have since restarted
+    /// or are down.
     private var events: [(node: NodeID, event: RecentEvents.Event)] = []
     private var refresh: Task<JSON, any Error>?
 

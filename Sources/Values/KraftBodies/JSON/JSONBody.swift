@@ -1,7 +1,21 @@
 import KraftBase
 import RaftCore
 
-/// The body of a request or an answer of Kraft's own routes. A property `leaderId` is the field `leader_id`.
+/// The body of a request or an answer of Kraft's own routes.
+///
+/// Each body is declared once, as a `Codable` struct. The server, the command line and
+/// `KeyValueClient` share that declaration, so they agree on the fields. A property `leaderId` is
+/// the field `leader_id`. A nil property is left out, unless it is `@OrNull`.
+///
+/// Bodies are read in two ways:
+///
+/// - `init(request:)` is strict by default. It refuses unknown fields, so that a misspelt field
+///   isn't silently ignored. Its errors are `badRequest` and name the field.
+/// - `init(answer:)` ignores unknown fields, because a later version may have added some. For the
+///   same reason, a field that some released node doesn't send must be optional.
+///
+/// The coding goes through `JSON`, which keeps the order of fields and all digits of 64-bit
+/// integers. What a request means, and any check that needs the cluster, is left to the server.
 package protocol JSONBody: Codable, Sendable {
     /// Whether an empty request means the same as `{}`.
     static var mayBeMissing: Bool { get }

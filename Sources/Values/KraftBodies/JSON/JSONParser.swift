@@ -33,7 +33,7 @@ private struct JSONParser {
     var valuesLeft: Int
     let verbatim: [String]
     let floats: (within: [String], except: [String])
-    /// Leads to the value that is being read: the names of fields, and places in lists.
+    /// Leads to the value that is being read: the names of fields, and indexes in lists.
     var path: [(name: String?, place: Int)] = []
 
     var invalid: KraftError {
