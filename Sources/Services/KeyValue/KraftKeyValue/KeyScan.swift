@@ -3,7 +3,7 @@ import RaftCore
 
 /// Keys of all groups in one byte order, with their values: a merge of the groups' pages.
 ///
-/// The owner carries out `requests` and passes the replies to `take`, until `isOver`. The memory
+/// The owner performs `requests` and passes the replies to `take`, until `isOver`. The memory
 /// used is at most twice that of the result: once for the result, and once for the pages.
 package struct KeyScan: Sendable {
     package struct Item: Sendable, Equatable {

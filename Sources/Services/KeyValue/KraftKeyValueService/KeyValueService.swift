@@ -38,7 +38,7 @@ public final class KeyValueService: KraftService {
     /// - Parameter router: Maps keys to groups whose state machine is a `KeyValueStore`. Nil if
     ///   this node doesn't know the routing yet: until `settle`, it asks other nodes.
     /// - Parameter redis: Where the Redis port listens, as `host:port`; nil for no Redis port.
-    /// - Parameter guests: Other services whose writes may take part in the store's transactions.
+    /// - Parameter participants: Other services whose writes may join the store's transactions.
     public init(
         _ kraft: KraftMultiRaft, router: Router?, redis: String? = nil,
         participants: [any TransactionParticipant] = []

@@ -1,7 +1,7 @@
 import KraftBase
 import KraftKeyValue
 
-/// Why a command isn't carried out. The text begins with an error code in capitals.
+/// Why a command isn't executed. The text begins with an error code in capitals.
 struct RedisProblem: Error {
     var text: String
 
