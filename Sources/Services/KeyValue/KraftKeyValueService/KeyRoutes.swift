@@ -128,7 +128,7 @@ struct KeyRoutes: Sendable {
         let tag = session.tag
         switch outcome {
         case .committed, .refused: sessions.used(session.token)
-        // There may be no such session. Then it must not take the place of one that is kept alive.
+        // The session may not exist, so it must not displace a session that is being kept alive.
         case .failed: break
         }
         // Every answer to the same transaction has the same id.

@@ -26,7 +26,7 @@ public struct RedisRun: Sendable {
         var lockFlags: EditFlags = [.isLock, .isLasting]
         /// A command of the store, for writes.
         var edits = EditWriter()
-        /// In place of `edits` and `reads`: steps that take effect together, in any groups.
+        /// Instead of `edits` and `reads`: steps that take effect together, in any groups.
         public internal(set) var transaction: Transaction?
         /// For reads: what to read, the length of the key, and the key.
         var reads = ByteWriter()
@@ -53,7 +53,7 @@ public struct RedisRun: Sendable {
         /// In milliseconds: the remaining time, and the time of expiry.
         case timeLeft, expiry
         case keyCount, someKey
-        /// A step of `RedisWalk`, with its request in place of the key.
+        /// A step of `RedisWalk`, with its request instead of a key.
         case walk
         /// For `WATCH`.
         case version
@@ -273,7 +273,7 @@ public struct RedisRun: Sendable {
             items.append(Item(shape: shape, start: UInt32(start), place: call))
             if kind == .transaction, command.isWrite { hasWrites = true }
         } catch {
-            // Nothing was added to the call, so don't carry it out.
+            // Nothing was added to the call, so don't execute it.
             if calls[call].isEmpty, call == calls.count - 1 {
                 calls.removeLast()
                 open -= 1
@@ -344,7 +344,8 @@ public struct RedisRun: Sendable {
 
     // MARK: Replies
 
-    // These return true if the call has further commands. The owner carries them out, as `payload` says.
+    // These methods return true if the call has further commands. The owner then executes the
+    // call's `payload`.
 
     /// Reads what a call asks for from the store.
     ///

@@ -554,8 +554,8 @@ public struct RedisServerStream: ~Copyable {
         run.calls[index].group(route)
     }
 
-    // These return true if the call has further commands. The owner carries them out, as the call's
-    // `payload` says now.
+    // These methods return true if the call has further commands. The owner then executes the
+    // call's updated `payload`.
 
     /// Reads what a call asks for from the store.
     ///

@@ -3,7 +3,7 @@ import KraftHTTPClient
 import KraftKeyspaces
 import KraftQueueMachine
 
-/// The queues of `kraft-node`s, through their routes.
+/// Reaches the queues through the HTTP API of `kraft-node`.
 struct HTTPQueues: QueueBackend {
     let nodes: HTTPNodes
 
@@ -51,7 +51,7 @@ struct HTTPQueues: QueueBackend {
     func lease(
         from queue: String, count: Int, visibility: Duration, wait: Duration, _ timeout: Duration
     ) async throws(KraftError) -> [Job] {
-        // The jobs of an answer that was lost come back by themselves.
+        // If the answer is lost, its jobs return to the queue when their leases expire.
         var request = post(
             "/v1/queues/\(queue)/lease",
             [

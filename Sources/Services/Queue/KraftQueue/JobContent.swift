@@ -1,7 +1,8 @@
 import KraftBodies
 
-/// What a job carries: 1 if the payload is plain text and 0 if it is JSON, the payload's size (4 bytes), the payload,
-/// and its notes. Jobs of the routes and messages of SQS can be read as each other.
+/// A job's content. It is encoded as one byte (1 if the payload is plain text, 0 if it is JSON),
+/// the payload's size (4 bytes), the payload, and the notes. Jobs of the HTTP API and messages of
+/// SQS share this encoding, so each API can read the other's.
 package struct JobContent {
     package static let sizeLimitBytes = 1 << 20
 
@@ -23,7 +24,8 @@ package struct JobContent {
         (isText, payload, self.notes) = (true, text, writer.bytes)
     }
 
-    /// Only a client of another make can have stored other bytes. They are shown as text.
+    /// Decodes a job's content. Bytes in another form, which only a foreign client can have stored,
+    /// are shown as text.
     package init(_ bytes: [UInt8]) {
         (isText, payload, notes) = bytes.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
@@ -50,7 +52,7 @@ package struct JobContent {
 
     var json: String { isText ? JSON.string(payload).text : payload }
 
-    /// A JSON string without its quotes, and other JSON as it is.
+    /// The payload as text: a JSON string loses its quotes, and any other payload is unchanged.
     package var text: String {
         guard !isText, payload.hasPrefix("\""),
             case .string(let text)? = try? JSON(parsing: Array(payload.utf8))
@@ -58,7 +60,8 @@ package struct JobContent {
         return text
     }
 
-    /// The notes of a text by their names. A message's attribute is called `NAME TYPE`; the others have no space.
+    /// The notes of a text payload, with their names. An SQS attribute is named `NAME TYPE`. The
+    /// other notes' names have no space.
     package var namedNotes: [(name: String, value: [UInt8])] {
         guard isText else { return [] }
         return notes.withUnsafeBytes { bytes in
@@ -72,7 +75,8 @@ package struct JobContent {
         }
     }
 
-    /// A JSON object. For a text, its attributes that aren't binary.
+    /// The headers, as a JSON object. For a text payload, they are its attributes that aren't
+    /// binary.
     var headers: String {
         guard isText else { return notes.isEmpty ? "{}" : String(decoding: notes, as: UTF8.self) }
         let members = namedNotes.compactMap { note -> JSON.Member? in
@@ -84,7 +88,8 @@ package struct JobContent {
         return JSON.object(members).text
     }
 
-    /// The same, with what it brings along into a dead-letter queue.
+    /// The content for the dead-letter queue. A text payload gets notes that say where it came
+    /// from.
     func moved(from queue: String, id: UInt64) -> JobContent {
         guard isText else { return self }
         var notes = namedNotes.filter { $0.name != "source" }

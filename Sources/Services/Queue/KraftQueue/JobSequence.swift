@@ -1,6 +1,7 @@
 import KraftKeyspaces
 
-/// A job whose lease is extended until it is acked, nacked, or no longer referred to. Has the properties of a `Job`.
+/// A job whose lease is extended automatically until the job is acked, nacked or no longer
+/// referenced. It has all the properties of a `Job`.
 @dynamicMemberLookup
 public final class LeasedJob: Sendable {
     public let job: Job
@@ -10,7 +11,8 @@ public final class LeasedJob: Sendable {
     init(_ job: Job, _ queues: TaskQueues, visibility: Duration) {
         (self.job, self.queues) = (job, queues)
         extending = Task {
-            // Two extensions may fail before the lease ends.
+            // Extend three times in each lease period, so that one failed extension doesn't lose
+            // the lease.
             while (try? await Task.sleep(for: visibility / 3)) != nil {
                 do throws(KraftError) { try await queues.extend([job], by: visibility) } catch {
                     guard error.isPassing else { return }
@@ -27,22 +29,24 @@ public final class LeasedJob: Sendable {
         try job.decode()
     }
 
-    /// Throws `conflict` if the lease was lost, and another worker has got the job.
+    /// Acknowledges the job as done.
+    ///
+    /// - Throws: `conflict` if the lease was lost and another worker has leased the job.
     public func ack() async throws(KraftError) {
         defer { extending.cancel() }
         try await queues.ack([job])
     }
 
     public func nack(reason: String = "") async throws(KraftError) {
-        // An extension that came after it would take the job back.
+        // Stop extending first. An extension after the nack would take the job back.
         extending.cancel()
         await extending.value
         try await queues.nack([job], reason: reason)
     }
 }
 
-/// The jobs of a queue, one at a time. It waits for them, also while the cluster can't be reached, and ends when its task
-/// is cancelled.
+/// The jobs of a queue, leased one at a time. The sequence waits for jobs, even while the cluster
+/// is unreachable, and ends when its task is cancelled.
 public struct JobSequence: AsyncSequence, AsyncIteratorProtocol, Sendable {
     fileprivate let queues: TaskQueues
     fileprivate let queue: String
@@ -69,15 +73,19 @@ public struct JobSequence: AsyncSequence, AsyncIteratorProtocol, Sendable {
 }
 
 extension TaskQueues {
-    /// For a worker's loop. Run several loops to work on several jobs at once.
+    /// Returns a queue's jobs as a sequence, for a worker's loop. Run several loops to work on
+    /// several jobs at once.
     ///
-    /// - `visibility`: how soon a job comes back if its worker dies.
+    /// - Parameter queue: The queue's name.
+    /// - Parameter visibility: How soon a job is delivered again if its worker dies. At least 100
+    ///   ms.
+    /// - Returns: A sequence that leases the next job each time the loop asks for one.
     public func jobs(from queue: String, visibility: Duration = .seconds(30)) -> JobSequence {
         JobSequence(queues: self, queue: queue, visibility: visibility)
     }
 }
 
 extension KraftError {
-    /// Whether the same call may succeed later.
+    /// Whether the error is transient, so that the same call may succeed later.
     var isPassing: Bool { [.unavailable, .overloaded, .outcomeUnknown].contains(code) }
 }

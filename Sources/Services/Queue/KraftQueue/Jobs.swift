@@ -4,14 +4,14 @@ import KraftQueueMachine
 
 /// A job to enqueue.
 public struct JobRequest: Hashable, Sendable {
-    /// JSON. Workers get it as it is written.
+    /// The payload, as JSON. Workers receive exactly this text.
     public private(set) var payload: String
     /// A JSON object; nil if there are none.
     package var headersJSON: String?
-    /// 0 to 9. Due jobs with a higher one go first.
+    /// The priority, from 0 to 9. Among due jobs, a higher priority is delivered first.
     public var priority = 0
     public var delay = Duration.zero
-    /// After so many deliveries without an ack the job is dead. Up to 65,535.
+    /// The job is dead after this number of deliveries without an ack. At most 65,535.
     public var maxRetries = 3
     /// For an hour, a job with the same key isn't added again. 1 to 256 bytes.
     public var idempotencyKey: String?
@@ -37,9 +37,9 @@ public struct JobRequest: Hashable, Sendable {
 
     package init(validJSON: String) { payload = validJSON }
 
-    /// Throws `badRequest` or `tooLarge`.
+    /// Validates the request and converts it. Throws `badRequest` or `tooLarge`.
     ///
-    /// - `path`: stands before the name of a field in an error.
+    /// - `path`: the prefix of field names in an error message.
     package func checked(at path: @autoclosure () -> String) throws(KraftError) -> NewJob {
         func require(_ holds: Bool, _ words: @autoclosure () -> String) throws(KraftError) {
             guard holds else { throw KraftError(.badRequest, path() + words()) }
@@ -78,12 +78,12 @@ public struct Job: Hashable, Sendable {
     public let priority: Int
     /// How many of its deliveries have ended without an ack.
     public let tries: Int
-    /// Names this delivery. Empty for a dead job.
+    /// Identifies this delivery. Empty for a dead job.
     public let leaseID: String
-    /// Why a dead job's last try has failed.
+    /// Why a dead job's last attempt failed.
     public let reason: String?
 
-    /// Those whose values are texts.
+    /// The job's headers whose values are strings.
     public var headers: [String: String] {
         guard case .object(let members)? = try? JSON(parsing: Array(headersJSON.utf8)) else {
             return [:]
@@ -111,7 +111,7 @@ extension Job {
     }
 }
 
-/// A worker's word on one delivery.
+/// Identifies the delivery of a job that a worker settles.
 package struct JobReceipt: Sendable {
     package var jobID: String
     package var leaseID: String
@@ -121,7 +121,7 @@ package struct JobReceipt: Sendable {
         (self.jobID, self.leaseID, self.verdict) = (jobID, leaseID, verdict)
     }
 
-    /// An ack has nothing else that says where its job is.
+    /// A job's id includes its queue's name, because an ack names the queue nowhere else.
     static func id(of number: UInt64, in queue: String) -> String { "\(queue):\(number)" }
 
     /// Nil if no job can have the id.
@@ -136,7 +136,7 @@ package struct JobReceipt: Sendable {
 
 /// How many jobs a queue has.
 public struct QueueStats: Hashable, Sendable {
-    /// All that wait, delayed ones too.
+    /// The number of waiting jobs, including the delayed ones.
     public var ready: Int
     public var delayed: Int
     public var leased: Int
@@ -159,7 +159,7 @@ extension QueueStats {
 public struct RateLimit: Hashable, Sendable {
     /// The most tokens, and so the largest batch.
     public var capacity: Int
-    /// Tokens a second.
+    /// The tokens added per second.
     public var refillRate: Double
 
     public init(capacity: Int, refillRate: Double) {

@@ -2,13 +2,15 @@ import KraftKeyspaces
 import KraftQueueMachine
 
 extension KeyspaceQueues {
-    /// A replica that is cut off learns of no jobs. So a watch begins again this often.
+    /// The longest single long poll. A partitioned replica learns of no jobs, so the poll must
+    /// restart regularly.
     private static let watchTime = Duration.seconds(2)
 
-    /// Leases jobs, and waits for them. It proposes only when it has seen one, so an empty queue's log doesn't grow.
+    /// Leases jobs, waiting for them if necessary. It proposes a lease only when it expects a ready
+    /// job, so polling an empty queue doesn't grow the log.
     ///
     /// - `wait`: nil means the queue's default.
-    /// - `mustExist`: throws `notFound` instead of waiting for the queue to be made.
+    /// - `mustExist`: throws `notFound` instead of waiting for the queue to be created.
     package func lease(
         _ request: LeaseRequest, from queue: String, wait: Duration?, mustExist: Bool,
         _ timeout: Duration
@@ -45,14 +47,14 @@ extension KeyspaceQueues {
                 if hasTime { try? await Environment.sleep(for: .milliseconds(50)) }
             }
             if wait == nil, let glance { end = start + .milliseconds(glance.waitMilliseconds) }
-            // A lease that has set many jobs aside may have left others.
+            // A lease that set many jobs aside may return none although ready jobs remain.
             guard end > Environment.now || glance?.readyCount ?? 0 > 0 else { break }
             maySkipLook = false
         }
         return []
     }
 
-    /// Nil if there is no such queue.
+    /// Long-polls the queue's summary until a job is ready. Nil if there is no such queue.
     private func look(
         at queue: String, until end: ContinuousClock.Instant, mustExist: Bool, _ timeout: Duration
     ) async throws(KraftError) -> QueueSummary? {
@@ -70,7 +72,8 @@ extension KeyspaceQueues {
     private func take(
         _ request: LeaseRequest, from queue: String, _ timeout: Duration
     ) async throws(KraftError) -> ([Delivery], QueueSummary) {
-        // Not cancelled with the caller, who must learn which jobs it has got.
+        // A separate task isn't cancelled with the caller, which must learn which jobs it has
+        // leased.
         let leasing = Environment.spawn { [self] () async -> Result<QueueReply, KraftError> in
             var request = request
             request.nonce = Environment.randomNumber()
@@ -86,11 +89,12 @@ extension KeyspaceQueues {
         waiters.setCredit(of: queue, to: rest.readyCount)
         if rest.leavingCount > 0 {
             let move = Environment.spawn { [self] in await moveDeadLetters(of: queue, timeout) }
-            // Leases must not run out meanwhile.
+            // Wait for the move only if there are no jobs, whose leases could expire meanwhile.
             if jobs.isEmpty { await move.value }
         }
         guard Task.isCancelled, !jobs.isEmpty else { return (jobs, rest) }
-        // If this fails, they come back when their leases end.
+        // The caller was cancelled, so release its jobs. If that fails, they return when their
+        // leases expire.
         let releases = jobs.map { Settlement(job: $0.id, lease: $0.job.lease, .release) }
         await Environment.spawn { [self] in
             _ = try? await settle(releases, in: queue, isAtomic: false, timeout)
@@ -98,8 +102,8 @@ extension KeyspaceQueues {
         return ([], rest)
     }
 
-    /// Takes jobs that were received too often to their dead-letter queue, each in a transaction that removes it here
-    /// and adds it there. What is left over is moved by a later lease.
+    /// Moves jobs that were delivered too often to their dead-letter queue. A transaction removes
+    /// them from this queue and adds them there. A later lease moves any that remain.
     private func moveDeadLetters(of queue: String, _ timeout: Duration) async {
         guard moving.withLock({ $0.insert(queue).inserted }) else { return }
         defer { _ = moving.withLock { $0.remove(queue) } }
@@ -129,12 +133,13 @@ extension KeyspaceQueues {
             var job = NewJob(
                 content: JobContent(old.content).moved(from: queue, id: delivery.id).bytes)
             (job.group, job.deliveries, job.delayMilliseconds) = (old.group, old.deliveries, 0)
-            // As in SQS, only a FIFO queue begins a message's time again.
+            // As in SQS, the enqueue time is reset only in a FIFO queue.
             job.enqueuedAt = target.settings.isFIFO ? nil : old.enqueuedAt
             commands.append(QueueCommand(queue, .depart(job: delivery.id)))
             jobs.append(job)
         }
-        // They stay, and count against their own queue.
+        // If the dead-letter queue is full, the jobs stay and count against their own queue's
+        // limit.
         guard target.sizeBytes + size <= target.settings.sizeLimitBytes else { return false }
         let number = Environment.randomNumber()
         try await keyspace.transaction(

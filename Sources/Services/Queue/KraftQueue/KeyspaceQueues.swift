@@ -2,7 +2,8 @@ import KraftKeyspaces
 import KraftQueueMachine
 import Synchronization
 
-/// The queues in a keyspace. Each method that takes a timeout needs no more than that, beside a wait.
+/// The queues in a keyspace. A method takes at most its timeout, plus any time that it is asked to
+/// wait for jobs.
 package final class KeyspaceQueues: Sendable {
     package let keyspace: Keyspace<QueueShard>
     let waiters = Waiters()
@@ -11,7 +12,7 @@ package final class KeyspaceQueues: Sendable {
 
     package init(_ keyspace: Keyspace<QueueShard>) { self.keyspace = keyspace }
 
-    /// Throws if the command is refused, unless that is because something has `changed`.
+    /// Proposes a command. Throws if the command is refused for any reason other than `changed`.
     @discardableResult
     package func propose(_ action: QueueCommand.Action, to queue: String, _ timeout: Duration)
         async throws(KraftError) -> QueueReply
@@ -41,7 +42,7 @@ package final class KeyspaceQueues: Sendable {
         return status
     }
 
-    /// The queues from a name on, sorted, until `takes` returns false.
+    /// Calls `takes` with each queue from `start` on, in name order, until it returns false.
     package func visit(
         from start: String = "", _ consistency: ReadConsistency = .linearizable,
         _ timeout: Duration,
@@ -56,7 +57,8 @@ package final class KeyspaceQueues: Sendable {
             let pages = answers.map {
                 if case .queues(let found) = $0 { found } else { [QueueStatus]() }
             }
-            // Behind the end of a full page, that group may have further ones.
+            // A group whose page is full may have more queues, so stop at the earliest end of a
+            // full page.
             let last = pages.filter { $0.count == pageSize }.compactMap(\.last?.name).min()
             for status in pages.joined().sorted(by: { $0.name < $1.name })
             where status.name <= last ?? status.name {
@@ -67,7 +69,7 @@ package final class KeyspaceQueues: Sendable {
         }
     }
 
-    /// Changes the settings, and repeats that if others have changed them meanwhile.
+    /// Changes a queue's settings, and retries if another caller has changed them meanwhile.
     ///
     /// - `change`: gets nil if there is no such queue. Returns nil to change nothing.
     package func configure(
@@ -148,7 +150,7 @@ extension KeyspaceQueues: QueueBackend {
             guard let first = outcomes.firstIndex(where: { $0 != .done }) else { return }
             throw failure(outcomes[first], at: part[first].place)
         }
-        // Only one queue's jobs change together. So look at all first.
+        // Settling is atomic only within one queue, so check all queues before changing any.
         for (queue, part) in parts where parts.count > 1 {
             let answer = try await keyspace.read(
                 .outcomes(queue, part.map(\.settlement)), timeout: deadline.timeLeft)
@@ -203,7 +205,7 @@ extension KeyspaceQueues: QueueBackend {
     func redrive(_ queue: String, _ timeout: Duration) async throws(KraftError) -> Int {
         let (deadline, status) = (Environment.now + timeout, try await existing(queue, timeout))
         var total = 0
-        // Jobs that die again meanwhile must not keep this going.
+        // Bound the loop, or jobs that die again meanwhile could keep it going for ever.
         while total < status.counts[.dead] {
             do throws(KraftError) {
                 guard

@@ -1,10 +1,11 @@
 import KraftKeyspaces
 import Synchronization
 
-/// Lines up the leases that wait for a queue. Only the first one watches the queue, and it wakes as many as there are jobs.
+/// Lines up this node's lease calls that wait for the same queue. Only the first call polls the
+/// queue. It wakes as many of the others as the ready jobs can serve.
 final class Waiters: Sendable {
     enum Turn {
-        /// Call `handOver` when the lease has ended.
+        /// The caller polls the queue, and must call `handOver` when its lease call ends.
         case watch
         case lease
         /// The time is up, or the task was cancelled.
@@ -28,15 +29,15 @@ final class Waiters: Sendable {
         }
     }
 
-    /// How long a queue is believed to have the jobs that a lease has left in it.
+    /// How long the count of ready jobs that the last lease reported is trusted.
     private static let creditTime = Duration.milliseconds(20)
     private static let creditLimit = 1_024
 
-    /// A queue has a line, perhaps an empty one, while somebody watches it.
+    /// A queue has a line, possibly empty, exactly while a caller polls it.
     private let lines = Mutex([String: [Waiter]]())
     private let credits = Mutex([String: (count: Int, end: ContinuousClock.Instant)]())
 
-    /// - `count`: how many jobs it wants.
+    /// Waits for the caller's turn. `count` is the number of jobs that the caller wants.
     func wait(for queue: String, count: Int, until end: ContinuousClock.Instant) async -> Turn {
         let waiter = lines.withLock { lines -> Waiter? in
             let waiter = lines[queue] == nil ? nil : Waiter(count: count, end: end)
@@ -79,7 +80,7 @@ final class Waiters: Sendable {
 
     // MARK: Busy queues
 
-    /// A lease has left so many jobs.
+    /// Records that a lease has left `count` ready jobs in the queue.
     func setCredit(of queue: String, to count: Int) {
         credits.withLock { credits in
             if credits.count >= Waiters.creditLimit { credits = [:] }
@@ -87,7 +88,8 @@ final class Waiters: Sendable {
         }
     }
 
-    /// Whether a lease will probably find a job, so that it needn't look first.
+    /// Whether a lease will probably find a job, so that the caller can skip the poll. Uses up
+    /// `count` of the recorded jobs.
     func takeCredit(of queue: String, count: Int) -> Bool {
         credits.withLock { credits in
             guard let credit = credits.removeValue(forKey: queue), credit.end > Environment.now

@@ -1,17 +1,20 @@
-/// The jobs of a queue by their ids, and the orders in which they are needed. Each order follows from the jobs alone.
+/// A queue's jobs by id, with sorted indexes for finding the next job. Each index is derived from
+/// the jobs alone, and its keys end with the job's id.
 struct JobTable: Sendable {
     private typealias Order = Pages<Pair<UInt64, UInt64>, Void>
 
     private static let priorityShift: UInt64 = 56
 
     private(set) var jobs = Pages<UInt64, StoredJob>()
-    /// Each order ends with the id. Ready jobs by priority and due time; delayed and leased ones by the end of that.
+    /// `ready` has the ready jobs, by priority and due time. `timers` has the delayed and leased
+    /// jobs, by the time at which the delay or lease ends.
     private var ready = Order()
     private var timers = Order()
-    /// By group: those that are held, and those that hold them.
+    /// Both are sorted by job group. `held` has the jobs that wait for their group, and `holding`
+    /// has the ready, delayed and leased jobs that block it.
     private var held = Order()
     private var holding = Order()
-    /// By state.
+    /// The dead and the leaving jobs, by state.
     private var failed = Order()
     private(set) var counts = JobCounts()
     private(set) var sizeBytes = 0
@@ -63,7 +66,8 @@ struct JobTable: Sendable {
         return job
     }
 
-    /// Returns the changed job, which must exist. Its content must stay.
+    /// Changes a job and returns the result. The job must exist, and `body` must not change its
+    /// content.
     @discardableResult
     mutating func change(_ id: UInt64, _ body: (inout StoredJob) -> Void) -> StoredJob {
         let both = jobs.change(id) { job in

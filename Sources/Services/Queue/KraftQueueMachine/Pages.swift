@@ -1,4 +1,5 @@
-/// Values in the order of their keys, stored in place. A copy costs nothing; each page is copied when it is first written.
+/// A sorted map that stores its values inline, in pages. Copying the map is cheap, because each
+/// page is copied only when it is first written.
 ///
 /// Unlike `Records`, it needs no object for each entry, and doesn't encode a value when it changes.
 struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
@@ -6,7 +7,8 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
 
     private static var limit: Int { 128 }
 
-    /// Ascending; none is empty. Equal entries may be divided differently, so no result may depend on that.
+    /// The pages, in ascending order. No page is empty. Maps with equal entries may have different
+    /// page boundaries, so no result may depend on those.
     private var pages: [[Entry]] = []
     private(set) var count = 0
 
@@ -39,30 +41,31 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
         return isThere ? pages[page][index].value : nil
     }
 
-    /// The first entry from this key on.
+    /// The first entry whose key is `key` or later.
     func first(from key: Key) -> Entry? {
         let (page, index, _) = spot(of: key)
         return page < pages.count ? pages[page][index] : nil
     }
 
-    /// The entries from a key on; all for nil.
+    /// The entries from `key` on, or all entries if `key` is nil.
     func entries(from key: Key? = nil) -> some Sequence<Entry> {
         let (page, index, _) = key.map(spot) ?? (0, 0, false)
         return pages[page...].joined().dropFirst(index)
     }
 
-    /// Changes a value in place. Nil if there is none.
+    /// Changes a value in place. Returns nil if the key is missing.
     mutating func change<Result>(_ key: Key, _ body: (inout Value) -> Result) -> Result? {
         let (page, index, isThere) = spot(of: key)
         return isThere ? body(&pages[page][index].value) : nil
     }
 
-    /// The key must not be there.
+    /// Inserts an entry. The key must not be in the map.
     mutating func insert(_ value: Value, for key: Key) {
         let (page, index, isThere) = spot(of: key)
         precondition(!isThere, "a key is inserted twice")
         count += 1
-        // Most entries come behind the last one of their kind. They fill their pages.
+        // Most entries are appended to a run of similar keys. Prefer the previous page, so that it
+        // fills up.
         if index == 0, page > 0, pages[page - 1].count < Self.limit {
             return pages[page - 1].append((key, value))
         }
@@ -88,7 +91,7 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
         return value
     }
 
-    /// Joins a page to the one before it if together they fill half a page at most.
+    /// Merges a page into the previous page if together they fill at most half a page.
     private mutating func join(at page: Int) {
         guard page > 0, page < pages.count,
             pages[page - 1].count + pages[page].count <= Self.limit / 2
@@ -98,7 +101,7 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
     }
 }
 
-/// A key of two parts, of which the first counts more.
+/// A key of two parts, ordered by `first` and then by `second`.
 struct Pair<First: Comparable & Sendable, Second: Comparable & Sendable>: Comparable, Sendable {
     let first: First
     let second: Second

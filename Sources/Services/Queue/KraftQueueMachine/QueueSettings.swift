@@ -8,7 +8,7 @@ public struct QueueSettings: Hashable, Codable, BinaryCodable, Sendable {
         public static let limit: UInt64 = 1_000_000_000
 
         public var capacity: UInt64
-        /// Millionths of a job a second.
+        /// The refill rate, in millionths of a job per second.
         public var refillRate: UInt64
 
         public init(capacity: UInt64, refillRate: UInt64) {
@@ -16,7 +16,7 @@ public struct QueueSettings: Hashable, Codable, BinaryCodable, Sendable {
         }
     }
 
-    /// Where jobs go that were received too often.
+    /// The dead-letter queue for jobs that were delivered too often.
     public struct Redrive: Hashable, Codable, Sendable {
         public var queue: String
         public var deliveryLimit: UInt32
@@ -26,7 +26,7 @@ public struct QueueSettings: Hashable, Codable, BinaryCodable, Sendable {
         }
     }
 
-    /// A setting that only matters to a dialect, such as a tag.
+    /// A setting that the queue only stores for an API such as SQS, for example a tag.
     public struct Note: Hashable, Codable, Sendable {
         public var name: String
         public var value: String
@@ -34,30 +34,31 @@ public struct QueueSettings: Hashable, Codable, BinaryCodable, Sendable {
         public init(name: String, value: String) { (self.name, self.value) = (name, value) }
     }
 
-    /// Further jobs are refused. A queue is in one group, so it can't be split.
+    /// The size at which further jobs are refused. A queue is in one group, so it can't be split.
     public var sizeLimitBytes: UInt64 = 1 << 30
     public var rateLimit: RateLimit?
-    /// How long an idempotency key counts.
+    /// How long an idempotency key is remembered.
     public var keyMilliseconds: UInt64 = 3_600_000
-    // For jobs and leases that don't say:
+    // Defaults for jobs and leases that don't set their own:
     public var delayMilliseconds: UInt64 = 0
     public var visibilityMilliseconds: UInt64 = 30_000
     public var waitMilliseconds: UInt64 = 0
 
-    /// Jobs come back without a backoff, in the order in which they came, and are never dead without `redrive`.
+    /// Whether the queue behaves as in SQS: jobs return without a backoff, in order of arrival, and
+    /// never become dead unless `redrive` is set.
     public var followsSQS = false
     public var redrive: Redrive?
-    /// Older jobs are deleted.
+    /// The age at which jobs are deleted. Nil for no limit.
     public var retentionMilliseconds: UInt64?
-    /// For `NewJob.sizeBytes`.
+    /// The limit on `NewJob.sizeBytes`.
     public var jobSizeLimitBytes: UInt32 = 1 << 20
-    /// Whether groups count, and each job needs a key.
+    /// Whether job groups are honoured, and each job needs an idempotency key.
     public var isFIFO = false
     /// Whether `NewJob.contentKey` stands in for a missing key.
     public var hasContentKeys = false
-    /// Whether a key counts only within its job's group.
+    /// Whether an idempotency key applies only within its job's group.
     public var hasKeysByGroup = false
-    /// Only shown.
+    /// An SQS attribute that is stored and reported, but has no effect.
     public var hasThroughputByGroup = false
     public var notes: [Note] = []
 

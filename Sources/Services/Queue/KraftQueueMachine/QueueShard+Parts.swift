@@ -1,7 +1,8 @@
 import KraftMachines
 import KraftRouting
 
-/// What a transaction changes of a queue. It has a key of its own, so the transaction neither copies nor locks the queue.
+/// A transaction's change to a queue: jobs that arrive, or a job that leaves. A parcel has its own
+/// key, so the transaction neither copies nor locks the whole queue.
 enum Parcel: Sendable {
     /// These jobs are added when the transaction commits.
     case arriving(queue: String, [NewJob], at: UInt64)
@@ -17,7 +18,8 @@ extension QueueShard: PostponableStateMachine {
         return other
     }
 
-    /// Only the keys of parcels. A whole queue stays: jobs arrive and time passes in it while a key is locked.
+    /// Splits off the parcels with these keys. A queue itself is never split off this way, because
+    /// it must keep accepting jobs and advancing its timers while a key is locked.
     public mutating func split(off keys: [[UInt8]]) -> QueueShard {
         var taken = Pages<String, Parcel>()
         for key in keys.map({ String(decoding: $0, as: UTF8.self) }) {
@@ -120,6 +122,6 @@ extension QueueShard: NumberingStateMachine {
         }
     }
 
-    /// The jobs of all queues, in any state.
+    /// The number of jobs in all queues, in any state.
     package var jobCount: Int { queues.entries().reduce(0) { $0 + $1.value.table.jobs.count } }
 }

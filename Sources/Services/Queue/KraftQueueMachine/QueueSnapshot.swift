@@ -1,20 +1,22 @@
 import KraftMachines
 
-/// The state of a `QueueShard`, as records that each begin with their kind. Jobs and keys follow their queue's head.
+/// The state of a `QueueShard`, as records that each begin with their kind. A queue's jobs and keys
+/// follow the queue's header record.
 public struct QueueSnapshot: StateSnapshot {
     fileprivate enum Kind: UInt8 {
         case head = 1
         case job, key
-        /// The state is a part for a transaction. Its parcels follow.
+        /// `part` marks a state that was split off for a transaction. The records of its parcels
+        /// follow.
         case part, arriving, leaving
     }
 
     private static let pieceSizeBytes = 256 << 10
 
-    /// What is written is removed.
+    /// The queues that remain to be written.
     private var queues: Pages<String, Queue>
     private var parcels: Pages<String, Parcel>?
-    /// The queue whose head is written, and its next job and key.
+    /// The queue whose header has been written, and its next job and key.
     private var current: (queue: Queue, job: UInt64, key: JobKey?)?
 
     fileprivate init(_ shard: QueueShard) { (queues, parcels) = (shard.queues, shard.parcels) }
@@ -89,7 +91,7 @@ extension QueueShard {
         if let queue { insert(queue) }
     }
 
-    /// - `queue`: the one whose head was read last.
+    /// - `queue`: the queue whose header was read last.
     private mutating func readRecord(_ reader: inout ByteReader, _ queue: inout Queue?)
         throws(ByteReader.Malformed)
     {

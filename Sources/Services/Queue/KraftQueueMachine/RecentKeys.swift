@@ -2,7 +2,8 @@
 struct RecentKeys: Sendable {
     typealias Use = (job: UInt64, end: UInt64)
 
-    /// Ended keys are forgotten together, so that each doesn't cost an entry in the log.
+    /// Expired keys are removed in batches at this interval, so that each key doesn't cost a log
+    /// entry.
     private static let stepMilliseconds: UInt64 = 60_000
     private static let entrySizeBytes = 64
 
@@ -29,7 +30,7 @@ struct RecentKeys: Sendable {
         digest &+= mix(key.high, key.low, use.job, use.end)
     }
 
-    /// Forgets one key that has ended. False if there is none.
+    /// Removes one expired key. Returns false if there is none.
     mutating func forgetOne(at now: UInt64) -> Bool {
         guard let first = ends.first?.key, first.first <= now else { return false }
         remove(first.second)

@@ -4,28 +4,28 @@ import KraftMachines
 public struct StoredJob: Hashable, Sendable {
     public enum State: UInt8, CaseIterable, Sendable {
         case ready, delayed, leased
-        /// Earlier jobs of its group come first.
+        /// Waits for earlier jobs of its group.
         case held
         case dead
-        /// It has been received too often, and a transaction will take it to the dead-letter queue.
+        /// Was delivered too often. A transaction will move it to the dead-letter queue.
         case leaving
     }
 
-    /// About the memory that a job takes beside its content.
+    /// Roughly the memory that a job takes in addition to its content.
     public static let overheadBytes = 128
 
-    /// What the queue doesn't look at.
+    /// The job's data, which is opaque to the queue.
     public var content: [UInt8]
-    /// Why its last try has failed, in UTF-8.
+    /// Why the job's last attempt failed, in UTF-8.
     public var reason: [UInt8] = []
-    /// When its delay or its lease ends. Ready jobs of one priority go out in this order.
+    /// When the job's delay or lease ends. Ready jobs of one priority are delivered in this order.
     public var due: UInt64
     public var enqueuedAt: UInt64
-    /// 0 if it was never delivered, like `lease`.
+    /// When the job was first delivered. If it never was, this and `lease` are 0.
     public var firstLeasedAt: UInt64 = 0
     /// The id of its last delivery.
     public var lease: UInt64 = 0
-    /// Jobs of one group go out in order, and to one worker at a time. 0 for none.
+    /// Jobs of one group are delivered in order, and to one worker at a time. 0 means no group.
     public var group: UInt64 = 0
     public var deliveries: UInt32 = 0
     public var deliveryLimit: UInt16
@@ -40,10 +40,10 @@ public struct StoredJob: Hashable, Sendable {
         due = now + (job.delayMilliseconds ?? defaultDelay)
     }
 
-    /// What it counts for in its queue's size.
+    /// The bytes that the job adds to its queue's size.
     var sizeBytes: Int { content.count + reason.count + StoredJob.overheadBytes }
 
-    /// Without the content, which never changes and may be long.
+    /// A hash of the job's state. It leaves out the content, which never changes and may be long.
     func stateHash(_ id: UInt64) -> UInt64 {
         let small = UInt64(deliveries) << 32 | UInt64(deliveryLimit) << 16 | UInt64(priority) << 8
         return mix(

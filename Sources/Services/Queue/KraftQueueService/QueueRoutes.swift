@@ -6,7 +6,7 @@ import KraftServer
 struct QueueRoutes: Sendable {
     private typealias Handler = @Sendable (ServerRequest, TaskQueues) async throws -> JSON
 
-    /// A batch has 1 MiB of payloads, and its fields and white space.
+    /// Room for a batch's 1 MiB of payloads, plus its other fields and white space.
     private static let bodyLimitBytes = 2 << 20
     private static let valueLimit = 8 * QueueCommand.batchLimit
     private static let reading = Permission.read.pathKey(of: TaskQueues.keyspace)
@@ -19,7 +19,7 @@ struct QueueRoutes: Sendable {
         [workRoutes, settlingRoutes, managingRoutes].flatMap { $0.joined() }
     }
 
-    /// With and without a slash at its end.
+    /// Builds a route that matches with and without a trailing slash.
     private func route(
         _ method: String, _ path: String, needs: Permission, parameters: [String] = [],
         options: HTTPRoute.Options = [], _ answer: @escaping Handler

@@ -1,13 +1,15 @@
 import KraftMachines
 
-/// The collections of a cluster. It is one record, so that one look tells which exist and which were deleted.
+/// The replicated list of a cluster's collections. It is a single record, so one read tells which
+/// collections exist and which were deleted.
 package struct Catalog: RecordStateMachine {
     package static let collectionLimit = 1_000
-    /// It is encoded at each change, and sent whole to nodes without a replica.
+    /// The record is encoded on each change, and is sent whole to nodes without a replica.
     private static let sizeLimitBytes = 2 << 20
-    /// No log is this long, so only a group that has skipped its versions sees such indexes. That needs format 5.
+    /// No real log is this long. An index reaches it only after a group has skipped its versions,
+    /// which needs format 5.
     private static let firstSkippedIndex: UInt64 = 1 << 48
-    /// A recovery raises the index by about this much for each second since the one before.
+    /// A recovery raises the index by about this much for each second since the previous recovery.
     private static let leastJump: UInt64 = 1 << 20
 
     package struct State: Codable, BinaryCodable {
@@ -15,15 +17,18 @@ package struct Catalog: RecordStateMachine {
         package var version: UInt64 = 0
         package var lastNumber: UInt64 = 0
         package var collections: [CollectionSpec] = []
-        /// Numbers that entries may have given out which a recovery has lost. Nil until then, for nodes before format 5.
+        /// Ranges of numbers that were skipped, because entries lost in a recovery may have issued
+        /// them. Nil until that happens, for compatibility with nodes before format 5.
         var skipped: [Range<UInt64>]?
 
-        /// Whether this catalog has given the number out. If such a collection isn't listed, it has been deleted.
+        /// Whether this catalog has issued the number. If it has, and no listed collection has the
+        /// number, that collection was deleted.
         package func hasIssued(_ number: UInt64) -> Bool {
             number <= lastNumber && !(skipped ?? []).contains { $0.contains(number) }
         }
 
-        /// Jumps with the index, so that no collection gets the groups of one that a recovery has lost.
+        /// Issues the next collection number. After a recovery the number jumps to the log index,
+        /// so that a collection never reuses the groups of a collection that the recovery has lost.
         fileprivate mutating func issueNumber(at index: UInt64) -> UInt64 {
             lastNumber += 1
             if index >= Catalog.firstSkippedIndex, index > lastNumber + Catalog.leastJump {
@@ -49,11 +54,11 @@ package struct Catalog: RecordStateMachine {
     package enum Query: Codable, BinaryCodable {
         /// The state with only this collection.
         case one(String)
-        /// The answer waits a while if the state has this version.
+        /// The whole state. If it still has this version, the query long-polls for a change.
         case all(unless: UInt64?)
     }
 
-    /// No token's prefix has it.
+    /// The record's key. No token's prefix matches it.
     private static let key = "\0"
 
     package var records = Records<State>()

@@ -1,9 +1,9 @@
 import CKraftVectors
 import KraftMachines
 
-/// How near two vectors are.
+/// How the distance between two vectors is measured.
 public enum VectorDistance: String, CaseIterable, Codable, Sendable {
-    /// Vectors are stored with the length 1.
+    /// Cosine similarity. Vectors are normalized to length 1 when they are stored.
     case cosine = "Cosine"
     case dot = "Dot"
     case euclid = "Euclid"
@@ -15,14 +15,14 @@ public enum VectorDistance: String, CaseIterable, Codable, Sendable {
         self == .euclid ? .squares : self == .manhattan ? .absolutes : .dot
     }
 
-    /// Less is nearer. Both must have the same size.
+    /// The distance between two vectors of the same size. A smaller result is nearer.
     package func between(_ a: [Float], _ b: ArraySlice<Float>) -> Float {
         b.withUnsafeBufferPointer {
             VectorDistance.kernels.distance(measure, a, $0.baseAddress, $0.count)
         }
     }
 
-    /// What users are told of a result of `between`.
+    /// Converts a result of `between` to the score that clients see.
     package func score(_ distance: Float) -> Float {
         self == .euclid ? distance.squareRoot() : self == .manhattan ? distance : 0 - distance
     }
@@ -47,29 +47,29 @@ package struct VectorSpec: Hashable, Codable, BinaryCodable, Sendable {
 
 package struct IndexedField: Hashable, Codable, Sendable {
     package var path: String
-    /// As Qdrant calls it.
+    /// The index type, by its name in Qdrant.
     package var type: String
 
     package init(_ path: String, type: String) { (self.path, self.type) = (path, type) }
 }
 
 package struct CollectionSpec: Hashable, Codable, Sendable {
-    /// A point has a bit for each.
+    /// `StoredPoint.mask` has one bit for each vector.
     package static let vectorLimit = 8
     package static let indexLimit = 32
 
     package var name: String
-    /// Names its keyspace. The catalog gives out each once.
+    /// Identifies the collection's keyspace. The catalog never issues a number twice.
     package var number: UInt64 = 0
     package var vectors: [VectorSpec]
     package var shardCount = 1
-    /// Nil for the cluster's policy.
+    /// The number of replicas of each shard. Nil for the cluster's policy.
     package var copies: Int?
     /// The first members of its groups, if placement is manual.
     package var voters: [UInt32] = []
-    /// The field of the payload whose text decides where a point is. Otherwise its id does.
+    /// The payload field whose text determines a point's shard. If nil, the point's id does.
     package var shardField: String?
-    /// The texts at which the first shards begin. Nil for hashes.
+    /// The borders between the initial shards when sharding by range. Nil when sharding by hash.
     package var borders: [String]?
     package var indexes: [IndexedField] = []
 
@@ -77,7 +77,8 @@ package struct CollectionSpec: Hashable, Codable, Sendable {
         (self.name, self.vectors) = (name, vectors)
     }
 
-    /// Programs can write to the catalog past the service, which checks more.
+    /// Whether the spec is safe to open. The service checks more, but a program can bypass the
+    /// service and write to the catalog directly.
     var isSound: Bool {
         (1...CollectionSpec.vectorLimit).contains(vectors.count) && (1...256).contains(shardCount)
             && !voters.contains(0)

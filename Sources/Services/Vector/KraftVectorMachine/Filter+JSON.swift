@@ -1,7 +1,7 @@
 import KraftBase
 import KraftBodies
 
-/// Qdrant's form of a filter.
+/// Parses a filter from Qdrant's JSON form.
 extension Filter {
     private static let depthLimit = 8
     private static let conditionLimit = 1_000

@@ -1,14 +1,14 @@
 import KraftBase
 import KraftBodies
 
-/// Which points a request is about.
+/// A parsed condition on a point's id and payload, which selects the points of a request.
 package indirect enum Filter: Sendable {
     /// A value that can be matched.
     package enum Term: Hashable, Sendable {
         case text([UInt8])
         case integer(Int64)
         case flag(Bool)
-        /// Of a text, in lower case.
+        /// One word of a text, in lower case.
         case word(String)
 
         init?(_ json: JSON) {
@@ -26,14 +26,14 @@ package indirect enum Filter: Sendable {
         }
     }
 
-    /// So many of them match, or more.
+    /// At least this number of the filters must match.
     case atLeast(Int, [Filter])
     case not(Filter)
     case id(Set<PointID>)
     case oneOf(PayloadPath, Set<Term>)
     case noneOf(PayloadPath, Set<Term>)
     case words(PayloadPath, Set<Term>)
-    /// The bounds belong to it.
+    /// Both bounds are inclusive.
     case range(PayloadPath, least: Double, most: Double)
     case isEmpty(PayloadPath)
     case isNull(PayloadPath)
@@ -77,9 +77,10 @@ package indirect enum Filter: Sendable {
         }
     }
 
-    /// Something that each match has one of; nil if that isn't known. It may have repetitions.
+    /// Narrows a search to candidates, such as ids or shards. Every matching point has at least one
+    /// of the returned items, which may repeat. Returns nil if the filter can't be narrowed.
     ///
-    /// - `leaf`: tells the same of a single condition.
+    /// - `leaf`: returns the same for a single condition.
     package func narrowed<Item>(by leaf: (Filter) -> [Item]?) -> [Item]? {
         guard case .atLeast(let count, let parts) = self else { return leaf(self) }
         let found = parts.compactMap { $0.narrowed(by: leaf) }
@@ -87,7 +88,7 @@ package indirect enum Filter: Sendable {
         return count > 0 && found.count == parts.count ? Array(found.joined()) : nil
     }
 
-    /// Each match has one of these ids.
+    /// A set that contains the id of every match. Nil if the filter doesn't restrict the ids.
     package var ids: Set<PointID>? {
         narrowed { if case .id(let ids) = $0 { Array(ids) } else { nil } }.map(Set.init)
     }
@@ -105,7 +106,7 @@ extension JSON {
 }
 
 extension PointID {
-    /// - `path`: names it in an error.
+    /// Parses an id. `path` names the field in an error message.
     package init(_ json: JSON, at path: @autoclosure () -> String) throws(KraftError) {
         switch json {
         case .integer(let number) where number >= 0: self.init(UInt64(number))

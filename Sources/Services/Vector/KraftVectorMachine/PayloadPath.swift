@@ -1,11 +1,11 @@
 import KraftBase
 import KraftBodies
 
-/// Leads to values in a payload: `address.city`, `stops[].name`, `stops[0]`, `"a.b"`.
+/// A path to values in a payload: `address.city`, `stops[].name`, `stops[0]`, `"a.b"`.
 package struct PayloadPath: Hashable, Sendable {
     enum Step: Hashable {
         case field(String)
-        /// Nil for each item.
+        /// An array's item at this index, or all of its items for nil.
         case item(Int?)
     }
 
@@ -58,7 +58,7 @@ package struct PayloadPath: Hashable, Sendable {
         }
     }
 
-    /// Lists count as their items.
+    /// The values at this path, with each array replaced by its items.
     func flatValues(in payload: JSON) -> [JSON] {
         values(in: payload).flatMap { if case .array(let items) = $0 { items } else { [$0] } }
     }
@@ -74,7 +74,7 @@ extension StoredPoint {
 extension JSON {
     private typealias Steps = ArraySlice<PayloadPath.Step>
 
-    /// Only what is at these paths, or all but that.
+    /// Only the values at `paths` if `keeps` is true, and otherwise everything but those values.
     package func selecting(_ paths: [PayloadPath], keeps: Bool) -> JSON {
         selecting(paths.map { $0.steps[...] }, keeps)
     }
@@ -97,7 +97,8 @@ extension JSON {
         }
     }
 
-    /// With these fields set in the object at a path, which is made if it is missing. Null removes a field.
+    /// A copy with `fields` set in the object at `path`, which is created if it is missing. A null
+    /// value removes its field.
     package func merging(_ fields: [Member], at path: PayloadPath?) -> JSON {
         merging(fields, (path?.steps ?? [])[...])
     }

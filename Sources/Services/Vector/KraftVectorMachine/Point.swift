@@ -1,6 +1,6 @@
 import KraftMachines
 
-/// A number or a UUID. Numbers come first.
+/// A point's id: a number or a UUID. Numbers sort before UUIDs.
 public struct PointID: Hashable, Comparable, Sendable, ExpressibleByIntegerLiteral,
     CustomStringConvertible
 {
@@ -12,7 +12,7 @@ public struct PointID: Hashable, Comparable, Sendable, ExpressibleByIntegerLiter
     public init(_ number: UInt64) { (isUUID, value) = (false, UInt128(number)) }
     public init(integerLiteral number: UInt64) { self.init(number) }
 
-    /// With or without dashes, braces or `urn:uuid:`.
+    /// Parses a UUID, with or without dashes, braces or `urn:uuid:`.
     public init?(uuid text: String) {
         let digits = text.utf8.dropFirst(text.hasPrefix("urn:uuid:") ? 9 : 0).filter {
             !"-{}".utf8.contains($0)
@@ -23,15 +23,15 @@ public struct PointID: Hashable, Comparable, Sendable, ExpressibleByIntegerLiter
         (isUUID, self.value) = (true, value)
     }
 
-    /// The id with which a key ends.
+    /// Extracts the id from the end of a point's key.
     package init(key: [UInt8]) {
         let bytes = key.suffix(PointID.sizeBytes)
         (isUUID, value) = (bytes.first == 1, bytes.dropFirst().reduce(0) { $0 << 8 | UInt128($1) })
     }
 
-    /// In the order of the ids.
+    /// The encoded id. The bytes sort in the same order as the ids.
     package var bytes: [UInt8] {
-        // Without spare room, because each point keeps its key.
+        // Allocate no spare capacity, because each point keeps its key in memory.
         (0..<PointID.sizeBytes).map {
             $0 == 0 ? (isUUID ? 1 : 0) : UInt8(truncatingIfNeeded: value >> (128 - 8 * $0))
         }
@@ -55,21 +55,21 @@ public struct PointID: Hashable, Comparable, Sendable, ExpressibleByIntegerLiter
 
 /// A point without its id.
 package struct StoredPoint: Equatable, Sendable {
-    /// With its key it must fit into a command.
+    /// The largest point. Together with its key, a point must fit into a command.
     package static let sizeLimitBytes = 1 << 20
 
-    /// The vectors that it has, one after the other.
+    /// The point's vectors, concatenated.
     package var floats: [Float] = []
     /// A JSON object; empty if it has no fields.
     package var payload: [UInt8] = []
-    /// A bit for each of the collection's vectors that it has.
+    /// One bit for each of the collection's vectors, set if the point has that vector.
     package var mask: UInt8 = 0
 
     package init() {}
 
     package var sizeBytes: Int { 4 * floats.count + payload.count }
 
-    /// Nil if it lacks that one.
+    /// The point's vector at `index` in `specs`. Nil if the point doesn't have that vector.
     package func vector(_ index: Int, of specs: [VectorSpec]) -> ArraySlice<Float>? {
         guard mask >> index & 1 == 1 else { return nil }
         let start = (0..<index).reduce(0) { $0 + (mask >> $1 & 1 == 1 ? specs[$1].size : 0) }
@@ -101,7 +101,7 @@ extension StoredPoint: BinaryCodable {
     }
 }
 
-// Their count (4 bytes), then the numbers as they are in the memory of a little-endian machine.
+// An array of numbers is encoded as its count (4 bytes), then the numbers in little-endian order.
 
 extension ByteWriter {
     mutating func write<Number: BitwiseCopyable>(numbers: [Number]) {

@@ -8,7 +8,8 @@ package struct PointCommand: Sendable {
     /// Ends with the point's id.
     package var key: [UInt8]
     package var point: StoredPoint
-    /// The `payloadHash` that the point must have. Filters and edits are worked out before a command is proposed.
+    /// The `payloadHash` that the point must still have. Filters and edits are evaluated before a
+    /// command is proposed, so this detects a change in between.
     package var expectedPayload: UInt64?
 
     package init(
@@ -33,7 +34,7 @@ package struct ShardQuery: Sendable {
     /// For a list: the first `Hit.position`.
     package var start: [UInt8] = []
     // For a search:
-    /// Which of the collection's vectors.
+    /// The index of the vector to search, among the collection's vectors.
     package var place = 0
     package var vector: [Float] = []
     /// HNSW's ef; 0 for an exact search.
@@ -45,7 +46,7 @@ package struct ShardQuery: Sendable {
 package struct Hit: Sendable {
     package var key: [UInt8]
     package var point: StoredPoint
-    /// Less is nearer.
+    /// The distance from the query. A smaller distance is nearer.
     package var distance: Float
 
     init(_ key: [UInt8], _ point: StoredPoint, distance: Float = 0) {
@@ -53,7 +54,7 @@ package struct Hit: Sendable {
     }
 
     package var id: PointID { PointID(key: key) }
-    /// Lists are in this order, which is that of the ids.
+    /// The sort key of lists, which orders the hits by id.
     package var position: [UInt8] { key.suffix(PointID.sizeBytes) + key }
 
     package func isNearer(than other: Hit) -> Bool {
@@ -63,13 +64,13 @@ package struct Hit: Sendable {
 }
 
 package struct ShardAnswer: Sendable {
-    /// It must fit into a message between nodes.
+    /// An answer must fit into one message between nodes.
     package static let sizeLimitBytes = 6 << 20
 
     package var hits: [Hit] = []
-    /// There are more hits than the limit or the size allows.
+    /// Whether hits were left out because of the query's limit or the size limit.
     package var isCut = false
-    /// A node of another version has asked.
+    /// Whether the shard couldn't decode the query, as when a node of another version sent it.
     package var isUnreadable = false
     package var count = 0
     package var indexedCount = 0
@@ -105,7 +106,8 @@ extension PointCommand: BinaryCodable {
             action, try reader.readNumbers(), (try reader.readNumbers() as [UInt64]).first
         )
         point = try StoredPoint(from: &reader)
-        // No token's prefix fits such a key, so only those for all collections can write past the service.
+        // No token's prefix matches such a key. So only a token for all collections can bypass the
+        // service and write directly.
         guard key.count >= PointID.sizeBytes, key[0] <= 2 else { throw ByteReader.Malformed() }
     }
 }

@@ -2,17 +2,18 @@ import KraftMultiRaft
 import KraftVectorMachine
 import Synchronization
 
-/// The collections of the cluster, as one node serves them. Each is a keyspace, which all nodes open when they see it in
-/// the catalog.
+/// This node's view of the cluster's collections. Each collection is a keyspace. Every node follows
+/// the catalog: it opens the collections listed there, and discards deleted ones.
 final class Collections: Sendable {
-    /// A search pays for each shard, so these grow far larger than groups of keys, and never split for their load.
+    /// The size at which a shard splits. Each shard adds to a search's cost, so shards grow far
+    /// larger than groups of keys, and never split because of load.
     private static let splitSizeBytes: UInt64 = 512 << 20
 
     let kraft: KraftMultiRaft
     let catalog: OnDemandKeyspace<Catalog>
-    /// By number.
+    /// The task that opens each collection, by the collection's number.
     private let opened = Mutex([UInt64: Task<Result<OpenCollection, KraftError>, Never>]())
-    /// Those whose task has succeeded.
+    /// The collections whose task in `opened` has succeeded, by number.
     private let ready = Mutex([UInt64: OpenCollection]())
 
     init(_ kraft: KraftMultiRaft) async throws(KraftError) {
@@ -24,7 +25,8 @@ final class Collections: Sendable {
 
     // MARK: Finding
 
-    /// Each request asks the catalog. Otherwise a write could be acknowledged by a collection that has been deleted.
+    /// Looks a collection up in the catalog. Every request does this, or a deleted collection could
+    /// acknowledge a write.
     func spec(_ name: String, _ consistency: ReadConsistency, _ timeout: Duration)
         async throws(KraftError) -> CollectionSpec?
     {
@@ -68,7 +70,7 @@ final class Collections: Sendable {
 
     func ifOpen(_ spec: CollectionSpec) -> OpenCollection? { ready.withLock { $0[spec.number] } }
 
-    /// It may have been deleted.
+    /// An open collection with this name. The catalog isn't asked, so it may have been deleted.
     func ifOpen(named name: String) -> OpenCollection? {
         ready.withLock { $0.values.first { $0.spec.name == name } }
     }
@@ -100,7 +102,8 @@ final class Collections: Sendable {
         try await catalog.get(timeout: timeout).propose(command, timeout: timeout)
     }
 
-    /// The nodes for a collection if placement is manual: living ones first, and not the same for all collections.
+    /// Chooses a collection's voters if placement is manual. Live nodes come first, in random
+    /// order, so that collections spread over the cluster.
     func voters(for spec: CollectionSpec) async -> [UInt32] {
         guard await !kraft.cluster.hasDirectory() else { return [] }
         let peers = await kraft.peers().filter { !$0.hasLeft }
@@ -133,7 +136,8 @@ final class Collections: Sendable {
         }
     }
 
-    /// Only those that the catalog has known. False if some are left.
+    /// Discards the keyspaces of deleted collections: those whose number the catalog has issued but
+    /// no longer lists. Returns false if a keyspace couldn't be discarded.
     private func discardDeleted(_ state: Catalog.State) async -> Bool {
         let held = await kraft.status().groups.compactMap {
             VectorService.number(ofGroup: $0.name.string)

@@ -2,14 +2,15 @@ import KraftMultiRaft
 import KraftVectorMachine
 import Synchronization
 
-/// Which points a request is about: as it was written, for the shards, and as it is meant.
+/// The points that a request selects. It holds the filter twice: as JSON to send to the shards, and
+/// parsed to choose which shards to ask.
 struct Selection: Sendable {
     private static let sizeLimitBytes = 4 << 20
 
     let bytes: [UInt8]
     let filter: Filter?
 
-    /// Nil means all.
+    /// Parses a filter. Nil selects all points.
     init(_ json: JSON?) throws(KraftError) {
         (bytes, filter) = (json.map { Array($0.text.utf8) } ?? [], try json.map(Filter.init))
         guard bytes.count <= Selection.sizeLimitBytes else {
@@ -22,9 +23,11 @@ struct Selection: Sendable {
     }
 }
 
-/// The shards of one collection.
+/// A collection whose keyspace is open on this node. It sends reads to the shards and merges their
+/// answers, and it proposes writes in batches.
 final class OpenCollection: Sendable {
-    /// They change while the shards live.
+    /// The collection's indexed fields. They are shared with the shards, and can change at any
+    /// time.
     final class Indexes: Sendable {
         private let all = Mutex([IndexedField]())
 
@@ -41,10 +44,10 @@ final class OpenCollection: Sendable {
         var merging = Duration.zero
     }
 
-    /// So many commands are under way, and so many bytes of them.
+    /// The limits of one batch of commands in flight.
     private static let piece = (count: 1_000, sizeBytes: 4 << 20)
 
-    /// Without its indexes of now.
+    /// The spec as it was when the collection was opened. `indexes` has the current indexes.
     let spec: CollectionSpec
     let keyspace: Keyspace<VectorShard>
     let indexes: Indexes
@@ -56,7 +59,7 @@ final class OpenCollection: Sendable {
 
     // MARK: Reading
 
-    /// Fails unless each shard that can have a match answers.
+    /// Sends a query to every shard that can have a match. Fails unless all of those shards answer.
     func ask(
         _ query: ShardQuery, _ selection: Selection, _ consistency: ReadConsistency,
         _ timeout: Duration
@@ -96,13 +99,15 @@ final class OpenCollection: Sendable {
         return Array(hits)
     }
 
-    /// Some matches from `query.start` on, in the order of their ids, and where the others begin.
+    /// One page of matches from `query.start` on, in the order of their ids, and the start of the
+    /// next page.
     func page(
         _ query: ShardQuery, _ selection: Selection, _ consistency: ReadConsistency,
         _ timeout: Duration
     ) async throws(KraftError) -> (hits: [Hit], next: [UInt8]?) {
         let answers = try await ask(query, selection, consistency, timeout)
-        // Behind the end of a page that is cut, its shard has further ones.
+        // A shard whose answer was cut has more matches. So the merged page ends where the earliest
+        // cut answer ends.
         let next = answers.filter(\.isCut).compactMap { $0.hits.last?.position }.min {
             $0.lexicographicallyPrecedes($1)
         }.map { $0 + [0] }
@@ -113,7 +118,8 @@ final class OpenCollection: Sendable {
 
     // MARK: Writing
 
-    /// Tracks a request of many commands, of which only some may take effect.
+    /// Counts the commands of a request that have taken effect. Once any has, a failure is reported
+    /// as `outcomeUnknown`.
     struct Progress {
         fileprivate(set) var doneCount = 0
 
@@ -126,10 +132,10 @@ final class OpenCollection: Sendable {
         }
     }
 
-    /// Each point is a command of its own, so it finds its shard whatever splits meanwhile. Returns the commands whose
-    /// points didn't have the expected payload.
+    /// Proposes commands in batches, and returns the commands whose points didn't have the expected
+    /// payload. Each point has its own command, so it reaches the right shard even during a split.
     ///
-    /// - `timeout`: for each piece.
+    /// - `timeout`: applies to each batch.
     @discardableResult
     func write(_ commands: [PointCommand], _ progress: inout Progress, _ timeout: Duration)
         async throws(KraftError) -> [PointCommand]
@@ -157,10 +163,11 @@ final class OpenCollection: Sendable {
         return refused
     }
 
-    /// Changes or deletes each match, by what its payload is at that moment.
+    /// Changes or deletes each matching point, based on its current payload. If a payload changes
+    /// between the read and the write, the point is read again.
     ///
     /// - `size`: how many bytes an edit may add.
-    /// - `edit`: returns the new payload; nil to delete the point.
+    /// - `edit`: returns the new payload, or nil to delete the point.
     func change(
         _ selection: Selection, growingBy size: Int, _ timeout: Duration, _ edit: (JSON) -> JSON?
     ) async throws(KraftError) {
@@ -168,7 +175,8 @@ final class OpenCollection: Sendable {
         (query.limit, query.wantsPayloads) = (
             min(OpenCollection.piece.count, OpenCollection.piece.sizeBytes / (size + 1) + 1), true
         )
-        // The points of this page that are done, while it is read again for those that others have changed.
+        // `done` has the finished points of this page. They are skipped when a conflict makes it
+        // necessary to read the page again.
         var (done, deadline) = (Set<[UInt8]>(), ContinuousClock.now + timeout)
         while true {
             let (hits, next): ([Hit], [UInt8]?)

@@ -1,9 +1,10 @@
 import KraftMultiRaft
 import KraftVectorMachine
 
-/// Where the points of a collection are. A key is the point's id, after the text of its shard field if there is one.
+/// Maps a collection's points to keys, and so to shards. A key is the point's id. If the collection
+/// has a shard field, that field's text precedes the id.
 extension CollectionSpec {
-    /// So that no token's prefix fits a key.
+    /// The first byte of each key when sharding by range. It keeps tokens' prefixes from matching.
     private static let rangeMark = "\u{2}"
     private static let textLimitBytes = 200
 
@@ -12,7 +13,8 @@ extension CollectionSpec {
             ?? .hash(groups: shardCount)
     }
 
-    /// Of a key with braces, only what is between them is hashed.
+    /// The key prefix for a shard field's text. When sharding by hash, the text is put in braces,
+    /// because only the part between braces is hashed.
     private func start(of text: some Sequence<UInt8>) -> [UInt8] {
         borders == nil
             ? [2] + "{=".utf8 + text + "}".utf8 : Array(CollectionSpec.rangeMark.utf8) + text + [0]
@@ -31,7 +33,7 @@ extension CollectionSpec {
         return start(of: text.utf8) + id.bytes
     }
 
-    /// The keys that can match; nil for all.
+    /// The part of the keyspace that can hold a filter's matches. Nil if all shards must be asked.
     func part(for filter: Filter?, in placement: KeyPart.Placement) -> KeyPart? {
         let path = try? PayloadPath("\"\(shardField ?? "")\"")
         let starts = filter?.narrowed { condition -> [[UInt8]]? in

@@ -5,11 +5,12 @@ import KraftVectorMachine
 /// A vector with its id and its payload.
 public struct VectorPoint: Equatable, Sendable {
     public var id: PointID
-    /// Empty in an answer, unless it was asked for.
+    /// The vector. In an answer it is empty unless the call asked for it.
     public var vector: [Float]
     /// A JSON object.
     public var payload: JSON
-    /// In a search's answer. For cosine and dot a higher one is nearer, for Euclid and Manhattan a lower one.
+    /// The point's score, in the answer to a search. A higher score is nearer for cosine and dot,
+    /// and a lower score is nearer for Euclid and Manhattan.
     public private(set) var score: Float?
 
     public init(_ id: PointID, _ vector: [Float], payload: JSON = [:]) {
@@ -27,9 +28,10 @@ public struct VectorPoint: Equatable, Sendable {
     }
 }
 
-/// Which points a call is about. A key leads into the payload: `city`, `address.city`, `stops[].name`.
+/// Selects the points that a call applies to. A key is a path into the payload, such as `city`,
+/// `address.city` or `stops[].name`.
 public struct PointFilter: Equatable, Sendable {
-    /// In Qdrant's form.
+    /// The filter in Qdrant's JSON form.
     public let json: JSON
 
     public init(json: JSON) { self.json = json }
@@ -69,12 +71,14 @@ public struct PointFilter: Equatable, Sendable {
     }
 }
 
-/// How the points of a collection are divided among its first shards.
+/// How the points of a collection are divided among its initial shards.
 public enum Sharding: Equatable, Sendable {
-    /// Evenly. Each search asks all shards.
+    /// Evenly, by the hash of the id. Each search asks all shards.
     case byID(shards: Int)
-    /// By the hash of a text in the payload, such as a tenant. A call whose filter names texts asks only their shards.
+    /// By the hash of a text field of the payload, such as a tenant. A call whose filter names
+    /// values of that field asks only their shards.
     case byHash(of: String, shards: Int)
-    /// The same by ranges of that text. The first shard has those before the first border.
+    /// By ranges of a text field of the payload. The first shard has the texts before the first
+    /// border.
     case byRange(of: String, borders: [String])
 }

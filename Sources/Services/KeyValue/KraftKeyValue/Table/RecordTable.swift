@@ -78,7 +78,7 @@ struct RecordTable: Sendable {
 
     init(seed: UInt64) { self.init(seed: seed, layout: UInt32(truncatingIfNeeded: seed)) }
 
-    /// An empty table in the place of another one.
+    /// An empty table that replaces `old`, with the same seed.
     init(replacing old: RecordTable) {
         self.init(seed: old.seed, layout: old.layout &+ 1)
     }
@@ -323,11 +323,12 @@ struct RecordTable: Sendable {
         uses[number] = min(uses[number] + 1, 3)
     }
 
-    /// Goes round the records, from where the last call has stopped, and takes one use from each (the CLOCK
-    /// algorithm). Calls `body` with those that have none, until it returns false. A key that takes the place of one of
-    /// these has a whole round to be used.
+    /// Finds eviction candidates with the CLOCK algorithm. It continues where the last call
+    /// stopped, and decrements each record's use count. It calls `body` with each record whose
+    /// count is already zero, until `body` returns false. A key that replaces such a record has a
+    /// whole round in which to be used.
     ///
-    /// - `limit`: how many records it looks at.
+    /// - `limit`: the most records to examine.
     mutating func findUnused(among limit: Int, _ body: (StoreRecord) -> Bool) {
         for _ in 0..<min(limit, recordCount) {
             let number = Number(rawValue: hand < recordCount ? hand : 0)

@@ -116,7 +116,7 @@ struct SortedKeys: Sendable {
         } - 1
     }
 
-    /// The first place for which `isReached` is true. It must also be true for all later places.
+    /// The first index for which `isReached` is true. It must also be true for all later indexes.
     private static func firstPlace(below count: Int, where isReached: (Int) -> Bool) -> Int {
         var (low, high) = (0, count)
         while low < high {

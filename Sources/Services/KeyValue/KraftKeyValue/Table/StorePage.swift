@@ -87,7 +87,7 @@ struct StorePage: Sendable {
         arena.append(contentsOf: value)
     }
 
-    /// Puts another page's record into a free place.
+    /// Copies a record of another page to the free slot at `offset`.
     mutating func adopt(from page: StorePage, at source: Int, to offset: Int) {
         guard !page.entries[source].isLarge else {
             return place(large: page.large[source], page.entries[source].head, at: offset)

@@ -173,7 +173,7 @@ extension HTTPFault {
     static func ofKey(_ error: KraftError, address: (NodeID) -> String?) -> HTTPFault {
         var fault = HTTPFault(error, address: address)
         // A conflict with the key's value arrives as a reply. As an error, `conflict` means that
-        // the group was split.
+        // the nodes disagree about how the cluster or the group was bootstrapped.
         if error.code == .conflict { fault.reason = .divided }
         return fault
     }

@@ -6,7 +6,7 @@ import KraftServer
 /// milliseconds. Opaque to clients. Because it includes the time to live, every node that sees a
 /// session in use knows how often to touch it in the other groups.
 ///
-/// A brief session has `b` and its birth in place of the time to live.
+/// A brief session has `b` and its creation time instead of the time to live.
 struct SessionToken: Hashable, Sendable {
     var id: SessionID
     var ttlMilliseconds: UInt64

@@ -8,15 +8,15 @@ public struct NewJob: Hashable, Sendable {
 
     public var content: [UInt8]
     public var priority: UInt8 = 0
-    /// Nil means the queue's.
+    /// How long the job waits before it is ready. Nil means the queue's default.
     public var delayMilliseconds: UInt64?
-    /// After so many deliveries without an ack it is dead.
+    /// The job is dead after this number of deliveries without an ack.
     public var deliveryLimit: UInt16 = 3
-    /// A second job with this key isn't added.
+    /// The idempotency key. A second job with the same key isn't added.
     public var key: JobKey?
     public var contentKey: JobKey?
     public var group: UInt64 = 0
-    /// Its size as its dialect counts it.
+    /// The job's size as its API, such as SQS, counts it.
     public var sizeBytes: UInt32 = 0
     // For a job that comes from another queue:
     public var enqueuedAt: UInt64?
@@ -41,13 +41,14 @@ public struct JobKey: Hashable, Comparable, Sendable {
         (high, low) = (hashes.0.value, hashes.1.value)
     }
 
-    /// For `NewJob.group`. If two texts had the same, their jobs would only wait for each other.
+    /// A value for `NewJob.group`. A hash collision only makes two groups' jobs wait for each
+    /// other.
     public var group: UInt64 { low | 1 }
 
     public static func < (a: JobKey, b: JobKey) -> Bool { (a.high, a.low) < (b.high, b.low) }
 }
 
-/// Its rarer fields are only written if they are set.
+/// The encoding leaves out the rarer fields unless they are set.
 extension NewJob: BinaryCodable {
     public func encode(into writer: inout ByteWriter) {
         writer.writeBlob(content)
@@ -99,7 +100,7 @@ extension ByteReader {
         try read(UInt8.self) == 0 ? nil : try read()
     }
 
-    /// A span that can be added to the time.
+    /// Reads an optional duration, and checks that adding it to a time can't overflow.
     mutating func readTime() throws(Malformed) -> UInt64? {
         let span = try readMaybe()
         guard span ?? 0 <= NewJob.timeLimitMilliseconds else { throw Malformed() }

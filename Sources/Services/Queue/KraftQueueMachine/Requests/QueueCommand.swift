@@ -6,24 +6,27 @@ public struct QueueCommand: Hashable, Sendable {
     public static let batchLimit = 1_000
 
     public enum Action: Hashable, Sendable {
-        /// - `creates`: a missing queue is made, and an unfit job keeps all out.
+        /// Adds jobs.
+        ///
+        /// - `creates`: a missing queue is created, and one unfit job makes the whole batch fail.
         case enqueue([NewJob], creates: Bool)
         case lease(LeaseRequest)
         /// - `isAtomic`: nothing is done unless each outcome is `done`.
         case settle([Settlement], isAtomic: Bool)
-        /// Only if the settings have this version. 0 makes the queue.
+        /// Replaces the settings if they have this version. Version 0 creates the queue.
         case configure(QueueSettings, version: UInt64)
         /// Deletes all jobs.
         case purge
         case delete
-        /// Brings up to 1,000 dead jobs back, and none after this id.
+        /// Requeues up to 1,000 dead jobs whose ids are at most `upTo`.
         case redrive(upTo: UInt64)
 
-        /// For transactions: adds jobs whatever the queue's limits. No other arrival under way may have this number.
+        /// For transactions: adds jobs regardless of the queue's limits. The number must be unique
+        /// among the arrivals in flight.
         case arrive(UInt64, [NewJob])
         /// For transactions: removes a job that is `leaving`.
         case depart(job: UInt64)
-        /// A job that is `leaving` has nowhere to go, so it is dead.
+        /// Marks a `leaving` job as dead, because its dead-letter queue doesn't exist.
         case stay(job: UInt64)
     }
 
@@ -41,12 +44,13 @@ public struct QueueCommand: Hashable, Sendable {
             }
     }
 
-    /// The keys of parcels begin with the queue's name, for tokens, and have it as their tag, for the router.
+    /// The command's key. A parcel's key begins with the queue's name, so that tokens' prefixes
+    /// match it. It also has that name as its hash tag, so that it is routed to the queue's group.
     var key: String {
         switch action {
         case .arrive(let number, _): QueueCommand.arrivalKey(queue, number)
         case .depart(let job), .stay(let job): "\(queue){\(queue)}-\(job)"
-        // A token must be for both queues.
+        // The key begins with the common prefix of both names, so a token must cover both queues.
         case .configure(let settings, _) where settings.redrive != nil:
             "\(String(zip(queue, settings.redrive?.queue ?? "").prefix { $0 == $1 }.map(\.0))){\(queue)}"
         default: queue
@@ -67,9 +71,9 @@ public struct QueueCommand: Hashable, Sendable {
 
 public struct LeaseRequest: Hashable, Sendable {
     public var count: Int
-    /// Nil means the queue's.
+    /// How long the leases last. Nil means the queue's default.
     public var visibilityMilliseconds: UInt64?
-    /// Random. The ids of the leases are made from it.
+    /// A random number, from which the ids of the leases are derived.
     public var nonce: UInt64
 
     public init(count: Int, visibilityMilliseconds: UInt64?, nonce: UInt64) {
@@ -79,16 +83,16 @@ public struct LeaseRequest: Hashable, Sendable {
     }
 }
 
-/// A worker's word on a job that it has leased.
+/// A worker's decision about a job that it has leased, such as an ack or an extension.
 public struct Settlement: Hashable, Codable, Sendable {
     public static let reasonLimitBytes = 1_024
 
     public enum Verdict: Hashable, Codable, Sendable {
         case ack
         case nack(reason: [UInt8])
-        /// The lease ends so long from now.
+        /// The lease ends this long from now.
         case extend(milliseconds: UInt64)
-        /// The worker never got it, so the delivery doesn't count.
+        /// The worker never received the job, so the delivery doesn't count.
         case release
     }
 

@@ -1,9 +1,9 @@
 import KraftMachines
 
 public enum QueueQuery: Hashable, Codable, BinaryCodable, Sendable {
-    /// Its answer waits up to so long for a job to be ready.
+    /// A queue's summary. The query long-polls for up to `waitMilliseconds` until a job is ready.
     ///
-    /// - `mustExist`: it doesn't wait for the queue to be made.
+    /// - `mustExist`: don't wait for a missing queue to be created.
     case glance(String, waitMilliseconds: UInt32, mustExist: Bool)
     case status(String)
     /// A group's queues from this name on.
@@ -12,9 +12,9 @@ public enum QueueQuery: Hashable, Codable, BinaryCodable, Sendable {
     case failed(String, isLeaving: Bool, from: UInt64, limit: Int)
     /// What `settle` would reply.
     case outcomes(String, [Settlement])
-    /// Whether `enqueue` would take so many jobs of this total size.
+    /// Whether `enqueue` would accept `count` jobs of this total size.
     case room(String, count: UInt32, sizeBytes: UInt32, largestBytes: UInt32, allHaveKeys: Bool)
-    /// Is answered when the transaction of this arrival has reached the queue.
+    /// Waits until the transaction with this arrival number has reached the queue.
     case arrival(String, UInt64)
 
     var key: String? {
@@ -37,7 +37,7 @@ public enum QueueAnswer: Hashable, Sendable {
     case refusal(QueueRefusal?)
 }
 
-/// All about a queue but its jobs. Times are milliseconds since 1970.
+/// A queue's settings and statistics, without its jobs. Times are milliseconds since 1970.
 public struct QueueStatus: Hashable, Codable, BinaryCodable, Sendable {
     public var name: String
     public var settings: QueueSettings
@@ -64,7 +64,7 @@ public struct QueueStatus: Hashable, Codable, BinaryCodable, Sendable {
     }
 }
 
-/// Most of its kinds are written as replies are.
+/// Most cases use the same encoding as the replies.
 extension QueueAnswer: BinaryCodable {
     public func encode(into writer: inout ByteWriter) {
         switch self {

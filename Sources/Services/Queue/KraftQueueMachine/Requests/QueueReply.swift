@@ -2,18 +2,18 @@ import KraftMachines
 
 public enum QueueReply: Hashable, Sendable {
     public enum Admission: Hashable, Sendable {
-        /// For a duplicate, that of the first job.
+        /// The job's id. For a duplicate, the id of the original job.
         case id(UInt64)
         case tooLarge, needsKey
     }
 
     case done
     case enqueued([Admission])
-    /// The jobs, and what is left.
+    /// The leased jobs, and a summary of what remains in the queue.
     case leased([Delivery], QueueSummary)
     case settled([Settlement.Outcome])
     case moved(Int)
-    /// Nothing has changed.
+    /// The command had no effect.
     case refused(QueueRefusal)
 }
 
@@ -38,7 +38,7 @@ public struct QueueSummary: Hashable, Codable, Sendable {
     /// More than 0 if a lease would find a job.
     public var readyCount: Int
     public var leavingCount: Int
-    /// The queue's default.
+    /// The queue's default time to wait for a job.
     public var waitMilliseconds: UInt64
 
     public init(readyCount: Int, leavingCount: Int, waitMilliseconds: UInt64) {

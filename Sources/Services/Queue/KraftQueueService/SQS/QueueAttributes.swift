@@ -1,7 +1,7 @@
 import KraftQueueMachine
 import KraftServer
 
-/// A queue's settings under the names that SQS has for them.
+/// Translates between a queue's settings and the queue attributes of SQS.
 enum QueueAttributes {
     private static let unsupported = [
         "Policy", "KmsMasterKeyId", "KmsDataKeyReusePeriodSeconds", "RedriveAllowPolicy",
@@ -10,7 +10,7 @@ enum QueueAttributes {
         "ContentBasedDeduplication", "DeduplicationScope", "FifoThroughputLimit",
     ]
 
-    /// All that may be asked for.
+    /// All attribute names that a client may ask for.
     static let names =
         unsupported + ofFIFO + [
             "All", "QueueArn", "ApproximateNumberOfMessages",
@@ -22,7 +22,7 @@ enum QueueAttributes {
             "RedrivePolicy", "FifoQueue", "SqsManagedSseEnabled",
         ]
 
-    /// Of a queue that SQS creates.
+    /// The settings of a queue that is created through SQS.
     static var defaults: QueueSettings {
         var settings = QueueSettings()
         (settings.followsSQS, settings.keyMilliseconds, settings.retentionMilliseconds) = (
@@ -63,7 +63,7 @@ enum QueueAttributes {
     static func apply(
         _ attributes: [(name: String, value: String)], to settings: inout QueueSettings, isNew: Bool
     ) throws {
-        // The others depend on it.
+        // Set `FifoQueue` first, because other attributes depend on it.
         for (name, value) in attributes.filter({ $0.name == "FifoQueue" }) + attributes {
             try set(name, to: value, in: &settings, isNew: isNew)
         }
@@ -122,7 +122,7 @@ enum QueueAttributes {
         }
     }
 
-    /// Nil for an empty text, which removes the policy.
+    /// Parses a redrive policy. Returns nil for an empty text, which removes the policy.
     static func redrive(_ text: String) throws -> QueueSettings.Redrive? {
         guard !text.isEmpty else { return nil }
         let json = try? JSON(parsing: Array(text.utf8))

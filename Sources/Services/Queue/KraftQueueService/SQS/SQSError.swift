@@ -1,9 +1,10 @@
 import KraftServer
 import KraftTLS
 
-/// An error in the words of SQS.
+/// An error in the form that SQS clients expect.
 struct SQSError: Error {
-    /// The codes of the older query protocol, where they aren't the type's name. SDKs go by these.
+    /// The error codes of the older query protocol, where they differ from the type's name. SDKs
+    /// identify errors by these codes.
     private static let queryCodes = [
         "QueueDoesNotExist": "AWS.SimpleQueueService.NonExistentQueue",
         "QueueNameExists": "QueueAlreadyExists",
@@ -32,7 +33,8 @@ struct SQSError: Error {
         SQSError("UnsupportedOperation", "\(name) isn't supported")
     }
 
-    /// Whatever may pass is a 5xx or throttling, because workers give up on other errors.
+    /// Translates any error. A transient error becomes a 5xx or throttling, because workers don't
+    /// retry other errors.
     init(_ error: any Error) {
         if let own = error as? SQSError {
             self = own

@@ -79,7 +79,7 @@ struct SQSMessage {
         return text
     }
 
-    /// What its sender is told.
+    /// The answer to the message's sender.
     func receipt(_ id: UInt64, in queue: String, isFIFO: Bool) -> JSON {
         .sparse([
             "MessageId": SQSMessage.id(id, in: queue),
@@ -94,7 +94,7 @@ struct SQSMessage {
         .string(uuid(JobKey(queue).group, id))
     }
 
-    /// Shows received messages, with the attributes that the client has asked for.
+    /// Formats received messages, with the attributes that the client has asked for.
     struct View {
         let call: SQSCall
         let system: [String]
@@ -121,7 +121,7 @@ struct SQSMessage {
                     ? value.map { (name: name, value: $0) } : nil
             }
             let attributes = notes.compactMap(MessageAttribute.init).filter { isWanted($0.name) }
-            // In a dead-letter queue it keeps its id.
+            // A message keeps its original id in a dead-letter queue.
             let first = note("id").flatMap(JobReceipt.parts) ?? (call.queue, delivery.id)
             return .sparse([
                 "MessageId": SQSMessage.id(first.number, in: first.queue),
@@ -203,7 +203,8 @@ struct MessageAttribute {
         return .init(name: name, value: value)
     }
 
-    /// Name, type and value, each after its size in four big-endian bytes. Before the value, 1 says text and 2 binary.
+    /// The bytes that the attribute adds to the MD5 digest: name, type and value, each after its
+    /// size in four big-endian bytes. One byte before the value is 1 for text and 2 for binary.
     fileprivate var summed: [UInt8] {
         func sized(_ bytes: [UInt8]) -> [UInt8] {
             withUnsafeBytes(of: UInt32(bytes.count).bigEndian) { Array($0) } + bytes
@@ -213,7 +214,7 @@ struct MessageAttribute {
 }
 
 extension [MessageAttribute] {
-    /// Nil if there are none.
+    /// The MD5 digest of the attributes. Nil if there are none.
     var checksum: JSON? {
         isEmpty
             ? nil
@@ -222,7 +223,7 @@ extension [MessageAttribute] {
 }
 
 extension String {
-    /// Whether XML allows all its characters, which is the rule of SQS.
+    /// Whether XML allows all characters of the text, as SQS requires.
     fileprivate var isOfXML: Bool {
         unicodeScalars.allSatisfy {
             $0 >= " "

@@ -1,7 +1,7 @@
 import KraftQueueMachine
 import KraftServer
 
-/// The actions of SQS on messages.
+/// Executes the SQS actions on messages: sending, receiving, deleting and changing visibility.
 struct SQSMessages {
     typealias Outcome = Result<JSON, SQSError>
 
@@ -11,7 +11,7 @@ struct SQSMessages {
     let call: SQSCall
     let queues: KeyspaceQueues
 
-    /// Carries out the entries of a batch. Each succeeds or fails on its own.
+    /// Executes the entries of a batch. Each entry succeeds or fails on its own.
     func batch(_ known: [String], _ perform: ([JSONFields]) async throws -> [Outcome]) async throws
         -> JSON
     {
@@ -50,7 +50,7 @@ struct SQSMessages {
         return ["Successful": .array(successful), "Failed": .array(failed)]
     }
 
-    /// Reads each entry, and carries out those that can be read with one command.
+    /// Parses each entry, and executes all valid entries with one command.
     private func perform<Item>(
         _ entries: [JSONFields], read: (JSONFields) throws -> Item,
         _ propose: ([Item]) async throws -> [Outcome]
@@ -134,7 +134,7 @@ struct SQSMessages {
             { outcome in
                 switch outcome {
                 case .unknown: .failure(invalid)
-                // SQS takes an old handle without an error, and may leave the message.
+                // SQS accepts a delete with a stale handle, although the message may then remain.
                 case _ where outcome == .done || deletes: .success([:])
                 case .gone, .otherLease:
                     .failure(.invalid("ReceiptHandle: the message was deleted, or received again"))

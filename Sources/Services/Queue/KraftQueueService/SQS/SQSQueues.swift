@@ -1,7 +1,7 @@
 import KraftQueueMachine
 import KraftServer
 
-/// The actions of SQS on whole queues.
+/// Executes the SQS actions on whole queues, such as creating and listing them.
 struct SQSQueues {
     private static let tagLimit = 50
     private static let listLimit = 1_000
@@ -128,7 +128,7 @@ struct SQSQueues {
         }
     }
 
-    /// `NextToken` is the name of the next queue.
+    /// Lists one page of queues. `NextToken` is the name of the first queue of the next page.
     func list() async throws -> JSON {
         let isOfSources = call.action == .listDeadLetterSourceQueues
         if isOfSources { _ = try await status() }

@@ -24,7 +24,7 @@ enum SQSAction: String, CaseIterable {
     case changeMessageVisibility = "ChangeMessageVisibility"
     case changeMessageVisibilityBatch = "ChangeMessageVisibilityBatch"
 
-    /// What its token needs, and the fields that it has beside `QueueUrl`.
+    /// The role that the action requires of a token, and the action's fields other than `QueueUrl`.
     var form: (role: AccessRole, fields: [String]) {
         switch self {
         case .createQueue: (.write, ["QueueName", "Attributes", "tags"])
@@ -55,10 +55,10 @@ enum SQSAction: String, CaseIterable {
     }
 }
 
-/// A request of SQS, as far as all actions have it in common.
+/// A parsed SQS request: the parts that all actions have in common.
 struct SQSCall {
     static let targetStart = "AmazonSQS."
-    /// In URLs and ARNs, which need one.
+    /// The account id in queue URLs and ARNs, whose syntax requires one.
     static let account = "000000000000"
 
     let request: ServerRequest
@@ -66,7 +66,7 @@ struct SQSCall {
     let fields: JSONFields
     /// Empty for `ListQueues`.
     let queue: String
-    /// Whether the client may know of a queue.
+    /// Whether the client may see the queue with a given name.
     var shows: @Sendable (String) -> Bool = { _ in true }
 
     init(_ request: ServerRequest) throws {
@@ -89,14 +89,14 @@ struct SQSCall {
 
     var timeout: Duration { request.timeout }
 
-    /// With the address that the client has used.
+    /// A queue's URL, at the address that the client has used.
     func url(of queue: String) -> String {
         let isSecure = request.isEncrypted || request.header("x-forwarded-proto") == "https"
         return
             "\(isSecure ? "https" : "http")://\(request.header("host") ?? "localhost")/\(SQSCall.account)/\(queue)"
     }
 
-    /// With the region that the client has used.
+    /// A queue's ARN, in the region that the client has signed for.
     func arn(of queue: String) -> String {
         "arn:aws:sqs:\(SignatureV4(request)?.region ?? "us-east-1"):\(SQSCall.account):\(queue)"
     }
@@ -122,7 +122,7 @@ extension JSONFields {
 
 /// The route of all requests with `X-Amz-Target: AmazonSQS.…`.
 struct SQSRoute: Sendable {
-    /// JSON may write each byte of a message of 1 MiB as six.
+    /// A message may have 1 MiB, and JSON may escape each of its bytes with six.
     private static let bodyLimitBytes = 7 << 20
 
     let service: QueueService
@@ -159,7 +159,8 @@ struct SQSRoute: Sendable {
             try signature.verify(request, key: key)
         }
         return Permission.read.accepting(signature).requests { request in
-            // The handler refuses it in the same way, and does nothing.
+            // A malformed request needs no permission: the handler refuses it too, without any
+            // effect.
             guard let call = try? SQSCall(request) else { return [] }
             let attributes = (try? call.fields.namedTexts("Attributes")) ?? []
             let targets = attributes.compactMap {

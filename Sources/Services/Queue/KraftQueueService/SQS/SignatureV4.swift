@@ -5,9 +5,10 @@ import KraftTLS
 /// The `Authorization` header of a request that is signed with AWS Signature Version 4.
 struct SignatureV4 {
     private static let algorithm = "AWS4-HMAC-SHA256"
-    /// A request that was recorded can be sent again for this long.
+    /// The largest accepted clock skew. It also limits how long a recorded request can be replayed.
     private static let skewLimitSeconds: Double = 900
-    /// Without these, a signed body could be sent as another action, or to another cluster.
+    /// The headers that must be signed. Otherwise a signed body could be replayed as another
+    /// action, or to another cluster.
     private static let neededHeaders = ["host", "x-amz-target"]
     private static let terminator = "aws4_request"
     private static let months: [Substring] = [
@@ -22,7 +23,7 @@ struct SignatureV4 {
 
     var region: String { scope[1] }
 
-    /// Nil if the request has none.
+    /// Parses the header. Nil if the request has no such signature.
     init?(_ request: ServerRequest) {
         guard let header = request.header("authorization"), header.hasPrefix(SignatureV4.algorithm)
         else { return nil }
@@ -36,7 +37,9 @@ struct SignatureV4 {
         (signedHeaders, signature) = (part("SignedHeaders"), part("Signature"))
     }
 
-    /// - `key`: the key of the first HMAC, which is "AWS4" and the secret.
+    /// Checks the request's signature.
+    ///
+    /// - `key`: the key of the first HMAC, which is "AWS4" followed by the secret.
     func verify(_ request: ServerRequest, key: [UInt8], now: Date = Date()) throws(HTTPFault) {
         func refusal(_ message: String) -> HTTPFault {
             HTTPFault(status: 403, code: "SignatureDoesNotMatch", message: message)
@@ -77,7 +80,8 @@ struct SignatureV4 {
         }
     }
 
-    /// `20250309T070501Z` for `Sun, 09 Mar 2025 07:05:01 GMT`. Any other text stays as it is.
+    /// Converts `Sun, 09 Mar 2025 07:05:01 GMT` to `20250309T070501Z`. Returns text in any other
+    /// form unchanged.
     private static func timestamp(ofDate text: String) -> String {
         let words: [Substring] = text.split(separator: " ")
         let zones: [Substring] = ["GMT", "+0000", "-0000"]
@@ -88,7 +92,8 @@ struct SignatureV4 {
         return "\(words[3])\(month)\(day)T\(words[4].replacingOccurrences(of: ":", with: ""))Z"
     }
 
-    /// Without empty and dot segments. The path arrives encoded, and is encoded once more.
+    /// The path without empty and dot segments. It arrives percent-encoded, and is encoded once
+    /// more.
     private static func canonicalPath(_ path: String) -> String {
         var segments: [String] = []
         for segment in path.split(separator: "/") where segment != "." {
@@ -102,7 +107,8 @@ struct SignatureV4 {
         return "/" + segments.joined(separator: "/")
     }
 
-    /// Names and values in one encoding, whichever the client chose, sorted by name and then by value.
+    /// The query with its names and values in one canonical encoding, sorted by name and then by
+    /// value.
     private static func canonicalQuery(_ query: String) -> String {
         func encoded(_ text: Substring) -> String {
             let spaced: String = text.replacingOccurrences(of: "+", with: "%20")

@@ -2,10 +2,11 @@ import KraftMultiRaft
 import KraftServer
 import KraftVectorMachine
 
-/// Requests about whole collections.
+/// Executes the Qdrant requests on whole collections, such as creating one or adding an index.
 struct CollectionCalls {
     private static let shardLimit = 256
-    /// These tune how Qdrant keeps its files. They change no answer, and Kraft has no such files.
+    /// Settings that tune Qdrant's files. Kraft ignores them: it has no such files, and they change
+    /// no answer.
     private static let storageHints = [
         "on_disk_payload", "wal_config", "optimizers_config", "write_consistency_factor",
         "quantization_config",
@@ -42,7 +43,8 @@ struct CollectionCalls {
             _ = try await collections.spec(call.name, .linearizable, call.timeout)
             spec.voters = await collections.voters(for: spec)
             let collection = try await change(.create(spec))
-            // So that the first write needn't wait. If this fails, that one will tell.
+            // Wait for the shards now, so that the first write needn't. If this fails, that write
+            // will report the error.
             _ = try? await collections.open(collection).ask(
                 ShardQuery(.stats), Selection(nil), .linearizable, call.timeout)
             return true
@@ -168,7 +170,7 @@ struct CollectionCalls {
         _ = try PayloadPath(path)
         var type = fields["field_schema"]
         if case .object? = type {
-            // Other ways to find words would change what matches.
+            // Other tokenizer settings would change which points match.
             let schema = try call.fields(
                 [
                     "type", "is_tenant", "is_principal", "on_disk", "lookup", "range",
@@ -249,7 +251,7 @@ struct CollectionCalls {
 }
 
 extension CollectionSpec {
-    /// The body that creates such a collection.
+    /// The body of a request that creates a collection with this spec.
     package var creation: JSON {
         let named = vectors.map { vector in
             let graph: JSON = [

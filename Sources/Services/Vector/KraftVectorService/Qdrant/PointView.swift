@@ -2,17 +2,17 @@ import KraftMultiRaft
 import KraftServer
 import KraftVectorMachine
 
-/// What a request wants to see of its points.
+/// Which parts of each point a request wants returned, and how to format them as JSON.
 struct PointView {
     static let fields = ["with_payload", "with_vector", "with_vectors"]
 
     private let vectors: [VectorSpec]
-    /// Nil for no payload.
+    /// The payload paths to keep or to drop. Nil if no payload is returned.
     private let payload: (paths: [PayloadPath], keeps: Bool)?
-    /// Nil for no vectors.
+    /// The indexes of the vectors to return. Nil if no vectors are returned.
     private let places: [Int]?
 
-    /// - `showsPayload`, `showsVectors`: unless the request says.
+    /// - `showsPayload`, `showsVectors`: the defaults, for a request that doesn't choose.
     init(
         _ fields: JSONFields, _ spec: CollectionSpec, showsPayload: Bool, showsVectors: Bool = false
     ) throws(KraftError) {

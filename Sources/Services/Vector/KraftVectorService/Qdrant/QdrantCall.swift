@@ -3,7 +3,8 @@ import KraftServer
 import KraftVectorMachine
 import KraftVectors
 
-/// One request in Qdrant's words, whether it has come over HTTP or from this process.
+/// One request of Qdrant's API, from an HTTP client or from this process. `result` dispatches it to
+/// `CollectionCalls`, `ReadCalls` or `WriteCalls`.
 struct QdrantCall: Sendable {
     let collections: Collections
     let operation: VectorOperation
@@ -11,15 +12,15 @@ struct QdrantCall: Sendable {
     let body: JSON
     let consistency: ReadConsistency
     let timeout: Duration
-    /// The id or the field in the path.
+    /// The point id or field name in the request's path, if it has one.
     var subject = ""
-    /// Whether the client may know of a collection.
+    /// Whether the client may see the collection with a given name.
     var shows: @Sendable (String) -> Bool = { _ in true }
 
-    /// For the points that are collected for one answer.
+    /// The limit on the total size of the points in one answer.
     var answerLimitBytes = 64 << 20
 
-    /// About the most that the answer takes while it is made.
+    /// An estimate of the most memory that building the answer takes.
     var memoryBytes: Int {
         guard !operation.isWrite else { return 0 }
         var requests = [body]
@@ -32,7 +33,9 @@ struct QdrantCall: Sendable {
         return min(count << 16, 4 * answerLimitBytes)
     }
 
-    /// - `refused`: Qdrant has them, and Kraft doesn't.
+    /// The fields of `json`, or of the request's body.
+    ///
+    /// - `refused`: fields that Qdrant supports and Kraft doesn't.
     func fields(
         _ known: [String], refused: [String] = [], of json: JSON? = nil, at path: String = ""
     ) throws(KraftError) -> JSONFields {
@@ -62,8 +65,9 @@ struct QdrantCall: Sendable {
         return QdrantCall.completed
     }
 
-    /// Asks the collection that last had this name, and meanwhile the catalog, so that both share a round to the
-    /// other nodes. Nil if the catalog doesn't confirm it.
+    /// Searches optimistically in the open collection of this name, while it checks the name in the
+    /// catalog. The two reads then share one round trip to the other nodes. Returns nil if no such
+    /// collection is open, or if the catalog doesn't confirm it.
     private func guessedResult() async -> Result<JSON, KraftError>? {
         guard let known = collections.ifOpen(named: name) else { return nil }
         let asking = Task { () -> Result<JSON, KraftError> in
@@ -90,7 +94,7 @@ struct QdrantCall: Sendable {
 extension JSON {
     init(_ number: Int) { self = .integer(Int64(number)) }
 
-    /// The items of a list, also of one that was read as floats.
+    /// The items of an array, including an array that was parsed as floats.
     var items: [JSON]? {
         if case .floats(let floats) = self { return floats.map { .number(Double($0)) } }
         return if case .array(let items) = self { items } else { nil }
@@ -107,7 +111,7 @@ extension JSONFields {
 }
 
 extension CollectionSpec {
-    /// So that no distance overflows.
+    /// The largest magnitude of a vector's component. It keeps distances from overflowing.
     private static let numberLimit: Float = 1e15
 
     func position(of name: String, for owner: @autoclosure () -> String) throws(KraftError) -> Int {
@@ -121,7 +125,7 @@ extension CollectionSpec {
         return index
     }
 
-    /// Checks a vector, and returns it as it is stored.
+    /// Validates a vector, and returns it as it is stored: normalized, if the distance is cosine.
     func vector(_ json: JSON, at index: Int, for owner: @autoclosure () -> String)
         throws(KraftError) -> [Float]
     {
@@ -149,9 +153,10 @@ extension CollectionSpec {
         return floats.map { length > 0 ? Float(Double($0) / length) : 0 }
     }
 
-    /// Counts all vectors, so that a payload can be checked without them.
+    /// Validates a point's payload and size. The size includes all of the collection's vectors, so
+    /// a payload can be checked without reading the point's vectors.
     func check(_ point: StoredPoint, _ id: PointID) throws(KraftError) {
-        // One that is too deep, or has a field twice, would be read as empty.
+        // A payload that is nested too deeply, or has a field twice, would later be read as empty.
         do { if !point.payload.isEmpty { _ = try JSON(parsing: point.payload) } } catch {
             throw KraftError(.badRequest, "point \(id): its payload: \(error.message)")
         }

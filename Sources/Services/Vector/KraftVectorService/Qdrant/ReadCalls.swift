@@ -2,9 +2,9 @@ import KraftMultiRaft
 import KraftServer
 import KraftVectorMachine
 
-/// Requests that find points.
+/// Executes the Qdrant requests that read points: get, retrieve, scroll, count and query.
 struct ReadCalls {
-    /// For offset and limit together, for candidates, and for ids.
+    /// The limit on a request's offset plus limit, on its search candidates, and on its ids.
     static let pointLimit = 10_000
     private static let batchLimit = 256
     private static let defaultEffort = 64
@@ -110,7 +110,8 @@ struct ReadCalls {
         let selection = try Selection(fields["filter"])
         var hits = try await list(selection, from: start ?? [], limit: limit + 1, view)
         var next = hits.count > limit ? hits.removeLast().id : nil
-        // With a shard field, several points may have an id. The next page begins with an id, so they stay together.
+        // With a shard field, several points may share an id. A page's offset is only an id, so
+        // those points must stay on one page.
         if let id = next, hits.first?.id == id {
             hits = try await list(selection, from: id.bytes, limit: ReadCalls.pointLimit, view)
             next = hits.first { $0.id != id }?.id
@@ -164,7 +165,8 @@ struct ReadCalls {
                 try nearest.object("mmr", known: ["diversity", "candidates_limit"])
             )
         }
-        // Codes are always rescored, and each point is always found, so the last three ask for nothing.
+        // The last three parameters are ignored: quantized results are always rescored, and every
+        // point is always searchable.
         let params = try fields.object(
             "params", known: ["hnsw_ef", "exact", "quantization", "indexed_only", "acorn"])
         let diversity = try mmr?.number("diversity") ?? 0.5
@@ -211,7 +213,8 @@ struct ReadCalls {
             ? Array(hits) : diverse(Array(hits), index, count: count, Float(diversity))
     }
 
-    /// Maximal marginal relevance (Carbonell and Goldstein, 1998): each next one is near the query, and far from those before.
+    /// Picks hits by maximal marginal relevance (Carbonell and Goldstein, 1998). Each pick is near
+    /// the query, and far from the earlier picks.
     private func diverse(_ hits: [Hit], _ index: Int, count: Int, _ diversity: Float) -> [Hit] {
         var rest = hits.compactMap { hit in
             hit.point.vector(index, of: spec.vectors).map {

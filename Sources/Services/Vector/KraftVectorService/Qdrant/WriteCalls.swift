@@ -2,7 +2,8 @@ import KraftMultiRaft
 import KraftServer
 import KraftVectorMachine
 
-/// Requests that change points. Each is checked whole before its first command is proposed.
+/// Executes the Qdrant requests that change points. Each request is fully validated before its
+/// first command is proposed.
 struct WriteCalls {
     let call: QdrantCall
     let collection: OpenCollection
@@ -73,7 +74,7 @@ struct WriteCalls {
 
     // MARK: Upserts
 
-    /// Of points with the same key, the last one counts.
+    /// The commands of an upsert. If several points have the same key, the last of them wins.
     private func upserts() throws(KraftError) -> [PointCommand] {
         let fields = try call.fields(
             ["points", "batch", "update_mode"], refused: ["update_filter"])
