@@ -3,7 +3,7 @@ public struct MovedBytes: Hashable, Sendable {
     public var count: UInt64
     public var total: UInt64
 
-    /// - `count`: at most `total`.
+    /// - Parameter count: at most `total`.
     public init(_ count: UInt64, of total: UInt64) {
         precondition(count <= total, "more was moved than there is")
         (self.count, self.total) = (count, total)

@@ -1,7 +1,7 @@
 /// The bytes of a request's head.
 public enum HTTPRequestHead {
-    /// - `target`: path and query, encoded.
-    /// - `bodyCount`: nil for a request without a body.
+    /// - Parameter target: path and query, encoded.
+    /// - Parameter bodyCount: nil for a request without a body.
     ///
     /// Returns nil if a part would make the request invalid, such as a line break in a field.
     public static func bytes(

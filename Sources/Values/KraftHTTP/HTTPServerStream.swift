@@ -234,7 +234,7 @@ public struct HTTPServerStream: ~Copyable {
         output.append(end)
     }
 
-    /// - `lines`: further fields, already encoded, each with its line end.
+    /// - Parameter lines: further fields, already encoded, each with its line end.
     public mutating func endHead(bodyCount: Int, _ lines: [UInt8]) {
         output.append("Content-Length: ")
         output.append(decimal: bodyCount)

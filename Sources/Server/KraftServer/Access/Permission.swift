@@ -15,9 +15,11 @@ public struct Permission: Sendable {
 
         /// Both run on the node's loop.
         ///
-        /// - `claim`: gets the request without its body. Returns the token with which it says that it is signed: an
-        ///   empty text if that is unknown, and nil if the request isn't signed.
-        /// - `verify`: gets the whole request and that token. Throws unless the signature is right.
+        /// - Parameter claim: gets the request without its body. Returns the token with which it
+        ///   says that it is signed: an empty text if that is unknown, and nil if the request isn't
+        ///   signed.
+        /// - Parameter verify: gets the whole request and that token. Throws unless the signature
+        ///   is right.
         public init(
             claim: @escaping @Sendable (ServerRequest) -> String?,
             verify: @escaping @Sendable (ServerRequest, _ token: String) throws -> Void
@@ -65,7 +67,7 @@ public struct Permission: Sendable {
 
     /// Like ``keys(of:_:)``, for a request that is about several keyspaces.
     ///
-    /// - `haveOwnRoles`: some may need a higher role, so `find` runs for each request.
+    /// - Parameter haveOwnRoles: some may need a higher role, so `find` runs for each request.
     public func requests(
         haveOwnRoles: Bool = true,
         _ find: @escaping @Sendable (ServerRequest) throws -> [AccessRequest]

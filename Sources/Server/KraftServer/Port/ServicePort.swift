@@ -81,7 +81,7 @@ public final class ServicePort {
 
     /// Counts requests that have ended, for metrics and the admin page.
     ///
-    /// - `start`: what `now` was when they arrived.
+    /// - Parameter start: what `now` was when they arrived.
     public func count(_ ending: RequestEnding, since start: UInt64, times: Int = 1) {
         meter.count(ending, nanoseconds: now - min(now, start), times: max(0, times))
     }

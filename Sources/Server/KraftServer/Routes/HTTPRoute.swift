@@ -28,9 +28,10 @@ public final class HTTPRoute: Sendable {
         let valueStart: String
         let answer: @Sendable (HTTPFault) -> HTTPAnswer
 
-        /// - `header`: in lower case. Requests whose value begins with `valueStart` get the route, whatever their
-        ///   path and query are.
-        /// - `answer`: converts an error of the server or the handler to this protocol's format.
+        /// - Parameter header: in lower case. Requests whose value begins with `valueStart` get the
+        ///   route, whatever their path and query are.
+        /// - Parameter answer: converts an error of the server or the handler to this protocol's
+        ///   format.
         public init(
             header: StaticString, valueStart: String,
             answer: @escaping @Sendable (HTTPFault) -> HTTPAnswer

@@ -7,8 +7,9 @@ public struct JSONFields {
     private let members: [JSON.Member]
     private let path: () -> String
 
-    /// - `path`: stands before the names in errors.
-    /// - `known`: others are refused. Nil for an answer, to which a later version may have added some.
+    /// - Parameter path: stands before the names in errors.
+    /// - Parameter known: others are refused. Nil for an answer, to which a later version may have
+    ///   added some.
     public init(_ json: JSON, known: [String]?, at path: @autoclosure @escaping () -> String = "")
         throws(KraftError)
     {

@@ -3,10 +3,13 @@ import KraftBase
 extension JSON {
     /// Reads a document in UTF-8. Throws `badRequest` if it isn't one, is nested far too deeply, or has a field twice.
     ///
-    /// - `valueLimit`: throws `tooLarge` if there are more values. They need far more memory than their bytes.
-    /// - `verbatim`: the values of fields with these names are only checked, and become `raw`.
-    /// - `floats`: lists of numbers within fields with these names become `floats`, unless they are within one of
-    ///   `except` first. `NaN`, `Infinity` and null in them become NaN, so that the caller can say where that is.
+    /// - Parameter valueLimit: throws `tooLarge` if there are more values. They need far more
+    ///   memory than their bytes.
+    /// - Parameter verbatim: the values of fields with these names are only checked, and become
+    ///   `raw`.
+    /// - Parameter floats: lists of numbers within fields with these names become `floats`, unless
+    ///   they are within one of `except` first. `NaN`, `Infinity` and null in them become NaN, so
+    ///   that the caller can say where that is.
     public init(
         parsing bytes: [UInt8], valueLimit: Int = .max, verbatim: [String] = [],
         floats: (within: [String], except: [String]) = ([], [])
