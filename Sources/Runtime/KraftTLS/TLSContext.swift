@@ -2,9 +2,12 @@ import COpenSSL
 import KraftBase
 import KraftLoop
 
-/// The certificates of one moment, checked and ready for connections.
+/// An OpenSSL context with the trusted CAs and, on a node, its certificate and key. `init` checks
+/// the certificate as a peer would, so a bad file is reported before any connection uses it.
+/// Changed files need another context.
 ///
-/// `@unchecked Sendable`: nothing changes it after `init`, and OpenSSL lets threads share a context.
+/// `@unchecked Sendable`: nothing changes it after `init`, and OpenSSL lets threads share a
+/// context.
 final class TLSContext: @unchecked Sendable {
     /// What nodes offer by ALPN if they can renew a session, with its length in front.
     static let renewalProtocol: [UInt8] = [7] + Array("kraft/1".utf8)
@@ -12,6 +15,8 @@ final class TLSContext: @unchecked Sendable {
     let handle = made(SSL_CTX_new(TLS_method()))
     /// Another node must have one of these names. Empty for clients.
     private(set) var nodeNames: Set<String> = []
+    /// The validity period of the certificate in the node's chain that expires first. Nil for
+    /// clients.
     private(set) var term: CertificateTerm?
 
     /// - `files`: the CAs, then a node's certificate and its key. Without any, the system's CAs are trusted.

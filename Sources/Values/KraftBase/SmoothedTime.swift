@@ -13,10 +13,11 @@ package struct SmoothedTime: Sendable {
 }
 
 extension Nanoseconds {
-    /// A timeout that suits quick links and disks, extended by the rounds that slow ones need. A request
-    /// takes four at most: to a follower, to its leader, the commit, and the wait for an earlier round.
+    /// Extends a timeout that was chosen for fast links and disks by four rounds, so that it also
+    /// suits slow ones. A request needs at most four rounds: one to reach a follower, one to reach
+    /// the leader, one to commit, and one to wait for a round that is already in flight.
     ///
-    /// - Parameter round: See `Engine.roundTime`.
+    /// - Parameter round: The time of one round of replication: see `Engine.roundTime`.
     package func extended(for round: Nanoseconds) -> Nanoseconds {
         Nanoseconds(rawValue + 4 * round.rawValue)
     }

@@ -3,7 +3,12 @@ import KraftBodies
 import KraftHarness
 import Synchronization
 
-/// The demo from start to summary.
+/// Runs `kraft-node demo`, which shows that a cluster loses no acknowledged write when a node dies.
+///
+/// The demo starts real node processes on loopback and writes to them. It kills the node that leads
+/// the most groups, measures the failover, and restarts the node. In a small cluster a "second act"
+/// follows: a node joins, a group is split, and a node leaves. Finally the demo reads back every
+/// acknowledged write, compares the replicas' digests, and prints a summary.
 final class Demo: Sendable {
     let options: DemoOptions
     let screen: DemoScreen

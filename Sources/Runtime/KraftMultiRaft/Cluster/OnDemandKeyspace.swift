@@ -1,7 +1,11 @@
 import KraftDirectory
 import Synchronization
 
-/// A keyspace that has no groups until somebody uses it. Made by `KraftMultiRaft.keyspace(onDemand:_:_:)`.
+/// A keyspace whose Raft groups are created at its first use, so a cluster that never uses the
+/// keyspace runs no groups for it. Made by `KraftMultiRaft.keyspace(onDemand:_:_:)`.
+///
+/// If the cluster has a directory (the group that places replicas), the directory creates the
+/// groups. Otherwise the founders, which are the cluster's initial nodes, open them.
 public final class OnDemandKeyspace<Schema: KeyspaceSchema>: Sendable {
     private let kraft: KraftMultiRaft
     private let keyspace: Keyspace<Schema>

@@ -1,14 +1,18 @@
 import KraftLoop
 
-/// The state of the driver's digest calculations, for comparisons of replicas.
+/// The driver's calculations of digests. A digest is a hash of a state machine's state at a log
+/// index. Replicas compare digests to detect divergence, like etcd's corruption check.
 struct Digests {
-    /// Calculated on the loop while the engine was working.
+    /// Digests that were calculated on the loop during a step of the engine. `reportDigests` passes
+    /// them to the engine afterwards.
     var ready: [(group: GroupID, index: LogIndex, digest: UInt64)] = []
     /// Whether a digest is being calculated on the pool.
     var isBusy = false
+    /// The earliest time at which the next calculation may start on the pool.
     var next = Instant.zero
 
-    /// Calculating digests takes at most this part of a thread's time.
+    /// After a calculation on the pool, the next waits this many times as long as that calculation
+    /// took. So digests use about 2 % of a thread at most.
     static let timeShare: UInt64 = 50
 }
 

@@ -1,11 +1,13 @@
 import KraftHTTP
 
-/// What a request's head asks for, parsed before its body arrives.
+/// The route, query parameters and timeout of an HTTP request. They are parsed from the request
+/// line and headers, so a bad request is refused before its body is read.
 struct RequestHead: Sendable {
     let route: HTTPRoute
     private(set) var parameters = QueryParameters()
     private(set) var timeout = Duration.milliseconds(QueryParameters.timeoutDefaultMilliseconds)
-    /// The target is a path that needs no decoding, and there is no condition and none of Kraft's own headers.
+    /// Whether the request took the fast path: its target is a path that needs no decoding, and it
+    /// has neither a precondition nor any of Kraft's own headers.
     let isPlain: Bool
 
     init(_ head: HTTPHead, _ table: RouteTable) throws(HTTPFault) {

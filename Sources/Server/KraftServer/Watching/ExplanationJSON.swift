@@ -2,6 +2,8 @@ import KraftBodies
 import KraftMultiRaft
 
 extension Explanation {
+    /// The explanation as the HTTP interface returns it: a status, the findings with their
+    /// remedies, and each replica's progress. `ExplanationInfo` defines the fields.
     var json: JSON {
         var info = ExplanationInfo()
         (info.subject, info.status, info.summary) = (subject, status.rawValue, summary)
@@ -34,6 +36,7 @@ extension Explanation {
     }
 }
 
+/// Converts optional values to JSON. Nil becomes `null`, and `real` rounds to three decimals.
 extension JSON {
     static func whole(_ number: (some BinaryInteger)?) -> JSON {
         number.map { .integer(Int64(clamping: $0)) } ?? .null

@@ -3,7 +3,10 @@ import KraftKeyValue
 import KraftMultiRaft
 import KraftServer
 
-/// The store's routes: keys, scans, transactions and sessions.
+/// The HTTP routes of the key-value store: keys, scans, transactions and sessions.
+///
+/// The routes for single keys and transactions have two handlers. The first runs on the event loop,
+/// which saves a task for each request. If it declines, the `answer` handler runs in a task.
 struct KeyRoutes: Sendable {
     let server: KraftServer
     let store: StoreKeyspace
@@ -13,7 +16,8 @@ struct KeyRoutes: Sendable {
     private var manager: KraftMultiRaft { server.kraft }
     var sessions: SessionKeeper { loop.sessions }
 
-    /// A longer transaction would keep the loop from its other work while it is read.
+    /// The longest transaction body that is parsed on the event loop. A longer body would delay the
+    /// loop's other work.
     private static let loopBodyLimitBytes = 16 << 10
 
     private static let scan = Permission.read.keys(of: KeyValueService.keyspace) {
@@ -43,7 +47,7 @@ struct KeyRoutes: Sendable {
                     try await scan.perform(in: store.get(), until: request.deadline)
                 }
             },
-            // Text in JSON is longer than what it stands for.
+            // Encoding in JSON makes a transaction longer, so the body may be twice the limit.
             HTTPRoute(
                 "POST", "/v1/txn", needs: transaction, parameters: ["encoding"],
                 bodyLimitBytes: 2 * Transaction.sizeLimitBytes
@@ -68,7 +72,8 @@ struct KeyRoutes: Sendable {
         ]
     }
 
-    /// Asks another node over HTTP: while this one doesn't know the routing, or the cluster is in format 3.
+    /// Forwards a request for a key to another node over HTTP. Used while this node has no routing
+    /// table, or while the cluster is in format 3.
     private func forward(_ call: KeyCall) async -> HTTPAnswer {
         var answer = await HTTPAnswer { () async throws(HTTPFault) in
             try await server.passingOn(call.request) {
@@ -78,7 +83,7 @@ struct KeyRoutes: Sendable {
                 throw fault
             }
         }
-        // A deleted key has no tag.
+        // A deleted key has no ETag.
         if call.request.method != "DELETE" { answer.addMissingTag() }
         return call.preconditions?.applied(to: answer, isRead: call.request.method == "GET")
             ?? answer

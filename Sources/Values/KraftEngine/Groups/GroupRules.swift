@@ -1,14 +1,19 @@
 import KraftRouting
 import RaftCore
 
-/// Replicated state that changes how a group's later commands are applied. Needs `FormatVersion.withGroupRules`.
+/// Two replicated settings of a group: the offset of its keys' versions, and the keys that its
+/// commands may write. Log entries change them, so all replicas apply later commands alike. Needs
+/// `FormatVersion.withGroupRules`.
 struct GroupRules: Hashable, Sendable {
-    /// The least that is added to log indexes to get versions: see `Descriptor.versionBase`.
+    /// A version is a log index plus an offset. The offset is the greater of this value and
+    /// `Descriptor.versionBase`. Never decreases.
     private(set) var versionBase: UInt64 = 0
-    /// Nil while commands may write any key. Otherwise they may write only those that the group owns, which are
-    /// these until it has a descriptor.
+    /// Nil while commands may write any key. Otherwise commands may write only the keys that the
+    /// group owns. Until the group has a descriptor, this value says which keys it owns.
     var confinement: KeyPart?
 
+    /// Raises the offset so that versions from `index` on exceed all that were issued before
+    /// `time`. After a recovery, this keeps the versions of lost writes from being issued again.
     mutating func skipVersions(upTo time: GroupTime, at index: LogIndex) {
         let version = time.firstUnusedVersion
         if version > index.rawValue { versionBase = max(versionBase, version - index.rawValue) }
@@ -16,8 +21,8 @@ struct GroupRules: Hashable, Sendable {
 }
 
 extension GroupTime {
-    /// No group has given out this version by this time, because none applies 1,024 entries a millisecond. Until the
-    /// year 2248 it is exact as a number in JavaScript.
+    /// A version above all that any group has issued by this time, because no group applies 1,024
+    /// entries a millisecond. Until the year 2248, a JavaScript number holds it exactly.
     package var firstUnusedVersion: UInt64 { milliseconds << 10 }
 }
 

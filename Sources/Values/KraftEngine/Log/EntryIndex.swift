@@ -1,6 +1,10 @@
 import RaftCore
 
-/// Finds a group's entries in the shared log. Stores one position for each run of entries.
+/// Maps a group's Raft log indexes to positions in the write-ahead log that all groups share.
+///
+/// A *run* is a sequence of consecutive entries that were written as one record. The index stores
+/// one position for each run, which takes less memory than one for each entry. It also counts the
+/// group's bytes in each segment file, which tells what segments the group still needs.
 struct EntryIndex {
     struct Run {
         var first: LogIndex
@@ -143,6 +147,7 @@ struct EntryIndex {
         hold(moved)
     }
 
+    /// Adds a run's size to its segment's share.
     private mutating func hold(_ run: Run) {
         let segment = run.segment
         if newest.byteCount == 0 || newest.segment < segment {
@@ -163,6 +168,7 @@ struct EntryIndex {
         }
     }
 
+    /// Subtracts a run's size from its segment's share.
     private mutating func release(_ run: Run) {
         if newest.segment == run.segment {
             newest.byteCount -= run.recordSize

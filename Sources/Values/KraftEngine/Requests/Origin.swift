@@ -1,12 +1,15 @@
 import RaftCore
 
-/// Who gets the answer to a request.
+/// Where a request came from. The engine keeps the origin with each waiting request, so that it
+/// knows where to send the answer.
 enum Origin {
+    /// A caller in this process.
     case local(RequestToken)
+    /// Another node, which forwarded the request over this connection.
     case peer(NodeID, ConnectionID, request: UInt64)
-    /// This node, which leads a group that gives keys away: see `HandOvers`.
+    /// This node, as the leader of a group that is moving keys to another group: see `HandOvers`.
     case giver(request: UInt64)
-    /// The engine itself, which looks for the effect and not for an answer.
+    /// The engine itself. It needs no answer, because it watches for the request's effect.
     case engine
     /// Already answered, because its deadline passed.
     case gone

@@ -1,20 +1,24 @@
 import RaftCore
 
-/// How nodes tell each other that a data folder is empty, or an older copy, although its node has
-/// made promises (`docs/decisions/0013-store-identity.md`).
+/// Detects a node that has restarted on an empty data folder, or on an older copy of its folder.
+/// Such a node may have forgotten a vote or an acknowledged entry, which would break Raft's safety.
 ///
-/// Such a folder keeps its data, but all its replicas count as damaged, and the others refuse it until
-/// it is let in again. An older copy first takes another id, so that it is an unknown peer, as an
-/// empty folder is.
+/// Each folder has a random store id, and counts the node's starts (boot epochs). Peers remember
+/// both, and how far the node's log was durable. They send what they remember in the handshake's
+/// `Hello`. A hello that contradicts the receiver's folder is called a *reminder*.
+///
+/// A reminded node keeps its data, but treats all its replicas as damaged. Peers refuse the node
+/// until it is readmitted. An older copy first takes another store id, so that peers treat it like
+/// an empty folder: as an unknown peer. See `docs/decisions/0013-store-identity.md`.
 extension Engine {
     // MARK: What others remember of this node
 
-    /// Whether the sender remembers something that this folder can't be.
+    /// Whether the sender remembers another folder of this node, or a later state of this folder.
     func isReminder(_ hello: Hello) -> Bool {
         let rejection = hello.rejection(
             node: configuration.node, clusterID: configuration.clusterID,
             accepted: formats.accepted, isPeer: { _ in true })
-        // A node that was given up for lost knows more than the one that was recovered.
+        // Ignore a node that has left: after a recovery, it may remember a later state.
         let hasLeft = roster.position(of: hello.node).map { roster[$0].hasLeft } ?? false
         guard rejection == nil, !hasLeft else { return false }
         guard hello.remembersAnother(than: lives.record.store) else {
@@ -27,8 +31,9 @@ extension Engine {
     /// The id that this folder takes if it is an older copy.
     var nextStore: UInt64 { max(1, lives.boot) }
 
-    /// Takes a reminder whose sender has proved that it is there. This isn't left to the nodes that
-    /// let this one in again: emptied nodes could begin a second cluster before that.
+    /// Marks this node's replicas as damaged, after the sender of a reminder has completed the
+    /// handshake. This can't wait for readmission: emptied nodes could bootstrap a second cluster
+    /// before then.
     mutating func reminded(by hello: Hello, now: Instant) {
         let isCopy = hello.known.store == lives.record.store
         let staysApart =
@@ -53,14 +58,15 @@ extension Engine {
         for index in peers.indices where !peers[index].link.isDown { dropLink(index, now: now) }
     }
 
-    /// Why this node connects to nobody; nil if it does.
+    /// The reason why this node refuses all connections; nil if it accepts them.
     var rejectionOfAll: String? {
         guard roster.succession.staysApart else { return nil }
         return "node \(configuration.node) has lost its data folder and begun another cluster; "
             + "to let it back in, move its folder aside and start it with --join"
     }
 
-    /// See `Hello.copyOf`.
+    /// The store id of the folder of which this folder is an older copy. 0 if it is no copy that
+    /// awaits readmission, or if a group has no quorum without this node. Sent as `Hello.copyOf`.
     var originalToReplace: UInt64 {
         guard roster.isShutOut, roster.succession.newStore != 0 else { return 0 }
         let isNeeded = groups.indices.contains { slot in
@@ -92,9 +98,9 @@ extension Engine {
         _ = writeRecord(.nodeLists, lists)
     }
 
-    /// An unknown folder has answered this node. If it is an older copy of the peer's folder, it is
-    /// let in once the true folder has been away for a while, and all others serve the groups
-    /// without it.
+    /// Readmits a peer that runs on an older copy of its folder, once that is safe: the copy has
+    /// answered for ten election timeouts, all other peers are connected, and each group that this
+    /// node shares with the peer has a leader and is undamaged here.
     mutating func considerCopy(_ hello: Hello, at index: Int, now: Instant) {
         guard hello.copyOf != 0, !roster.isStranger(hello.copyOf, at: index) else { return }
         peers[index].report.copySince = min(peers[index].report.copySince, now)
@@ -112,14 +118,14 @@ extension Engine {
         if let entry { _ = spread(entry, now: now) }
     }
 
-    /// Whether this node would tell another one that it runs on an older copy.
+    /// Whether this node remembers a later state of `other` than the folder of `other` holds.
     package func knowsMore(than other: borrowing Engine) -> Bool {
         !other.lives.include(roster.identity(of: other.configuration.node))
     }
 
-    /// Whether a peer is one of the first nodes, and so many of them are away that they could begin
-    /// another cluster without this one, if they came back empty. They don't know this node, so it must
-    /// reach them while they listen.
+    /// Whether the peer is a founder (an initial node), and a majority of the founders is away. If
+    /// they came back empty, they could bootstrap a second cluster. They wouldn't know this node,
+    /// which joined later, so this node must dial them while they listen at startup.
     func mayBeginAgain(_ index: Int) -> Bool {
         let first = peers.indices.filter { isFirst(roster[$0].node) }
         guard !isFirst(configuration.node), first.contains(index) else { return false }
@@ -136,7 +142,7 @@ extension Engine {
         roster[index].identity.store == 0 && !roster.isSuccessor
     }
 
-    /// Others have met nodes that this one may never have met.
+    /// Adopts the store ids that a peer reports, for nodes whose folder this node doesn't know yet.
     mutating func onFolders(_ folders: [KnownFolder]) {
         for folder in folders {
             guard let index = roster.position(of: folder.node), roster[index].identity.store == 0
@@ -147,6 +153,8 @@ extension Engine {
 
     /// Remembers who gives the id of a member, but has another data folder. Returns whether it is so.
     @discardableResult
+    /// Records a sender that has a member's node id but another data folder. Returns whether the
+    /// sender is such an unknown peer.
     mutating func noteUnknownPeer(_ hello: Hello, now: Instant) -> Bool {
         guard hello.clusterID == configuration.clusterID, roster.isMember(hello.node),
             let index = peers.position(of: hello.node), roster.isStranger(hello.store, at: index)

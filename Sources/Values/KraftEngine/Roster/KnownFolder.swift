@@ -1,7 +1,7 @@
 import RaftCore
 
-/// The data folder by which a node is recognised. Nodes tell each other, so that one that has never
-/// met a node doesn't take another folder for it.
+/// A node and the store id of its data folder. Peers exchange these pairs, so that even a peer that
+/// has never met the node refuses another folder under the node's id.
 struct KnownFolder: Hashable {
     var node: NodeID
     var store: UInt64

@@ -1,6 +1,7 @@
 import RaftCore
 
-/// What a node has learnt from others about the data folders that it had.
+/// What a node has learnt from its peers about its own earlier data folder. The present folder
+/// can't know the votes and acknowledgements that the earlier folder gave: see `Engine+Folders`.
 struct Succession: Hashable {
     /// The folder that others remember, and whose promises this one can't know. 0: none.
     var formerStore: UInt64 = 0

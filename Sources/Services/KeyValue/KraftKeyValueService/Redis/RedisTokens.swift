@@ -48,7 +48,7 @@ final class RedisTokens: RedisAuthorizer {
             ?? false
     }
 
-    // MARK: RedisDoor
+    // MARK: RedisAuthorizer
 
     func signIn(_ token: [UInt8]) -> Bool? {
         guard !isPausing else { return nil }

@@ -1,6 +1,6 @@
 import KraftMachines
 
-/// A job on its way into a queue.
+/// A job to enqueue: its content, and the options that decide when and how often it is delivered.
 public struct NewJob: Hashable, Sendable {
     public static let highestPriority: UInt8 = 9
     /// The longest delay or lease: ten years.
@@ -14,18 +14,23 @@ public struct NewJob: Hashable, Sendable {
     public var deliveryLimit: UInt16 = 3
     /// The idempotency key. A second job with the same key isn't added.
     public var key: JobKey?
+    /// An idempotency key derived from the content. It replaces a missing `key` if the queue's
+    /// settings have `hasContentKeys`, as in SQS's content-based deduplication.
     public var contentKey: JobKey?
+    /// The job group, like an SQS message group; 0 for none. It is not a Raft group. A FIFO queue
+    /// delivers the jobs of one group in order, and other queues ignore this field.
     public var group: UInt64 = 0
     /// The job's size as its API, such as SQS, counts it.
     public var sizeBytes: UInt32 = 0
-    // For a job that comes from another queue:
+    /// The original enqueue time of a job that moves here from another queue. Nil means now.
     public var enqueuedAt: UInt64?
+    /// How often the job was delivered in the queue that it moves here from.
     public var deliveries: UInt32 = 0
 
     public init(content: [UInt8]) { self.content = content }
 }
 
-/// 128 bits of a text's hash.
+/// A 128-bit hash of an idempotency key or a job group's name, so that long texts take fixed space.
 public struct JobKey: Hashable, Comparable, Sendable {
     let high: UInt64
     let low: UInt64
