@@ -1,7 +1,7 @@
 import KraftDirectory
 
 extension ClusterPlan {
-    /// How far a plan is.
+    /// A plan's state and progress, and what the plan waits for.
     public struct Status: Hashable, Sendable, Codable, CustomStringConvertible {
         public enum State: String, Sendable, Codable { case running, done, failed, cancelled }
 

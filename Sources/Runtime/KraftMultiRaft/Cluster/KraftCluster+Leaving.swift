@@ -1,5 +1,6 @@
 import KraftDirectory
 
+/// Removes nodes from the cluster, with or without automatic placement.
 extension KraftCluster {
     /// Removes a node from its groups and then from the cluster, and returns when the node has
     /// left.

@@ -1,5 +1,7 @@
 import KraftLoop
 
+/// Executes the effects that the engine returns, such as sends and log writes, and answers the
+/// callers whose requests have completed.
 extension NodeDriver {
     /// Takes the engine's effects and executes them. Events that result immediately go straight
     /// back into the engine, and are part of the next round.

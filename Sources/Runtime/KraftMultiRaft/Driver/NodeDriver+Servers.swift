@@ -1,5 +1,7 @@
 import KraftLoop
 
+/// The driver's interface for each `LoopServer`, which runs on the node's event loop. A request's
+/// token says which server gets the result.
 extension NodeDriver {
     /// A server's requests carry its number in bits 56 to 62 of their tokens. 0 is `sink`'s.
     private static let serverShift: UInt64 = 56

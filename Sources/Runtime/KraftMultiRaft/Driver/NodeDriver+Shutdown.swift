@@ -1,5 +1,7 @@
 import KraftLoop
 
+/// Graceful shutdown. The node transfers its leaderships first, so that its groups needn't wait for
+/// an election timeout.
 extension NodeDriver {
     /// The steps of a shutdown. Each has a deadline, after which the next one begins.
     enum Shutdown: Equatable {

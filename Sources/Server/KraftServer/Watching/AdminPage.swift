@@ -1,10 +1,10 @@
 import CKraftPage
 
 extension HTTPAnswer {
-    /// The admin page, for a service that takes the path `/` and leaves browsers to it.
+    /// The admin page, for a service that handles the path `/` and wants browsers to get this page.
     ///
-    /// Style and script are inside it, because nothing but `/` can be read without a token. Only they have the nonce, so
-    /// nothing else can run.
+    /// The style and the script are inline, because only `/` can be read without a token. Only they
+    /// carry the nonce of the content security policy, so no other script can run.
     public static var adminPage: HTTPAnswer {
         let nonce = (0..<2).map { _ in GroupView.hex(.random(in: .min ... .max)) }.joined()
         let page = String(cString: kraft_page_html())

@@ -1,7 +1,8 @@
 import KraftRouting
 import RaftCore
 
-/// The files that hold what a group's log no longer has.
+/// The files that hold a group's state in place of compacted log entries: its snapshot and, for a
+/// state machine on disk, its folder.
 package struct StoredState: Hashable, Sendable {
     package let group: GroupName
     package let snapshot: SnapshotName

@@ -1,7 +1,7 @@
 import KraftRouting
 
-/// The ids of the log that a data folder and its part with the snapshots are marked with. Nil if there
-/// is no mark, 0 if it is illegible.
+/// The log ids in the markers of a data folder and of its snapshot folder. They show whether both
+/// folders belong to the same log. An id is nil if its marker is missing, and 0 if it is illegible.
 public struct FolderMarks: Hashable, Sendable {
     public var folder: UInt64?
     public var snapshots: UInt64?

@@ -1,7 +1,8 @@
 import KraftRouting
 import RaftCore
 
-/// A refusal is one of a few codes. These say which of a code's causes applies, as far as this node knows.
+/// Explains refusals for error messages. A refusal carries only a code, which may have several
+/// causes. These methods name the cause that applies, as far as this node knows.
 extension Engine {
     /// Whether requests wait for their answers.
     package var hasRequests: Bool { requests.waiting > 0 }

@@ -1,5 +1,6 @@
 import RaftCore
 
+/// Updates a group's waiting reads, proposals and leadership transfer.
 extension Group {
     /// A quorum has confirmed some of the tickets. Returns the other nodes that are waiting for an
     /// index; their reads are over.
