@@ -1,5 +1,3 @@
-import KraftEngine
-
 extension GroupCall {
     @available(*, deprecated, renamed: "keepsRetrying")
     public var isPatient: Bool {
