@@ -202,4 +202,7 @@ class Interface:
 
     def resolved(self, line: str) -> str:
         """The line with today's names of types. A type that was renamed has left an alias."""
-        return self.alias.sub(lambda name: self.aliases[name[0]], line) if self.aliases else line
+        # Twice, because a renamed type may contain another one.
+        for _ in range(2 if self.aliases else 0):
+            line = self.alias.sub(lambda name: self.aliases[name[0]], line)
+        return line
