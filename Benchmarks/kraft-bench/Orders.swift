@@ -178,12 +178,12 @@ struct ReplicaTally: Codable, Sendable {
     var digest: UInt64
     var appliedIndex: UInt64
     /// Why the replica can't be queried now. If set, the other fields mean nothing.
-    var obstacle: String?
+    var blockingReason: String?
 
     /// A replica that can't be queried now.
-    init(group: String, obstacle: String) {
+    init(group: String, blockingReason: String) {
         self.group = group
-        self.obstacle = obstacle
+        self.blockingReason = blockingReason
         applied = Checksum()
         (damagedCount, digest, appliedIndex) = (0, 0, 0)
     }

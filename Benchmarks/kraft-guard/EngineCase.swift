@@ -128,7 +128,7 @@ final class EngineCase {
     }
 
     private func leads(_ group: Int, _ place: Int) -> Bool {
-        nodes[place].engine.glance(at: GroupSlot(rawValue: group)).role == .leader
+        nodes[place].engine.summary(at: GroupSlot(rawValue: group)).role == .leader
     }
 
     // MARK: Rounds

@@ -30,13 +30,14 @@ struct KeyspaceSessionTests {
         history.wasBorn(GroupTime(milliseconds: 5), at: start)
         _ = history.use(1)
         let later = start + .seconds(100)
-        #expect(history.needsBirth(at: later) && !history.needsBirth(at: start + .seconds(9)))
+        #expect(
+            history.needsStartTime(at: later) && !history.needsStartTime(at: start + .seconds(9)))
         history.wasBorn(GroupTime(milliseconds: 6), at: later)
-        func birth(_ number: UInt64) -> UInt64? {
+        func startTime(_ number: UInt64) -> UInt64? {
             _ = history.use(number)
-            return history.tag(of: number, in: SessionID(7))?.brief?.birth.milliseconds
+            return history.tag(of: number, in: SessionID(7))?.brief?.startTime.milliseconds
         }
-        #expect([1, 2, 257, 1].map(birth) == [5, 6, 6, nil])
+        #expect([1, 2, 257, 1].map(startTime) == [5, 6, 6, nil])
     }
 
     @Test func `a write that waits for a lock doesn't fill the log`() {

@@ -66,7 +66,7 @@ import Testing
     @Test func `a report's groups arrive as they were sent`() throws {
         struct Message: Codable, BinaryCodable { var condition: NodeCondition }
         var full = group("full", leader: NodeID(rawValue: 2))
-        (full.trouble, full.divergence, full.leaderless) = ("halted", "at 7", 9)
+        (full.faultReason, full.divergence, full.leaderless) = ("halted", "at 7", 9)
         (full.size, full.commandCount) = (.init(keyCount: 3, byteCount: 40), 12)
         for groups in [[], [full, group("plain", leader: .none)]] {
             var condition = NodeCondition(node: NodeID(rawValue: 1), peers: [])

@@ -27,7 +27,7 @@ extension Scene {
     }
 
     fileprivate mutating func publish() {
-        for command in directory.news(in: reports) { directory.take(command) }
+        for command in directory.updates(in: reports) { directory.take(command) }
     }
 
     fileprivate mutating func record(_ plan: PlanID) {
@@ -136,7 +136,7 @@ extension Scene {
         scene.foundBooks()
         scene.claim("a", 1, part(from: "", to: "c"), epoch: 2)
         scene.claim("books.9", 19, part(from: "c", to: "m"), epoch: 2)
-        #expect(scene.directory.news(in: scene.reports).isEmpty)
+        #expect(scene.directory.updates(in: scene.reports).isEmpty)
         scene.claim("books.1", 11, part(from: "", to: "c"), epoch: 2)
         scene.directory.take(.setHome("books.1", "east"))
         scene.publish()

@@ -11,7 +11,7 @@ import Testing
         let heir = GroupReport(
             "a", id: GroupID(1), leader: 1, members: [.init(1)], epoch: Epoch(1_025), owned: owned)
         for node in nodes { reports.take(NodeReport(node, groups: ["a"]), [heir]) }
-        for command in directory.news(in: reports) { directory.take(command) }
+        for command in directory.updates(in: reports) { directory.take(command) }
         return directory.table
     }
 

@@ -161,14 +161,14 @@ import Testing
         }
         #expect(scene.step(plan).waitsFor == "a to say that it has the keys of b")
         // The receiver's news complete the giver's.
-        #expect(scene.directory.news(in: scene.reports).isEmpty)
+        #expect(scene.directory.updates(in: scene.reports).isEmpty)
         scene.change("a") {
             $0.owned = part(from: "")
             $0.epoch = Epoch(4)
         }
-        let news = scene.directory.news(in: scene.reports)
-        #expect(news.count == 1)
-        for command in news { scene.directory.take(command) }
+        let update = scene.directory.updates(in: scene.reports)
+        #expect(update.count == 1)
+        for command in update { scene.directory.take(command) }
         #expect(scene.step(plan).next == .order(.remove("b", GroupID(2))))
         scene.directory.take(.removeGroup("b", GroupID(2)))
         #expect(scene.step(plan).next == .end(.done))
@@ -189,7 +189,7 @@ import Testing
             $0.owned = all
             $0.epoch = Epoch(4)
         }
-        for command in scene.directory.news(in: scene.reports) { scene.directory.take(command) }
+        for command in scene.directory.updates(in: scene.reports) { scene.directory.take(command) }
         #expect(scene.step(plan).next == .end(.done))
         #expect(scene.directory.table.group("b")?.part == KeyPart(noneOf: .key))
     }
@@ -301,17 +301,17 @@ import Testing
             owned: part(from: "", to: "m"))
         new.leader = .none
         scene.report(new)
-        #expect(scene.directory.news(in: scene.reports).isEmpty)
+        #expect(scene.directory.updates(in: scene.reports).isEmpty)
         (new.leader, new.term) = (1, Term(2))
         scene.report(new)
         // A node that was lost comes back, and still knows the old group.
         scene.reports.take(
             NodeReport(2, groups: ["a"]),
             [GroupReport("a", id: GroupID(1), term: Term(9), leader: 2, members: [.init(2)])])
-        let news = scene.directory.news(in: scene.reports)
-        #expect(news == [.renew("a", GroupID(77), incarnation: 2)])
-        for command in news { scene.directory.take(command) }
-        #expect(scene.directory.news(in: scene.reports).isEmpty)
+        let update = scene.directory.updates(in: scene.reports)
+        #expect(update == [.renew("a", GroupID(77), incarnation: 2)])
+        for command in update { scene.directory.take(command) }
+        #expect(scene.directory.updates(in: scene.reports).isEmpty)
         #expect(scene.directory.table.group("a")?.part == part(from: "", to: "m"))
         let view = ClusterView(scene.directory, scene.reports)
         let actions = Placement.actions(for: view, policy: PlacementPolicy())
@@ -321,7 +321,7 @@ import Testing
         #expect(scene.directory.table.group("a")?.id == GroupID(77))
     }
 
-    @Test func `news of independent changes don't wait for each other`() {
+    @Test func `update of independent changes don't wait for each other`() {
         var scene = Scene()
         scene.directory.take(
             .publish(
@@ -340,9 +340,9 @@ import Testing
             "d", id: GroupID(9), leader: 1, members: [.init(1)], epoch: Epoch(2))
         child.owned = part(from: "c", to: "m")
         scene.report(child)
-        let news = scene.directory.news(in: scene.reports)
-        #expect(news.count == 1)
-        for command in news { scene.directory.take(command) }
+        let update = scene.directory.updates(in: scene.reports)
+        #expect(update.count == 1)
+        for command in update { scene.directory.take(command) }
         #expect(scene.directory.table.group("d")?.part == child.owned)
         #expect(scene.directory.table.group("b")?.epoch == Epoch(2))
     }
@@ -530,7 +530,9 @@ import Testing
             let slice = giver == "c" ? part(from: "t", to: "v") : part(from: "m", to: "p")
             scene.change(giver) { ($0.owned, $0.epoch) = ($0.owned?.subtracting(slice), Epoch(3)) }
             scene.change(receiver) { ($0.owned, $0.epoch) = ($0.owned?.union(slice), Epoch(4)) }
-            for command in scene.directory.news(in: scene.reports) { scene.directory.take(command) }
+            for command in scene.directory.updates(in: scene.reports) {
+                scene.directory.take(command)
+            }
             let group = scene.directory.table.group(giver)
             #expect(group?.epoch == Epoch(3) && group?.isPinned == isPinned, "\(goal)")
         }

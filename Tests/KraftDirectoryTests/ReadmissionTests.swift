@@ -11,14 +11,14 @@ private struct Loss {
     var now = Instant.zero
     var leader: NodeID = 1
     private(set) var readmissions: [NodeReport.UnknownPeer] = []
-    static let stranger = NodeReport.UnknownPeer(3, store: 77, address: "h:3")
+    static let unknownPeer = NodeReport.UnknownPeer(3, store: 77, address: "h:3")
 
     /// So many seconds pass, in which some nodes report.
     ///
     /// - `hearing`: those that still hear the old node 3.
     mutating func pass(
         _ seconds: Int, _ nodes: [NodeID] = [1, 2], hearing: [NodeID] = [],
-        _ strangers: [NodeReport.UnknownPeer] = [Loss.stranger]
+        _ unknownPeers: [NodeReport.UnknownPeer] = [Loss.unknownPeer]
     ) {
         for _ in 0..<seconds {
             now = now + .seconds(1)
@@ -31,7 +31,7 @@ private struct Loss {
             for node in nodes {
                 var report = NodeReport(node, groups: groups.map(\.name))
                 if !nodes.contains(3), !hearing.contains(node) { report.missing = [3] }
-                if node == 1 { report.strangers = strangers }
+                if node == 1 { report.unknownPeers = unknownPeers }
                 scheduler.take(report, node == leader ? groups : [], at: now)
             }
             readmissions += scheduler.next(directory, at: now).readmissions
@@ -46,7 +46,7 @@ private struct Loss {
         loss.pass(299)
         #expect(loss.readmissions.isEmpty)
         loss.pass(1)
-        #expect(loss.readmissions == [Loss.stranger])
+        #expect(loss.readmissions == [Loss.unknownPeer])
         // The next leader of the directory knows nothing, so it waits as long.
         loss.scheduler = DirectoryScheduler(now: loss.now)
         loss.pass(299)
@@ -75,7 +75,7 @@ private struct Loss {
         #expect(loss.readmissions.isEmpty)
         loss.leader = 2
         loss.pass(1)
-        #expect(loss.readmissions == [Loss.stranger])
+        #expect(loss.readmissions == [Loss.unknownPeer])
     }
 
     @Test func `a silent node stays a member if no other claims its id`() {

@@ -119,8 +119,8 @@ private struct Life {
                 #expect(copies[place].isSound)
             }
             for place in copies.indices {
-                let news = life.directory.table.changes(since: copies[place].version)
-                let isTaken = copies[place].take(news)
+                let update = life.directory.table.changes(since: copies[place].version)
+                let isTaken = copies[place].take(update)
                 #expect(isTaken, FuzzRounds.hint(mutator))
                 #expect(copies[place] == life.directory.table, FuzzRounds.hint(mutator))
             }
@@ -157,7 +157,7 @@ private struct Life {
             damaged = changes
             mutator.mutate(&damaged, others: [whole])
             var table = life.directory.table
-            if let news: DirectoryChanges = decode(damaged), table.take(news) {
+            if let update: DirectoryChanges = decode(damaged), table.take(update) {
                 #expect(table.isSound, FuzzRounds.hint(mutator))
             }
         }
@@ -176,11 +176,11 @@ private struct Life {
         let short = NodeUpdate(node, [group])
         #expect(decode(bytes(of: short)) == short)
         node.missing = [4, 5]
-        node.strangers = [.init(4, store: 9, address: "h:4")]
-        let news = NodeUpdate(node, [group])
-        #expect(decode(bytes(of: news)) == news)
+        node.unknownPeers = [.init(4, store: 9, address: "h:4")]
+        let update = NodeUpdate(node, [group])
+        #expect(decode(bytes(of: update)) == update)
         FuzzRounds(2_000).run { mutator in
-            var damaged = bytes(of: news)
+            var damaged = bytes(of: update)
             mutator.mutate(&damaged)
             guard let other: NodeUpdate = decode(damaged) else { return }
             #expect(bytes(of: other) == damaged, FuzzRounds.hint(mutator))

@@ -43,8 +43,8 @@ extension SessionTable {
 struct BriefSessionTests {
     private let repeated = SessionTable.Fate.repeated(index: LogIndex(1), .kept([7]))
 
-    private func tag(_ id: UInt64, born birth: UInt64, _ number: UInt64 = 1) -> SessionTag {
-        SessionTag(brief: SessionID(id), born: GroupTime(milliseconds: birth), number: number)
+    private func tag(_ id: UInt64, born startTime: UInt64, _ number: UInt64 = 1) -> SessionTag {
+        SessionTag(brief: SessionID(id), born: GroupTime(milliseconds: startTime), number: number)
     }
 
     @Test func `a thousand starts a second are all served, through elections and a merge`() {
@@ -84,8 +84,8 @@ struct BriefSessionTests {
             case 2: tables[one].apply(tag(1 << 40 + step, born: time), at: time)
             default:
                 if sent.isEmpty || dice.next() % 2 == 0 {
-                    let birth = (time + dice.next() % 90_000 - 45_000) / 20_000 * 20_000
-                    sent.append(tag(dice.next() % 3, born: birth, step))
+                    let startTime = (time + dice.next() % 90_000 - 45_000) / 20_000 * 20_000
+                    sent.append(tag(dice.next() % 3, born: startTime, step))
                 }
                 let tag = sent[sent.count - 1 - Int(dice.next() % UInt64(min(sent.count, 150)))]
                 switch tables[owner].apply(tag, at: time) {
@@ -119,7 +119,7 @@ struct BriefSessionTests {
         let numbers: [UInt64] = [1, 2, 1 << 19 - 1, 1 << 19, 1 << 19 + 1, 1 << 20, 1 << 62 - 1]
         let tags = numbers.map { tag(.max, born: 1 << 42 - 1, $0) }
         #expect(Set(tags).count == numbers.count)
-        #expect(tags.allSatisfy { !$0.isValid && $0.brief?.birth.milliseconds == 1 << 42 - 1 })
+        #expect(tags.allSatisfy { !$0.isValid && $0.brief?.startTime.milliseconds == 1 << 42 - 1 })
     }
 
     @Test(arguments: [false, true])

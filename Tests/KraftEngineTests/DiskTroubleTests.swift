@@ -34,15 +34,15 @@ struct DiskTroubleTests {
         #expect(node.engine.diskCondition == .full)
         for id in UInt64(3)...20 { #expect(cluster.write(id, on: leader)) }
         #expect(!isFenced(node))
-        let match = cluster.glance(leader)?.durableIndex ?? .zero
+        let match = cluster.summary(leader)?.durableIndex ?? .zero
         node.isOutOfSpace = false
         cluster.run(for: .seconds(3))
         #expect(wasToldFull(node) == [true, false])
         #expect(node.engine.diskCondition == .sound)
         let others = cluster.nodes.indices.filter { $0 != leader }
-        #expect((cluster.glance(leader)?.durableIndex ?? .zero) > match)
+        #expect((cluster.summary(leader)?.durableIndex ?? .zero) > match)
         #expect(
-            cluster.glance(leader)?.durableIndex == cluster.glance(others[0])?.durableIndex)
+            cluster.summary(leader)?.durableIndex == cluster.summary(others[0])?.durableIndex)
         #expect(cluster.nodes.allSatisfy { $0.machine.ids == cluster.nodes[0].machine.ids })
     }
 
@@ -75,7 +75,7 @@ struct DiskTroubleTests {
             var memory = node.memory
             let report = try LogReport.read(&memory)
             #expect(report.isSound && report.tornTail == nil)
-            #expect(report.groups.first?.last == cluster.glance(0)?.lastIndex)
+            #expect(report.groups.first?.last == cluster.summary(0)?.lastIndex)
         }
     }
 
@@ -113,10 +113,10 @@ struct DiskTroubleTests {
         for id in UInt64(2)...300 { #expect(cluster.write(id, on: leader)) }
         #expect(node.engine.diskCondition == .full)
         #expect(node.engine.log.roomBytes > 16 << 10)
-        #expect((cluster.glance(follower)?.lastIndex ?? .zero) < LogIndex(250))
+        #expect((cluster.summary(follower)?.lastIndex ?? .zero) < LogIndex(250))
         node.memory.isFull = false
         let isBack = cluster.run(atMost: .seconds(10)) {
-            cluster.glance(follower)?.durableIndex == cluster.glance(leader)?.lastIndex
+            cluster.summary(follower)?.durableIndex == cluster.summary(leader)?.lastIndex
         }
         #expect(isBack)
     }
@@ -182,7 +182,7 @@ struct DiskTroubleTests {
     func allSlow() throws {
         let (cluster, leader) = try cluster()
         for node in cluster.nodes { node.isDiskHeld = true }
-        let term = cluster.glance(leader)?.term
+        let term = cluster.summary(leader)?.term
         for id in UInt64(100)...130 {
             _ = cluster.propose(id, on: leader)
             cluster.run(for: .milliseconds(450))
@@ -190,7 +190,7 @@ struct DiskTroubleTests {
         }
         #expect(cluster.nodes.allSatisfy { $0.engine.diskCondition == .slow })
         #expect(cluster.leader == leader)
-        #expect(cluster.glance(leader)?.term == term)
+        #expect(cluster.summary(leader)?.term == term)
     }
 
     @Test(
@@ -210,11 +210,11 @@ struct DiskTroubleTests {
                 || nearIDs.contains(from) && away.contains(to)
         }
         _ = cluster.propose(2, on: leader)
-        let term = cluster.glance(leader)?.term
+        let term = cluster.summary(leader)?.term
         cluster.run(for: .seconds(10))
         #expect(cluster.write(3, on: between) == canOthers)
-        #expect((cluster.glance(leader)?.role == .leader) != canOthers)
-        #expect((cluster.glance(leader)?.term == term) != canOthers)
+        #expect((cluster.summary(leader)?.role == .leader) != canOthers)
+        #expect((cluster.summary(leader)?.term == term) != canOthers)
     }
 
     @Test("small disks get small segments, as far as commands allow")

@@ -178,7 +178,7 @@ struct FoundingTests {
         if beginning == .beforehand {
             net.run(for: .seconds(5))
             let name = try #require(GroupName("g"))
-            #expect(empty.contains { net.glance(name, on: $0)?.role == .leader })
+            #expect(empty.contains { net.summary(name, on: $0)?.role == .leader })
         }
         try start(net, [owner], FoundingTests.three)
         try open(net, on: [owner], voters: all)

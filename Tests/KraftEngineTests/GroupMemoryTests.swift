@@ -231,7 +231,7 @@ private struct ColdField {
             .init(
                 "shape",
                 KeyRangeState(descriptor: Descriptor(owned: KeyPart(allOf: .key), epoch: .first)),
-                default: nil, { $0.shape }, { $0.shape = $1 }),
+                default: nil, { $0.keyRange }, { $0.keyRange = $1 }),
             ColdField(
                 "rules", KeyPart(allOf: .key), default: nil, { $0.rules.confinement },
                 { $0.rules.confinement = $1 }),

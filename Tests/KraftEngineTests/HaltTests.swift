@@ -55,7 +55,7 @@ struct HaltTests {
         }
         #expect(halted)
         #expect(cluster.machine(of: "g", on: 1)?.ids == [1, 2, 3])
-        #expect(try #require(cluster.status(of: "g", on: 1)?.trouble).contains("can't decode"))
+        #expect(try #require(cluster.status(of: "g", on: 1)?.faultReason).contains("can't decode"))
         #expect(cluster.metrics(on: 1)?.groupsHalted == 1)
         cluster.expectClean()
     }

@@ -75,7 +75,7 @@ struct LogUnderTest {
             limits: limits, seed: 1)
         log = SharedLog(
             recovered: recovered, node: LogUnderTest.node, clusterID: LogUnderTest.clusterID,
-            life: .init(number: (recovered.lists.lives.last?.number ?? 0) + 1, boot: 7),
+            bootEpoch: .init(number: (recovered.lists.epochs.last?.number ?? 0) + 1, boot: 7),
             limits: limits, seed: 2)
     }
 

@@ -136,7 +136,7 @@ struct LoneEngineTests {
         let first = try TestNode(at: start)
         let later = start + .milliseconds(100)
         let second = try TestNode(memory: first.memory, at: later)
-        #expect(second.engine.lives.votesHeldUntil >= later + .milliseconds(500))
+        #expect(second.engine.bootEpochs.votesHeldUntil >= later + .milliseconds(500))
         // Somebody else asks for a vote, with all the log there is.
         let request = Message.VoteRequest(
             term: Term(5), last: .start, isPreVote: false, isTransfer: false)
@@ -152,17 +152,17 @@ struct LoneEngineTests {
         for life in UInt64(1)...3 {
             let now = start + .milliseconds(100 * life)
             lone = try TestNode(memory: lone.memory, lease: .seconds(1), at: now)
-            #expect(lone.engine.lives.votesHeldUntil >= start + .seconds(10), "life \(life)")
+            #expect(lone.engine.bootEpochs.votesHeldUntil >= start + .seconds(10), "life \(life)")
         }
         // This one lives until all of it is over: the next waits for nothing but what this one promised.
-        let over = lone.engine.lives.votesHeldUntil
+        let over = lone.engine.bootEpochs.votesHeldUntil
         while lone.engine.nextWakeUp <= over {
             lone.now = lone.engine.nextWakeUp
             try lone.step(.tick)
             try lone.letDiskWrite()
         }
         let next = try TestNode(memory: lone.memory, lease: .seconds(1), at: over)
-        #expect(next.engine.lives.votesHeldUntil == over + .seconds(1))
+        #expect(next.engine.bootEpochs.votesHeldUntil == over + .seconds(1))
     }
 
     @Test("a replica that must leave is removed once it has applied what is committed")

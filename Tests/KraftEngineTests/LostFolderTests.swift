@@ -68,7 +68,7 @@ struct LostFolderTests {
             try start(net, 1, voters: [1])
             #expect(isWritten(net, through: 1))
         }
-        let last = net.glance(group, on: 1)?.lastIndex
+        let last = net.summary(group, on: 1)?.lastIndex
         net.isolate([])
         net.run(for: .seconds(1))
         #expect(!isWritten(net, through: 1))
@@ -77,7 +77,7 @@ struct LostFolderTests {
         net.stop(1)
         try start(net, 1, voters: [1])
         #expect(!isWritten(net, through: 1))
-        #expect(net.glance(group, on: 1)?.lastIndex == last && net.peers(of: 1).isEmpty)
+        #expect(net.summary(group, on: 1)?.lastIndex == last && net.peers(of: 1).isEmpty)
     }
 
     @Test func `founders that have begun a second cluster keep it when they are let in`() throws {
@@ -92,9 +92,9 @@ struct LostFolderTests {
         net.isolate([])
         net.run(for: .seconds(3))
         #expect(!isWritten(net, through: 1))
-        let stranger = try #require(net.peers(of: 3).first?.stranger)
+        let unknownPeer = try #require(net.peers(of: 3).first?.unknownPeer)
         try net.act(3) { engine, now throws(KraftError) in
-            try engine.readmit(1, address: "", store: stranger.store, token: 7, now: now)
+            try engine.readmit(1, address: "", store: unknownPeer.store, token: 7, now: now)
         }
         net.run(for: .seconds(8))
         #expect(net.connected(to: 3) == [])
@@ -116,7 +116,7 @@ struct LostFolderTests {
         try start(net, 1, voters: [1])
         net.run(for: .seconds(1))
         var hello = Hello(clusterID: "net", node: 2, expected: 1, boot: 9)
-        hello.known = PeerIdentity(store: 77, lives: 1, boot: 5)
+        hello.known = PeerIdentity(store: 77, bootCount: 1, boot: 5)
         net.speak(to: 1, .hello, hello.encoded())
         #expect(isWritten(net, through: 1))
     }
@@ -154,16 +154,16 @@ struct LostFolderTests {
         try start(net, nodes.copied, voters: all)
         net.run(for: .seconds(8))
         #expect(try isShutOut(net, nodes.copied))
-        #expect(net.glance(group, on: nodes.copied)?.state == .damaged)
+        #expect(net.summary(group, on: nodes.copied)?.state == .damaged)
         // It isn't let in while its group needs it.
         net.run(for: .seconds(10))
         #expect(net.connected(to: nodes.copied) == [])
         net.isolate([])
         net.run(for: .seconds(20))
         #expect(try !isShutOut(net, nodes.copied))
-        let healed = try #require(net.glance(group, on: nodes.copied))
+        let healed = try #require(net.summary(group, on: nodes.copied))
         #expect(healed.state != .damaged && healed.replica.id != .initial)
-        #expect(healed.lastIndex == net.glance(group, on: nodes.witness)?.lastIndex)
+        #expect(healed.lastIndex == net.summary(group, on: nodes.witness)?.lastIndex)
         // It keeps the id that it has taken.
         net.stop(nodes.copied)
         try start(net, nodes.copied, voters: all)
@@ -184,13 +184,13 @@ struct LostFolderTests {
         let real = net.folder(of: 2)
         net.setFolder(of: 2, copy)
         try start(net, 2, voters: all)
-        let last = net.glance(group, on: 2)?.lastIndex
+        let last = net.summary(group, on: 2)?.lastIndex
         net.run(for: .seconds(3))
         net.stop(1)
         net.isolate([])
         net.run(for: .seconds(5))
         #expect(!isWritten(net, through: 3))
-        #expect(net.glance(group, on: 2)?.lastIndex == last)
+        #expect(net.summary(group, on: 2)?.lastIndex == last)
         net.stop(2)
         net.setFolder(of: 2, real)
         try start(net, 2, voters: all)

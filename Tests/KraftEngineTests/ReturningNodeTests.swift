@@ -23,7 +23,7 @@ struct ReturningNodeTests {
     }
 
     private func leader(_ net: TestNet, _ nodes: [NodeID]) -> NodeID? {
-        nodes.first { net.glance(group, on: $0)?.role == .leader }
+        nodes.first { net.summary(group, on: $0)?.role == .leader }
     }
 
     private func write(_ net: TestNet, through nodes: [NodeID]) throws {
@@ -56,14 +56,14 @@ struct ReturningNodeTests {
         return answer
     }
 
-    private func stranger(_ net: TestNet, _ node: NodeID, on other: NodeID) -> UnknownPeer? {
-        net.peers(of: other).first { $0.node == node }?.stranger
+    private func unknownPeer(_ net: TestNet, _ node: NodeID, on other: NodeID) -> UnknownPeer? {
+        net.peers(of: other).first { $0.node == node }?.unknownPeer
     }
 
     /// Whether a node has a sound replica that isn't one of the first.
     private func isReplaced(_ net: TestNet, on node: NodeID) -> Bool {
-        guard let replica = net.glance(group, on: node), let first = leader(net, [1, 2, 4, 5]),
-            let whole = net.glance(group, on: first), let members = whole.configurations.last
+        guard let replica = net.summary(group, on: node), let first = leader(net, [1, 2, 4, 5]),
+            let whole = net.summary(group, on: first), let members = whole.configurations.last
         else { return false }
         let position = members.membership.position(of: replica.replica)
         return replica.replica.id != .initial && replica.state != .damaged
@@ -84,8 +84,8 @@ struct ReturningNodeTests {
         try open(net, on: [3], voters: [1, 2, 3])
         net.run(for: .seconds(3))
         #expect(net.connected(to: 3) == [])
-        let other = try #require(stranger(net, 3, on: 1))
-        #expect(other.address == "node-3" && stranger(net, 2, on: 1) == nil)
+        let other = try #require(unknownPeer(net, 3, on: 1))
+        #expect(other.address == "node-3" && unknownPeer(net, 2, on: 1) == nil)
         try net.act(1) { engine, now throws(KraftError) in
             try engine.readmit(
                 3, address: other.address, store: other.store, token: 7, now: now)
@@ -93,7 +93,7 @@ struct ReturningNodeTests {
         net.run(for: .seconds(20))
         #expect(net.completed.contains(7))
         #expect(net.connected(to: 3) == [1, 2])
-        #expect(stranger(net, 3, on: 1) == nil)
+        #expect(unknownPeer(net, 3, on: 1) == nil)
         #expect(isReplaced(net, on: 3))
         // It knows for ever that it may have forgotten something.
         net.stop(3)
@@ -126,8 +126,8 @@ struct ReturningNodeTests {
         }
         #expect(damagesTold > 0)
         try write(net, through: [1, 2])
-        let whole = try #require(net.glance(group, on: first))
-        #expect(net.glance(group, on: other)?.lastIndex == whole.lastIndex)
+        let whole = try #require(net.summary(group, on: first))
+        #expect(net.summary(group, on: other)?.lastIndex == whole.lastIndex)
     }
 
     @Test("an emptied node doesn't vote as the replica that it was")
@@ -140,7 +140,7 @@ struct ReturningNodeTests {
         net.isolate([2])
         net.run(for: .seconds(4))
         try write(net, through: [1, 3])
-        let end = try #require(net.glance(group, on: 1)).lastIndex
+        let end = try #require(net.summary(group, on: 1)).lastIndex
         net.wipe(3)
         net.stop(1)
         net.isolate([])
@@ -153,13 +153,13 @@ struct ReturningNodeTests {
         net.run(for: .seconds(20))
         #expect(net.connected(to: 3) == [2])
         #expect(leader(net, [2, 3]) == nil)
-        #expect(net.glance(group, on: 3)?.state == .damaged)
+        #expect(net.summary(group, on: 3)?.state == .damaged)
         // With node 1 there is a majority that has forgotten nothing.
         try net.start(1, peers: [2, 3])
         try open(net, on: [1], voters: [1, 2, 3])
         net.run(for: .seconds(25))
         #expect(isReplaced(net, on: 3))
-        let last = try #require(net.glance(group, on: 3)).lastIndex
+        let last = try #require(net.summary(group, on: 3)).lastIndex
         #expect(last > end)
     }
 
@@ -203,13 +203,13 @@ struct ReturningNodeTests {
         try open(net, on: [1, 2, 3], voters: [1, 2, 3])
         net.run(for: .seconds(10))
         try write(net, through: [1, 2, 3])
-        let end = try #require(net.glance(group, on: 1)).lastIndex
+        let end = try #require(net.summary(group, on: 1)).lastIndex
         #expect(end > .zero)
         for node in [NodeID(2), 3] {
             // They still know after a restart that they may take part.
             net.stop(node)
             try net.start(node, peers: [1, 2, 3].filter { $0 != node })
-            let replica = try #require(net.glance(group, on: node))
+            let replica = try #require(net.summary(group, on: node))
             #expect(replica.state != .damaged && replica.lastIndex == end)
         }
     }
@@ -230,8 +230,8 @@ struct ReturningNodeTests {
         try open(net, on: [3], voters: [1, 2, 3])
         net.run(for: .seconds(3))
         try add(3, net)
-        let id = try #require(net.glance(group, on: 1)).id
-        #expect(net.glance(group, on: 3)?.id == id)
+        let id = try #require(net.summary(group, on: 1)).id
+        #expect(net.summary(group, on: 3)?.id == id)
     }
 
     /// Makes a node a member.
@@ -258,7 +258,7 @@ struct ReturningNodeTests {
         try net.start(successor, id: 3, peers: others)
         net.run(for: .seconds(3))
         #expect(net.connected(to: successor) == [])
-        let other = try #require(stranger(net, 3, on: 4))
+        let other = try #require(unknownPeer(net, 3, on: 4))
         try net.act(1) { engine, now throws(KraftError) in
             try engine.readmit(
                 3, address: other.address, store: other.store, token: 7, now: now)
@@ -275,7 +275,7 @@ struct ReturningNodeTests {
         #expect(hasLeft)
         try add(3, net)
         #expect(isReplaced(net, on: successor))
-        #expect(net.glance(group, on: 3) == nil)
+        #expect(net.summary(group, on: 3) == nil)
     }
 
     @Test("a node that never met another one doesn't take an empty folder for it")
@@ -290,7 +290,7 @@ struct ReturningNodeTests {
         try net.start(3, peers: [1, 2, 4])
         net.run(for: .seconds(8))
         #expect(net.connected(to: 3) == [])
-        #expect(stranger(net, 3, on: 4) != nil)
+        #expect(unknownPeer(net, 3, on: 4) != nil)
     }
 
     @Test("a node comes back at another address, and is found there", arguments: [NodeID(1), 2, 3])

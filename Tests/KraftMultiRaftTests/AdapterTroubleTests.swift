@@ -10,7 +10,7 @@ import Testing
 @Suite(.timeLimit(.minutes(2)))
 struct AdapterTroubleTests {
     @Test func `a name from two adapters' disks is nobody's until it is said whose`() throws {
-        let places = GroupPlaces([nil, "a", "b"])
+        let places = GroupAdapters([nil, "a", "b"])
         let name = try GroupName(checking: "g")
         for place in 0..<3 { #expect(places.recovered(name, at: place) == (place == 0)) }
         #expect(conflict { _ = try places.find(name) }?.contains("adapter a and adapter b") == true)

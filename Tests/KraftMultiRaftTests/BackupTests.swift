@@ -219,7 +219,7 @@ struct BackupTests {
                 let quorum = try LostQuorum("\(cluster.folder)/3")
                 #expect(quorum.node == 3 && quorum.groups.map(\.name) == [name])
                 let loss = try quorum.loss(of: name, lost: [1, 2], acceptsDamage: false)
-                #expect(loss.obstacle == nil && loss.known >= LogIndex(20))
+                #expect(loss.blockingReason == nil && loss.known >= LogIndex(20))
                 #expect(loss.last.index >= LogIndex(30))
                 try quorum.recover([name], lost: [1, 2], acceptsDamage: false) { _ in }
             }

@@ -173,8 +173,10 @@ struct RolloutTests {
                 _ = try await group.propose(1)
                 return await RolloutTests.isConflict(other, 1)
             }
-            let trouble = try await nodes[2].status(of: "g").trouble
-            #expect(trouble?.contains("LastValue") == true && trouble?.contains("Counter") == true)
+            let faultReason = try await nodes[2].status(of: "g").faultReason
+            #expect(
+                faultReason?.contains("LastValue") == true
+                    && faultReason?.contains("Counter") == true)
             _ = try await group.propose(1)
         }
     }

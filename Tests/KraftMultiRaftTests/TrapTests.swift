@@ -91,7 +91,7 @@ struct TrapTests {
         let status = try await kraft.status(of: "fragile")
         #expect(status.state == .halted && status.halt?.cause == .trapped)
         #expect(status.halt?.index == status.lastIndex)
-        #expect(status.trouble?.contains(command) == true)
+        #expect(status.faultReason?.contains(command) == true)
     }
 
     @Test("After a trap the node starts without that group, and says at which command")

@@ -318,7 +318,7 @@ final class NodeHost: Sendable {
             } catch {
                 // For example, a snapshot is being installed. The parent may ask again.
                 guard error.code == .unavailable else { throw error }
-                tallies.append(ReplicaTally(group: name, obstacle: error.message))
+                tallies.append(ReplicaTally(group: name, blockingReason: error.message))
             }
         }
         return tallies

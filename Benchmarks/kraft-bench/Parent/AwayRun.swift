@@ -142,20 +142,20 @@ struct AwayRun {
         let clock = ContinuousClock()
         let deadline = clock.now + AwayRun.timeLimit
         let goals = try await replicas(cluster.nodes[0])
-        if let obstacle = goals.lazy.compactMap(\.obstacle).first {
-            throw BenchFailure("node 1: \(obstacle)")
+        if let blockingReason = goals.lazy.compactMap(\.blockingReason).first {
+            throw BenchFailure("node 1: \(blockingReason)")
         }
-        var obstacle: String?
+        var blockingReason: String?
         while true {
             let now = try await replicas(cluster.nodes[AwayRun.absent])
             // A replica that is being restored can't be queried, so it hasn't caught up yet.
             let isThere = zip(now, goals).allSatisfy { replica, goal in
-                replica.obstacle == nil && replica.appliedIndex >= goal.appliedIndex
+                replica.blockingReason == nil && replica.appliedIndex >= goal.appliedIndex
             }
             if isThere { return }
-            obstacle = now.lazy.compactMap(\.obstacle).first ?? obstacle
+            blockingReason = now.lazy.compactMap(\.blockingReason).first ?? blockingReason
             guard clock.now < deadline else {
-                let reason = obstacle.map { ": \($0)" } ?? ""
+                let reason = blockingReason.map { ": \($0)" } ?? ""
                 throw BenchFailure("node 3 doesn't catch up\(reason)")
             }
             try await Task.sleep(for: .milliseconds(20))

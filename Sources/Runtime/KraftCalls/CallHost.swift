@@ -126,9 +126,9 @@ extension CallHost {
     }
 
     /// The start time for a brief session that starts now; nil if no brief session can start.
-    var sessionBirth: GroupTime? {
+    var sessionStartTime: GroupTime? {
         let now = now
-        return inspect { $0.sessionBirth(now: now) }
+        return inspect { $0.sessionStartTime(now: now) }
     }
 
     /// The keys and epoch of each local group that tracks its keys.

@@ -21,7 +21,7 @@ enum EarlierCalls {
         /// The reply is an error as the Redis port words it.
         case failed
         /// The node can't serve the group, so the sender should ask another node.
-        case elsewhere
+        case misdirected
         /// The route is stale. The reply holds the claims of that node's groups.
         case moved
         case locked
@@ -94,7 +94,7 @@ enum EarlierCalls {
             switch answer {
             case .done(let reply):
                 (reply == table.lockedReply && !isInSession ? .locked : .done, reply)
-            case .failed(KraftError.Code.notFound.rawValue, _, _): (.elsewhere, [])
+            case .failed(KraftError.Code.notFound.rawValue, _, _): (.misdirected, [])
             case .failed(KraftError.Code.staleRoute.rawValue, _, _): (.moved, claims().bytes)
             case .failed(KraftError.Code.outcomeUnknown.rawValue, let message, _):
                 (.failed, Array("\(isRead ? "ERR unavailable" : "UNKNOWNOUTCOME") \(message)".utf8))
@@ -118,7 +118,7 @@ enum EarlierCalls {
         let reply = try reader.read(count: reader.remaining)
         switch end {
         case .done, .locked: return .done(Array(reply))
-        case .elsewhere: return KeyspaceAnswer(.cannotServe)
+        case .misdirected: return KeyspaceAnswer(.cannotServe)
         case .moved:
             _ = try? table?.learn([Claim](bytes: reply))
             return KeyspaceAnswer(KraftError(.staleRoute, Completion.Refusal.staleRoute.message))

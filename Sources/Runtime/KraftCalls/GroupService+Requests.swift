@@ -38,8 +38,8 @@ extension GroupService {
     ) throws(KraftError) {
         if case .open(session: 0) = work {
             var writer = ByteWriter()
-            if let birth = host.sessionBirth {
-                writer.write(birth.milliseconds)
+            if let startTime = host.sessionStartTime {
+                writer.write(startTime.milliseconds)
             }
             return writer.bytes.withUnsafeBytes { call.succeeded($0, at: .zero) }
         }

@@ -81,7 +81,7 @@ final class NodeCalls: CallNetwork, @unchecked Sendable {
     }
 
     func sessionStart(in group: GroupContact) -> SessionStart {
-        if let birth = host.sessionBirth { return .brief(birth: birth) }
+        if let startTime = host.sessionStartTime { return .brief(startTime: startTime) }
         return service.keyspace(of: group)?.usesEarlierCalls == true && host.speaksEarlierCalls
             ? .impossible : .opened
     }

@@ -173,8 +173,8 @@ package final class KeyspaceTable: Sendable {
     @discardableResult
     package func learn(_ claims: [Claim]) throws(KraftError) -> Bool {
         let claims = division == nil ? claims : claims.filter { contains($0.group) }
-        let stranger = claims.first { $0.epoch == .first && $0.part != firstPart(of: $0.group) }
-        if division != nil, let stranger { throw KeyspaceTable.otherBorders(name, stranger.group) }
+        let mismatch = claims.first { $0.epoch == .first && $0.part != firstPart(of: $0.group) }
+        if division != nil, let mismatch { throw KeyspaceTable.otherBorders(name, mismatch.group) }
         return state.withLock { state in
             if division != nil { state.tracking.formUnion(claims.map(\.group)) }
             guard let next = try? state.router.learning(claims) else { return false }

@@ -90,10 +90,11 @@ package final class NameService: Sendable {
         var list: UnsafeMutablePointer<addrinfo>?
         let status = getaddrinfo(host, nil, &hints, &list)
         guard status == 0, let list else {
-            let isPassing = [EAI_AGAIN, EAI_FAIL, EAI_MEMORY, EAI_SYSTEM].contains(status)
+            let isTransient = [EAI_AGAIN, EAI_FAIL, EAI_MEMORY, EAI_SYSTEM].contains(status)
             return .failure(
                 LoopError(
-                    isPassing ? LoopError.noNameServer : LoopError.unknownName, "look up \(host)"))
+                    isTransient ? LoopError.noNameServer : LoopError.unknownName, "look up \(host)")
+            )
         }
         defer { freeaddrinfo(list) }
         var hosts: Set<String> = []

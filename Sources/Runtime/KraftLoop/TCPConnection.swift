@@ -28,7 +28,7 @@ package final class TCPConnection: LoopResource {
     /// How long one of a name's addresses may take to accept, unless it is the last.
     private static let addressWaitMilliseconds: UInt64 = 500
     private static let keepAliveSeconds: UInt32 = 120
-    private static let strangerReadBytes = 8 << 10
+    private static let unauthenticatedReadBytes = 8 << 10
     /// The limit of pieces in one system call.
     private static let gatherLimit = 64
 
@@ -40,7 +40,7 @@ package final class TCPConnection: LoopResource {
     package var staysHalfOpen = false
     /// Set while the peer is unauthenticated. Reads are then short, so the owner has little to
     /// buffer.
-    package var isStranger = false
+    package var isUnauthenticated = false
     private var hasPeerEnded = false
     let loop: EventLoop
     /// Unchecked: it changes only while dialling, and each read and write uses it.
@@ -207,8 +207,8 @@ package final class TCPConnection: LoopResource {
     // MARK: Reading
 
     var readBuffer: UnsafeMutableRawBufferPointer {
-        guard isStranger else { return loop.readBuffer }
-        return .init(rebasing: loop.readBuffer.prefix(TCPConnection.strangerReadBytes))
+        guard isUnauthenticated else { return loop.readBuffer }
+        return .init(rebasing: loop.readBuffer.prefix(TCPConnection.unauthenticatedReadBytes))
     }
 
     @inline(__always)

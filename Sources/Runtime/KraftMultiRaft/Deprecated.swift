@@ -26,3 +26,11 @@ extension Router {
             groups: groups, virtualNodes: virtualNodes, version: version, hashing: .wholeKeys)
     }
 }
+
+extension AccessGate {
+    @available(*, deprecated, renamed: "unauthenticatedLimitBytes")
+    public static var strangerLimitBytes: Int { unauthenticatedLimitBytes }
+
+    @available(*, deprecated, renamed: "unauthenticatedLimitNanoseconds")
+    public static var strangerLimitNanoseconds: UInt64 { unauthenticatedLimitNanoseconds }
+}

@@ -112,12 +112,12 @@ extension KraftMultiRaft {
     }
 
     /// Readmits a member that has lost its data, on the shared adapter. The member returns with the
-    /// data folder that the other nodes have refused so far (`PeerStatus.stranger`), and the groups
+    /// data folder that the other nodes have refused so far (`PeerStatus.unknownPeer`), and the groups
     /// replace its replicas. The old folder is refused from now on, even if it turns up again.
     /// Throws `conflict` if the member is connected.
-    package func readmit(_ node: NodeID, _ stranger: UnknownPeer) async throws(KraftError) {
+    package func readmit(_ node: NodeID, _ unknownPeer: UnknownPeer) async throws(KraftError) {
         try await runtime(adapter: nil).result(of: DoneCall(group: nil)) { driver, call in
-            driver.readmit(node, stranger, call: call)
+            driver.readmit(node, unknownPeer, call: call)
         }
     }
 

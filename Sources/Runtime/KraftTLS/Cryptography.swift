@@ -11,39 +11,42 @@ public enum Cryptography {
     }
 
     /// Looked up once, which saves half of the time of each hash. Unsafe, but never changed.
-    nonisolated(unsafe) private static let sha256 = made(EVP_MD_fetch(nil, "SHA256", nil))
-    nonisolated(unsafe) private static let md5 = EVP_MD_fetch(nil, "MD5", "-fips")
-    nonisolated(unsafe) private static let sha1 = made(EVP_MD_fetch(nil, "SHA1", nil))
+    nonisolated(unsafe) private static let sha256Digest = made(EVP_MD_fetch(nil, "SHA256", nil))
+    nonisolated(unsafe) private static let md5Digest = EVP_MD_fetch(nil, "MD5", "-fips")
+    nonisolated(unsafe) private static let sha1Digest = made(EVP_MD_fetch(nil, "SHA1", nil))
 
     /// SHA-256.
-    public static func hash(_ bytes: [UInt8]) -> [UInt8] {
+    public static func sha256(_ bytes: [UInt8]) -> [UInt8] {
         var hash = [UInt8](repeating: 0, count: 32)
-        guard EVP_Digest(bytes, bytes.count, &hash, nil, sha256, nil) == 1 else {
+        guard EVP_Digest(bytes, bytes.count, &hash, nil, sha256Digest, nil) == 1 else {
             preconditionFailure("no hash: \(lastOpenSSLError())")
         }
         return hash
     }
 
     /// MD5, for protocols that have it as a checksum. Empty where the system forbids it.
-    public static func checksum(_ bytes: [UInt8]) -> [UInt8] {
+    public static func md5(_ bytes: [UInt8]) -> [UInt8] {
         var sum = [UInt8](repeating: 0, count: 16)
-        guard let md5, EVP_Digest(bytes, bytes.count, &sum, nil, md5, nil) == 1 else { return [] }
+        guard let md5Digest, EVP_Digest(bytes, bytes.count, &sum, nil, md5Digest, nil) == 1 else {
+            return []
+        }
         return sum
     }
 
     /// SHA-1, by which Redis' clients name their scripts.
-    package static func scriptHash(_ bytes: [UInt8]) -> [UInt8] {
+    package static func sha1(_ bytes: [UInt8]) -> [UInt8] {
         var hash = [UInt8](repeating: 0, count: 20)
-        guard EVP_Digest(bytes, bytes.count, &hash, nil, sha1, nil) == 1 else {
+        guard EVP_Digest(bytes, bytes.count, &hash, nil, sha1Digest, nil) == 1 else {
             preconditionFailure("no hash: \(lastOpenSSLError())")
         }
         return hash
     }
 
     /// HMAC with SHA-256.
-    public static func signature(of bytes: [UInt8], key: [UInt8]) -> [UInt8] {
+    public static func hmac(of bytes: [UInt8], key: [UInt8]) -> [UInt8] {
         var code = [UInt8](repeating: 0, count: 32)
-        guard HMAC(sha256, key, Int32(key.count), bytes, bytes.count, &code, nil) != nil else {
+        guard HMAC(sha256Digest, key, Int32(key.count), bytes, bytes.count, &code, nil) != nil
+        else {
             preconditionFailure("no signature: \(lastOpenSSLError())")
         }
         return code

@@ -229,14 +229,14 @@ final class ClusterHandler: Sendable {
         } catch {
             throw await .ofGroup(error, name, isRouted: manager.isRouted(name), book)
         }
-        guard leader == manager.node else { throw elsewhere(leader, name) }
+        guard leader == manager.node else { throw forwardingFault(leader, name) }
         return .json(["group": .string(name.string), "node": .node(leader)])
     }
 
     /// Makes a node campaign: this one, unless another is named. Answers once the node has begun
     /// to. If the node leads the group, it steps down instead and lets others campaign first.
     func elect(_ name: GroupName, _ node: NodeID?) async throws(HTTPFault) -> HTTPAnswer {
-        if let node, node != manager.node { throw elsewhere(node, name) }
+        if let node, node != manager.node { throw forwardingFault(node, name) }
         do throws(KraftError) {
             try await manager.forceElection(name.string)
         } catch {
@@ -245,7 +245,7 @@ final class ClusterHandler: Sendable {
         return .json(["group": .string(name.string), "node": .node(manager.node)])
     }
 
-    private func elsewhere(_ node: NodeID, _ name: GroupName) -> HTTPFault {
+    private func forwardingFault(_ node: NodeID, _ name: GroupName) -> HTTPFault {
         var fault = HTTPFault.inGroup(name, .unavailable, "only node \(node) can do this")
         fault.forwardTarget = .node(node)
         return fault
@@ -310,8 +310,8 @@ final class ClusterHandler: Sendable {
         }
         guard !dispatcher.table.isIncomplete else { throw RouteTable.starting }
         for service in services {
-            if let obstacle = await service.reasonNotReady() {
-                throw HTTPFault(.unavailable, obstacle)
+            if let blockingReason = await service.reasonNotReady() {
+                throw HTTPFault(.unavailable, blockingReason)
             }
         }
         return .json(["status": "ready"])

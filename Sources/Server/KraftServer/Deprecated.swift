@@ -41,3 +41,17 @@ private struct EarlierService<Service: KraftService>: EarlierReadiness {
     @available(*, deprecated)
     func obstacle() async -> String? { await service.obstacle() }
 }
+
+extension PortSocket {
+    @available(*, deprecated, renamed: "setUnauthenticated(_:)")
+    public func setStranger(_ isStranger: Bool) { setUnauthenticated(isStranger) }
+}
+
+extension KraftServer {
+    @available(*, deprecated, renamed: "forwarding(_:_:)")
+    public func passingOn(
+        _ request: ServerRequest, _ here: () async throws -> HTTPAnswer
+    ) async throws(HTTPFault) -> HTTPAnswer {
+        try await forwarding(request, here)
+    }
+}

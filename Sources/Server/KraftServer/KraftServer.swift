@@ -254,9 +254,9 @@ public final class KraftServer: Service, Sendable {
     /// Answers a request with `here`, and forwards it to another node if `here` throws a fault with
     /// a `forwardTarget`. The server does this for each route; call it to see or change the other
     /// node's answer.
-    public func passingOn(
+    public func forwarding(
         _ request: ServerRequest, _ here: () async throws -> HTTPAnswer
     ) async throws(HTTPFault) -> HTTPAnswer {
-        try await dispatcher.passingOn(request, here)
+        try await dispatcher.forwarding(request, here)
     }
 }

@@ -33,10 +33,10 @@ extension AccessTokens {
                 await addSigningKeys(&completion, timeout: timeout)
             } catch {
                 timeout = min(timeout * 2, AccessTokens.readTimeoutLimit)
-                let isPassing = [.unavailable, .cancelled].contains(error.code)
+                let isTransient = [.unavailable, .cancelled].contains(error.code)
                 if error != lastFailure {
                     logger.log(
-                        level: isPassing ? .debug : .warning, "the tokens can't be read",
+                        level: isTransient ? .debug : .warning, "the tokens can't be read",
                         metadata: ["reason": "\(error)"])
                 }
                 lastFailure = error

@@ -74,7 +74,7 @@ public final class AccessTokens: Sendable {
 
     /// The identity of a token, as far as this node knows. Compares in constant time.
     @Sendable public func identity(of token: String) -> AccessIdentity? {
-        let hash = Cryptography.hash(Array(token.utf8))
+        let hash = Cryptography.sha256(Array(token.utf8))
         if let admin = admins.value.identity(ofHash: hash) { return admin }
         let id = AccessTokens.id(in: token)
         guard let found = known.find(id),
@@ -112,7 +112,7 @@ public final class AccessTokens: Sendable {
         guard let stored = known.find(id)?.stored else { return nil }
         return admins.value.secrets(salt: stored.salt).first {
             Cryptography.areEqual(
-                Cryptography.hash(Array(Issued(id: id, secret: $0).token.utf8)), stored.hash)
+                Cryptography.sha256(Array(Issued(id: id, secret: $0).token.utf8)), stored.hash)
         }
     }
 
@@ -149,7 +149,8 @@ public final class AccessTokens: Sendable {
                 EventLoop.wallClockMilliseconds + $0.wholeMilliseconds
             })
         var token = StoredToken(
-            description: description, salt: salt, hash: Cryptography.hash(Array(issued.token.utf8)))
+            description: description, salt: salt,
+            hash: Cryptography.sha256(Array(issued.token.utf8)))
         let keyspace = try await keyspace(until: deadline)
         if await storesSigningKeys {
             token.signingKey = StoredToken.signingKey(secret: issued.secret)

@@ -38,7 +38,7 @@ struct AdminTokens: Sendable {
         }
         entries = tokens.map { token in
             earlier?.entries.first { $0.token == token }
-                ?? (token, Cryptography.hash(token), AccessIdentity(name: "admin", role: .admin))
+                ?? (token, Cryptography.sha256(token), AccessIdentity(name: "admin", role: .admin))
         }
         for entry in earlier?.entries ?? [] where !tokens.contains(entry.token) {
             entry.identity.revoke()
@@ -55,6 +55,6 @@ struct AdminTokens: Sendable {
 
     /// The candidates for a token's secret, one for each admin token. `create` uses the first.
     func secrets(salt: [UInt8]) -> [String] {
-        entries.map { Cryptography.signature(of: salt, key: $0.token).hex }
+        entries.map { Cryptography.hmac(of: salt, key: $0.token).hex }
     }
 }

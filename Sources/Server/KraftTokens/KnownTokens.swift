@@ -37,7 +37,7 @@ final class KnownTokens: Sendable {
         defer { state.withLock { $0.file = (Folder(folder), logger) } }
         guard let data = try? Data(contentsOf: url) else { return }
         let bytes = Array(data.dropFirst(32))
-        guard data.starts(with: Cryptography.hash(bytes)),
+        guard data.starts(with: Cryptography.sha256(bytes)),
             let contents = ByteReader.value(TokenList.Contents.self, of: bytes, as: .reply)
         else {
             return logger.warning(
@@ -65,7 +65,7 @@ final class KnownTokens: Sendable {
             let bytes = ByteWriter.bytes(of: contents) ?? []
             do throws(LoopError) {
                 try file.folder.replace(
-                    KnownTokens.fileName, by: Cryptography.hash(bytes) + bytes, isPrivate: true)
+                    KnownTokens.fileName, by: Cryptography.sha256(bytes) + bytes, isPrivate: true)
             } catch {
                 // The old file would bring revoked tokens back.
                 try? file.folder.remove(KnownTokens.fileName)

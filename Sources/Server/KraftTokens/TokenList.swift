@@ -24,7 +24,7 @@ struct StoredToken: Hashable, Codable, BinaryCodable, Sendable {
     /// The first key of Signature Version 4 is longer than a block of SHA-256, so HMAC uses the
     /// key's hash instead.
     static func signingKey(secret: String) -> [UInt8] {
-        Cryptography.hash(Array("AWS4\(secret)".utf8))
+        Cryptography.sha256(Array("AWS4\(secret)".utf8))
     }
 }
 

@@ -16,3 +16,10 @@ extension StateMachine {
 
 @available(*, deprecated, renamed: "UnknownPeerConduct")
 public typealias StrangerConduct = UnknownPeerConduct
+
+extension Simulation {
+    @available(*, deprecated, renamed: "connectUnknownPeer(_:at:)")
+    public func meetStranger(_ conduct: UnknownPeerConduct, at node: NodeID) {
+        connectUnknownPeer(conduct, at: node)
+    }
+}

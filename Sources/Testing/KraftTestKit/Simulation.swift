@@ -202,15 +202,17 @@ public final class Simulation<Machine: StateMachine> {
         }
         time = max(time, next)
         switch event {
-        case .node(let event, let node, let life): deliver(event, to: nodes[node], life: life)
-        case .tick(let node, let life, let number):
-            tick(nodes[node], life: life, number: number)
-        case .resume(let node, let life): resume(nodes[node], life: life)
+        case .node(let event, let node, let bootEpoch):
+            deliver(event, to: nodes[node], bootEpoch: bootEpoch)
+        case .tick(let node, let bootEpoch, let number):
+            tick(nodes[node], bootEpoch: bootEpoch, number: number)
+        case .resume(let node, let bootEpoch): resume(nodes[node], bootEpoch: bootEpoch)
         case .readable(let connection, let stream, let isPoll):
             readable(connection, stream: stream, isPoll: isPoll)
         case .dial(let connection): dial(connection)
         case .closeNotice(let connection, let side): closeNotice(connection, side: side)
-        case .disk(let step, let node, let life): perform(step, nodes[node], life: life)
+        case .disk(let step, let node, let bootEpoch):
+            perform(step, nodes[node], bootEpoch: bootEpoch)
         case .run(let body): body()
         }
     }
@@ -261,10 +263,10 @@ public final class Simulation<Machine: StateMachine> {
                 continue
             }
             let slot = node.replica(of: group)?.slot
-            let life = slot.flatMap { node.box?.engine.status(of: $0).incarnation } ?? 0
+            let bootEpoch = slot.flatMap { node.box?.engine.status(of: $0).incarnation } ?? 0
             log(
                 """
-                  \(name) on node \(node.id), life \(life): \(look.role) in term \(look.term), \
+                  \(name) on node \(node.id), life \(bootEpoch): \(look.role) in term \(look.term), \
                 leader \(look.leader), commit \(look.commit), applied \(look.applied), \
                 last \(look.last)\(node.isPaused ? ", paused" : "")
                 """)
@@ -305,13 +307,13 @@ public final class Simulation<Machine: StateMachine> {
 /// What the queue can hold. It doesn't depend on the state machine, so that the queue is specialized even if
 /// that one is from another module.
 enum Scheduled {
-    case node(NodeEvent, node: Int, life: Int)
-    case tick(node: Int, life: Int, number: UInt64)
-    case resume(node: Int, life: Int)
+    case node(NodeEvent, node: Int, bootEpoch: Int)
+    case tick(node: Int, bootEpoch: Int, number: UInt64)
+    case resume(node: Int, bootEpoch: Int)
     case readable(connection: Int, stream: Int, isPoll: Bool)
     case dial(connection: Int)
     case closeNotice(connection: Int, side: Int)
-    case disk(DiskStep, node: Int, life: Int)
+    case disk(DiskStep, node: Int, bootEpoch: Int)
     case run(() -> Void)
 }
 

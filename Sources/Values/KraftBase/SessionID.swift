@@ -37,19 +37,20 @@ public struct SessionTag: Hashable, Sendable {
 /// the command's number.
 extension SessionTag {
     /// The exclusive limit of a session's start time: the year 2109.
-    package static var birthLimit: GroupTime { GroupTime(milliseconds: 1 << 42) }
+    package static var startTimeLimit: GroupTime { GroupTime(milliseconds: 1 << 42) }
 
-    /// - `birth`: the cluster's time when the session began.
+    /// - `startTime`: the cluster's time when the session began.
     /// - `number`: any. Each 2^19 numbers are a session of their own.
-    package init(brief id: SessionID, born birth: GroupTime, number: UInt64) {
-        precondition(birth < SessionTag.birthLimit, "a session's birth is checked where it is read")
+    package init(brief id: SessionID, born startTime: GroupTime, number: UInt64) {
+        precondition(
+            startTime < SessionTag.startTimeLimit, "a session's birth is checked where it is read")
         self.init(
             session: SessionID((id.rawValue &+ number >> 19) | 1 << 63),
-            sequence: 1 << 62 | birth.milliseconds << 20 | (number % (1 << 19) + 1))
+            sequence: 1 << 62 | startTime.milliseconds << 20 | (number % (1 << 19) + 1))
     }
 
     /// Nil unless the command is one of a brief session.
-    package var brief: (birth: GroupTime, number: UInt64)? {
+    package var brief: (startTime: GroupTime, number: UInt64)? {
         let number = sequence % (1 << 20)
         guard sequence >> 62 == 1, number > 0, session.rawValue != 0 else { return nil }
         return (GroupTime(milliseconds: (sequence >> 20) % (1 << 42)), number)

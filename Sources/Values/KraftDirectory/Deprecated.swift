@@ -32,3 +32,18 @@ extension DirectoryScheduler {
     @available(*, deprecated, renamed: "hasUrgentWork")
     public var isInHaste: Bool { hasUrgentWork }
 }
+
+extension NodeReport {
+    @available(*, deprecated, renamed: "unknownPeers")
+    public var strangers: [UnknownPeer] {
+        get { unknownPeers }
+        set { unknownPeers = newValue }
+    }
+}
+
+extension Directory {
+    @available(*, deprecated, renamed: "updates(in:keepsPins:)")
+    public func news(in reports: Reports, keepsPins: Bool = true) -> [DirectoryCommand] {
+        updates(in: reports, keepsPins: keepsPins)
+    }
+}

@@ -76,12 +76,12 @@ public struct Directory: Hashable, Sendable {
             table.set(policy)
         case .createKeyspace(let keyspace, let groups, let copies):
             try create(keyspace, groups, copies: copies)
-        case .createGroup(let shape, let copies): try create(shape, copies: copies)
+        case .createGroup(let descriptor, let copies): try create(descriptor, copies: copies)
         case .removeGroup(let name, let id): return try remove(name, id)
-        case .publish(let shapes, let isPinned):
-            return try publish(shapes, isPinned: isPinned, keepsPins: false)
-        case .publishKeepingPins(let shapes, let isPinned):
-            return try publish(shapes, isPinned: isPinned, keepsPins: true)
+        case .publish(let descriptors, let isPinned):
+            return try publish(descriptors, isPinned: isPinned, keepsPins: false)
+        case .publishKeepingPins(let descriptors, let isPinned):
+            return try publish(descriptors, isPinned: isPinned, keepsPins: true)
         case .renew(let name, let id, let incarnation):
             return try renew(name, id, incarnation)
         case .setHome(let name, let home):
@@ -183,26 +183,27 @@ public struct Directory: Hashable, Sendable {
             throw Refusal(.conflict, "over \(DirectoryLimits.keyspaces) keyspaces")
         }
         table.put(keyspace)
-        for (index, shape) in groups.enumerated() {
-            try add(shape, to: keyspace.name, copies: copies, index, isPinned: true)
+        for (index, descriptor) in groups.enumerated() {
+            try add(descriptor, to: keyspace.name, copies: copies, index, isPinned: true)
         }
     }
 
-    private mutating func create(_ shape: GroupDescriptor, copies: Int) throws(Refusal) {
-        guard shape.part == nil else {
+    private mutating func create(_ descriptor: GroupDescriptor, copies: Int) throws(Refusal) {
+        guard descriptor.part == nil else {
             throw Refusal(.badRequest, "part: only groups of a keyspace own keys")
         }
-        try add(shape, to: nil, copies: copies, 0, isPinned: true)
+        try add(descriptor, to: nil, copies: copies, 0, isPinned: true)
     }
 
     /// Adds a group to the table, and gives it an id if it has none.
     ///
     /// - Parameter index: The group's index among the groups that one command adds.
     private mutating func add(
-        _ shape: GroupDescriptor, to keyspace: GroupName?, copies: Int, _ index: Int, isPinned: Bool
+        _ descriptor: GroupDescriptor, to keyspace: GroupName?, copies: Int, _ index: Int,
+        isPinned: Bool
     ) throws(Refusal) {
-        guard table.group(shape.name) == nil else {
-            throw Refusal(.conflict, "there is a group \(shape.name) already")
+        guard table.group(descriptor.name) == nil else {
+            throw Refusal(.conflict, "there is a group \(descriptor.name) already")
         }
         guard (1...Membership.memberLimit / 2).contains(copies) else {
             throw Refusal(.badRequest, "copies: 1 to \(Membership.memberLimit / 2)")
@@ -210,21 +211,22 @@ public struct Directory: Hashable, Sendable {
         guard table.groupCount < DirectoryLimits.groups else {
             throw Refusal(.conflict, "over \(DirectoryLimits.groups) groups")
         }
-        if let id = shape.id, table.isRemoved(id) {
-            throw Refusal(.conflict, "the group \(shape.name) was removed")
+        if let id = descriptor.id, table.isRemoved(id) {
+            throw Refusal(.conflict, "the group \(descriptor.name) was removed")
         }
-        for plan in planTable where plan.isRunning && plan.goal.newGroup == shape.name {
+        for plan in planTable where plan.isRunning && plan.goal.newGroup == descriptor.name {
             // The plan has reserved the name for this very group.
-            guard keyspace != nil, shape.id != nil else {
-                throw Refusal(.conflict, "plan \(plan.id) makes a group \(shape.name)")
+            guard keyspace != nil, descriptor.id != nil else {
+                throw Refusal(.conflict, "plan \(plan.id) makes a group \(descriptor.name)")
             }
         }
         let new = Directory.newID(table.version, index)
         table.put(
             GroupRecord(
-                name: shape.name, id: shape.id ?? new.id,
-                incarnation: shape.id == nil ? new.incarnation : shape.incarnation,
-                keyspace: keyspace, part: shape.part, epoch: shape.epoch, isPinned: isPinned,
+                name: descriptor.name, id: descriptor.id ?? new.id,
+                incarnation: descriptor.id == nil ? new.incarnation : descriptor.incarnation,
+                keyspace: keyspace, part: descriptor.part, epoch: descriptor.epoch,
+                isPinned: isPinned,
                 copies: copies))
     }
 
@@ -267,42 +269,44 @@ public struct Directory: Hashable, Sendable {
     /// epoch. Stale entries are ignored. All groups that have exchanged keys must be given
     /// together, so that each key keeps exactly one owner.
     private mutating func publish(
-        _ shapes: [GroupDescriptor], isPinned: Bool, keepsPins: Bool
+        _ descriptors: [GroupDescriptor], isPinned: Bool, keepsPins: Bool
     ) throws(Refusal) -> Bool {
-        let news = shapes.filter { shape in
-            table.group(shape.name).map { $0.id == shape.id && $0.epoch < shape.epoch }
-                ?? !(shape.id.map { table.isRemoved($0) } ?? true)
+        let changed = descriptors.filter { descriptor in
+            table.group(descriptor.name).map {
+                $0.id == descriptor.id && $0.epoch < descriptor.epoch
+            }
+                ?? !(descriptor.id.map { table.isRemoved($0) } ?? true)
         }
-        guard !news.isEmpty else { return false }
-        let names = news.map(\.name).sorted()
+        guard !changed.isEmpty else { return false }
+        let names = changed.map(\.name).sorted()
         guard zip(names, names.dropFirst()).allSatisfy({ $0 != $1 }) else {
             throw Refusal(.badRequest, "a group is listed twice")
         }
-        let old = news.compactMap { table.group($0.name) }
+        let old = changed.compactMap { table.group($0.name) }
         guard let first = old.first, let name = first.keyspace, let keyspace = table.keyspace(name),
             let placement = keyspace.placement, old.allSatisfy({ $0.keyspace == name }),
             let before = KeyPart.joined(old.compactMap(\.part), placement),
-            KeyPart.joined(news.compactMap(\.part), placement) == before
+            KeyPart.joined(changed.compactMap(\.part), placement) == before
         else { throw Refusal(.conflict, "these groups don't own together what they owned before") }
         let (pinned, starts) = Directory.starts(of: old)
-        for (index, shape) in news.enumerated() {
-            guard let part = shape.part else {
-                throw Refusal(.badRequest, "\(shape.name): part missing")
+        for (index, descriptor) in changed.enumerated() {
+            guard let part = descriptor.part else {
+                throw Refusal(.badRequest, "\(descriptor.name): part missing")
             }
             let isHeld = part.starts.contains { start in
                 contains(pinned, start) || isPinned && !contains(starts, start)
             }
-            guard var group = table.group(shape.name) else {
+            guard var group = table.group(descriptor.name) else {
                 // A group that was split off inherits its parent's number of replicas.
                 let parent = old.first { !($0.part?.isDisjoint(with: part) ?? true) } ?? first
-                try add(shape, to: name, copies: parent.copies, index, isPinned: isHeld)
+                try add(descriptor, to: name, copies: parent.copies, index, isPinned: isHeld)
                 // Nodes of format 3 don't copy the parent's leader preference.
-                if keepsPins { _ = try perform(.setHome(shape.name, parent.home)) }
+                if keepsPins { _ = try perform(.setHome(descriptor.name, parent.home)) }
                 continue
             }
-            precondition(group.epoch < shape.epoch, "the epoch of \(group.name) must rise")
+            precondition(group.epoch < descriptor.epoch, "the epoch of \(group.name) must rise")
             precondition(group.keyspace == name, "\(group.name) isn't in the keyspace \(name)")
-            (group.part, group.epoch) = (part, shape.epoch)
+            (group.part, group.epoch) = (part, descriptor.epoch)
             group.isPinned = isHeld || keepsPins && group.isPinned
             table.put(group)
         }

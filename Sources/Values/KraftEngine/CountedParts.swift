@@ -60,7 +60,8 @@ package struct CountedLog: ~Copyable {
         let recovered = try LogRecovery.recover(
             &directory, node: 1, clusterID: "counted", limits: limits, seed: 1)
         log = SharedLog(
-            recovered: recovered, node: 1, clusterID: "counted", life: .init(number: 1, boot: 1),
+            recovered: recovered, node: 1, clusterID: "counted",
+            bootEpoch: .init(number: 1, boot: 1),
             limits: limits, seed: 2)
     }
 

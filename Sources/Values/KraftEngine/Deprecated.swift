@@ -50,3 +50,35 @@ extension Engine {
     @available(*, deprecated, renamed: "reasonBlockingChange(of:)")
     public func hindranceToChange(of slot: GroupSlot) -> String? { reasonBlockingChange(of: slot) }
 }
+
+extension GroupStatus {
+    @available(*, deprecated, renamed: "faultReason")
+    public var trouble: String? {
+        get { faultReason }
+        set { faultReason = newValue }
+    }
+}
+
+extension PeerStatus {
+    @available(*, deprecated, renamed: "unknownPeer")
+    public var stranger: UnknownPeer? {
+        get { unknownPeer }
+        set { unknownPeer = newValue }
+    }
+}
+
+extension QuorumLoss {
+    @available(*, deprecated, renamed: "blockingReason")
+    public var obstacle: String? {
+        get { blockingReason }
+        set { blockingReason = newValue }
+    }
+}
+
+extension LogReport {
+    @available(*, deprecated, renamed: "bootCount")
+    public var lives: UInt64 {
+        get { bootCount }
+        set { bootCount = newValue }
+    }
+}

@@ -71,7 +71,7 @@ extension Engine {
                 guard applyScratch.count == 0, advance == nil else { break }
                 takeStamp(slot, bytes)
                 advance = ApplyContext(index: index, time: groups[slot].time)
-            } else if kind == .shape {
+            } else if kind == .keyRange {
                 // It may divide the state, so it is applied alone.
                 guard index == first else { break }
                 return prepareRangeOrder(slot, index, bytes, isCompared: mark == index)
@@ -156,7 +156,7 @@ extension Engine {
         case .noOp: if bytes.isEmpty { groups[slot].sessions?.table.leaderChanged() }
         case .earlyCommand, .earlyRoutedCommand, .earlySessionCommand:
             takeEarly(slot, index, kind, bytes)
-        case .earlyNoOp, .withheld, .advance, .shape, nil: break
+        case .earlyNoOp, .withheld, .advance, .keyRange, nil: break
         }
     }
 

@@ -17,11 +17,11 @@ extension Engine {
                 snapshot: state == "snapshot"
                     ? snapshots.serves.progress(of: group.id, to: node) : nil)
         }
-        let (id, outgoing) = (group.id, group.shape?.descriptor.outgoing)
+        let (id, outgoing) = (group.id, group.keyRange?.descriptor.outgoing)
         return GroupStatus(
             slot: slot, name: group.name, id: group.id, incarnation: group.incarnation,
-            epoch: group.epoch, owned: group.shape?.descriptor.owned,
-            splitOff: group.shape?.child,
+            epoch: group.epoch, owned: group.keyRange?.descriptor.owned,
+            splitOff: group.keyRange?.child,
             handsOver: outgoing.map { ($0.part, receiver(of: $0, from: id)) },
             state: group.state, role: group.role,
             term: group.raft.term,
@@ -36,7 +36,7 @@ extension Engine {
             committedConfiguration: group.raft.configurations[0].index,
             replicas: replicas,
             isQuiesced: group.raft.nextDeadline == .never && group.waitingCount == 0,
-            snapshot: group.snapshot, trouble: group.division ?? group.halt?.description,
+            snapshot: group.snapshot, faultReason: group.division ?? group.halt?.description,
             halt: group.halt, divergence: group.divergence)
     }
 
@@ -101,14 +101,14 @@ extension Engine {
     public func peerStatus(now: Instant) -> [PeerStatus] {
         peers.indices.map { index in
             let (peer, member) = (peers[index], roster[index])
-            let isRefused = now < peer.report.unknownPeerRefusedAt + PeerReport.strangerMemory
+            let isRefused = now < peer.report.unknownPeerRefusedAt + PeerReport.unknownPeerMemory
             return PeerStatus(
                 node: peer.node, address: member.lastAddress, isConnected: peer.isReady,
                 isAlive: peer.liveness.isAlive,
                 sinceHeard: peer.liveness.lastHeard.map { now - $0 },
                 queuedBytes: peer.link.queuedBytes, hasLeft: member.hasLeft,
                 groupsLed: peer.report.groupsLed, groups: peer.report.groups,
-                info: peer.report.info, stranger: isRefused ? peer.report.stranger : nil,
+                info: peer.report.info, unknownPeer: isRefused ? peer.report.unknownPeer : nil,
                 newestFormat: peer.report.newestFormat, memory: peer.report.memory,
                 isLinkCut: isLinkCut(to: index, now: now),
                 hasIntermediary: intermediary(to: peer.node, now: now) != nil,
@@ -197,7 +197,7 @@ extension Engine {
 
     package func mark(of slot: GroupSlot) -> GroupMark { GroupMark(groups[slot.rawValue]) }
 
-    package func glance(at slot: GroupSlot, now: Instant = .never) -> GroupSummary {
+    package func summary(at slot: GroupSlot, now: Instant = .never) -> GroupSummary {
         let index = slot.rawValue
         var holdsLease = false
         if groups[index].raft.isLeader, configuration.timing.leaseDuration > .zero, now != .never {

@@ -20,7 +20,7 @@ public struct Engine: ~Copyable {
     var dice: Dice
 
     // This node and the others.
-    var lives: BootEpochs
+    var bootEpochs: BootEpochs
     var roster: Roster
     var peers: Peers
     var handshakes = PendingHandshakes()
@@ -57,7 +57,7 @@ public struct Engine: ~Copyable {
     var mayHaveForgotten: Bool { isForgetful || roster.isSuccessor }
     var lastRemovalBatch: UInt64 = 0
     /// Where this boot epoch's first batch goes.
-    package let lifeStart: LogMark
+    package let bootStart: LogMark
 
     // Work on groups.
     var schedule = Schedule()
@@ -114,19 +114,19 @@ public struct Engine: ~Copyable {
         self.configuration = configuration.fitted()
         self.wire = wire
         raftOptions = Raft.SharedOptions(configuration.raftOptions)
-        lives = BootEpochs(
+        bootEpochs = BootEpochs(
             recovered, store: newStore == 0 ? recovered.store : newStore, boot: boot,
             leaseMilliseconds: configuration.leaseMilliseconds, founding: configuration.founding,
             now: now)
         log = SharedLog(
             recovered: recovered, node: configuration.node, clusterID: configuration.clusterID,
-            life: lives.current, limits: configuration.log, seed: dice.next())
+            bootEpoch: bootEpochs.current, limits: configuration.log, seed: dice.next())
         disk = DiskHealth(configuration.timing)
         requests = RequestCount(limit: configuration.limits.pendingRequests)
         reclaim = Reclaim(
             firstSegment: recovered.firstSegment, limits: configuration.log)
         isForgetful = recovered.lists.isForgetful || !recovered.damages.isEmpty
-        lifeStart = LogMark(position: recovered.end, nextSequence: recovered.nextSequence)
+        bootStart = LogMark(position: recovered.end, nextSequence: recovered.nextSequence)
         groups = GroupTable(seed: boot)
         self.dice = dice
         nodeDeadline = now
@@ -139,13 +139,13 @@ public struct Engine: ~Copyable {
             .sorted { $0.node < $1.node }
         roster = Roster(
             node: configuration.node, address: configuration.address,
-            store: lives.record.store, members: others)
+            store: bootEpochs.record.store, members: others)
         peers = Peers(wire: wire)
         for other in others { addPeer(other.node, now: now) }
         snapshots.serves.limitMigrations(
             bytesPerSecond: configuration.snapshots.migrationBytesPerSecond)
         restore(recovered, parts.snapshots, now: now)
-        bootBatch = writeRecord(.boot, lives.record)
+        bootBatch = writeRecord(.boot, bootEpochs.record)
     }
 
     private mutating func restore(

@@ -17,7 +17,7 @@ struct Hello: Hashable {
     /// Identifies the sender's data folder. Drawn at random when the folder is created.
     var store: UInt64 = 0
     /// How often the sender has started on that folder.
-    var lives: UInt64 = 0
+    var bootCount: UInt64 = 0
     /// What the sender remembers about the other side.
     var known = PeerIdentity()
     /// The address at which others reach the sender.
@@ -47,7 +47,7 @@ struct Hello: Hashable {
         writer.write(expected.rawValue)
         writer.write(boot)
         writer.write(store)
-        writer.write(lives)
+        writer.write(bootCount)
         known.encode(into: &writer)
         writer.writeString(clusterID)
         writer.writeString(address)
@@ -75,7 +75,7 @@ struct Hello: Hashable {
             guard !node.isNone else { return nil }
             let boot = try reader.read(UInt64.self)
             let store = try reader.read(UInt64.self)
-            let lives = try reader.readNumber()
+            let bootCount = try reader.readNumber()
             var known = try PeerIdentity(from: &reader)
             let clusterID = try reader.readString(limit: clusterIDLimit)
             let address = try reader.readString(limit: RosterEntry.addressLimit)
@@ -93,7 +93,7 @@ struct Hello: Hashable {
             // Later versions may append fields. They are ignored.
             return Hello(
                 formats: low...high, clusterID: clusterID, node: node, expected: expected,
-                boot: boot, store: store, lives: lives, known: known, address: address,
+                boot: boot, store: store, bootCount: bootCount, known: known, address: address,
                 info: info, isBulk: isBulk, nonce: nonce, founding: founding, copyOf: copyOf,
                 holding: holding)
         } catch { return nil }

@@ -60,8 +60,8 @@ package struct RareBranches: Sendable {
     package var comparisonsBegun: UInt64 = 0
     package var comparisonsDone: UInt64 = 0
     package var splits: UInt64 = 0
-    package var births: UInt64 = 0
-    package var birthsRepeated: UInt64 = 0
+    package var splitsBegun: UInt64 = 0
+    package var splitsRepeated: UInt64 = 0
     package var childrenHomeless: UInt64 = 0
     package var partsGiven: UInt64 = 0
     package var partsTaken: UInt64 = 0

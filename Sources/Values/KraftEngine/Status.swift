@@ -51,7 +51,7 @@ public struct GroupStatus: Sendable {
     /// The newest snapshot of the group's state on this node.
     public var snapshot: SnapshotReference? = nil
     /// Why the group is `divided` or `halted`, in readable form.
-    public var trouble: String? = nil
+    public var faultReason: String? = nil
     /// Set while the state is `halted`.
     public var halt: Halt? = nil
 
@@ -164,7 +164,7 @@ public struct PeerStatus: Sendable {
     public var info: String
     /// Set while a node is refused that gives the peer's id, but has another data folder. The peer has
     /// lost its folder, or two nodes were given the same id.
-    public var stranger: UnknownPeer? = nil
+    public var unknownPeer: UnknownPeer? = nil
     /// The newest format that its program reads; nil if it hasn't been connected since this node
     /// started.
     public var newestFormat: FormatVersion? = nil

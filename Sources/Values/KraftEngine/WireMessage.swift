@@ -496,7 +496,7 @@ enum WireMessage {
         let timeout = Nanoseconds(try reader.read())
         let route = try reader.read(UInt64.self)
         guard let kind = EntryKind(rawValue: try reader.read()),
-            kind == .command || (kind.isOfSession || kind == .shape) && route == 0
+            kind == .command || (kind.isOfSession || kind == .keyRange) && route == 0
         else { throw ByteReader.Malformed() }
         let header = NodeMessage.ForwardedProposal(
             request: request, group: group, timeout: timeout, route: route, kind: kind,
@@ -505,7 +505,7 @@ enum WireMessage {
         let isSound =
             switch kind {
             case .session, .sessionCommand: SessionEntry.isSound(kind, command)
-            case .shape: RangeOrder.decode(command) != nil
+            case .keyRange: RangeOrder.decode(command) != nil
             default: true
             }
         guard isSound else { throw ByteReader.Malformed() }

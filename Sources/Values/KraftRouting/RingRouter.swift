@@ -124,9 +124,9 @@ extension Router {
         owners.insert(Owner(group: group.name), at: position.index)
         ring.weights.insert(group.weight, at: position.index)
         let table = try ring.table(owners: owners)
-        let place32 = UInt32(position.index)
+        let position32 = UInt32(position.index)
         let changed = table.changedOwners(since: self.table, ownerCount: owners.count) { old in
-            old < place32 ? old : old + 1
+            old < position32 ? old : old + 1
         }
         for index in owners.indices where changed[index] && index != position.index {
             owners[index].epoch = owners[index].epoch.next
@@ -148,9 +148,9 @@ extension Router {
         owners.remove(at: position)
         ring.weights.remove(at: position)
         let table = try ring.table(owners: owners)
-        let place32 = UInt32(position)
+        let position32 = UInt32(position)
         let changed = table.changedOwners(since: self.table, ownerCount: owners.count) { old in
-            old == place32 ? nil : old < place32 ? old : old - 1
+            old == position32 ? nil : old < position32 ? old : old - 1
         }
         for index in owners.indices where changed[index] {
             owners[index].epoch = owners[index].epoch.next

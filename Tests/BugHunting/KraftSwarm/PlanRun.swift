@@ -32,7 +32,7 @@ package final class PlanRun {
     /// The epochs that were seen of each group with a name.
     private var epochs: [GroupName: [GroupID: ClosedRange<Epoch>]] = [:]
     /// A node whose program lacks the second keyspace.
-    private let stranger: NodeID?
+    private let unknownPeer: NodeID?
     /// Whether a node loses its data, by its death or its disk.
     private let hasLoss: Bool
     private var isStopped = false
@@ -89,18 +89,20 @@ package final class PlanRun {
         policy.isDividing = random.chance(500)
         (policy.splitSizeBytes, policy.mergeAfter) = (4 << 10, .seconds(3))
         policy.replaceAfter = random.pick(.seconds(10), .seconds(300))
-        let stranger = !hasLoss && plan.nodes > 4 ? simulation.nodeIDs.last : nil
+        let unknownPeer = !hasLoss && plan.nodes > 4 ? simulation.nodeIDs.last : nil
         if hasLoss { policy.replaceAfter = min(policy.replaceAfter, .seconds(40)) }
         nodeAgents = SimulatedNodeAgents(
             simulation, router, outsiders: simulation.nodeIDs.filter { $0 > 3 },
             random: SeededRandom(seed: seed, stream: 4_001)
-        ) { [DirectoryEntries.keyspace] + ($0 == stranger ? [] : [PlanRun.books]) }
+        ) { [DirectoryEntries.keyspace] + ($0 == unknownPeer ? [] : [PlanRun.books]) }
         booksRouter = PlanRun.router((1...2).map { PlanRun.name("\(PlanRun.books).\($0)") })
         clients = [
             PlanClients(DirectoryEntries.keyspace, number: 0, router, simulation, nodeAgents),
             PlanClients(PlanRun.books, number: 1, booksRouter, simulation, nodeAgents),
         ]
-        (self.plan, self.policy, self.stranger, self.random) = (plan, policy, stranger, random)
+        (self.plan, self.policy, self.unknownPeer, self.random) = (
+            plan, policy, unknownPeer, random
+        )
         usedNames = first.count
     }
 
@@ -200,7 +202,7 @@ package final class PlanRun {
     /// that its program can open.
     private func watch(_ node: NodeID, _ groups: [GroupStatus]) {
         for group in groups {
-            if node == stranger, PlanRun.keyspace(of: group.name) == PlanRun.books {
+            if node == unknownPeer, PlanRun.keyspace(of: group.name) == PlanRun.books {
                 simulation.report((.interface, "node \(node) can't open \(group.name), but has it"))
             }
             guard group.owned != nil else { continue }
@@ -332,7 +334,7 @@ package final class PlanRun {
             return .split(owner, at: isThere ? key : nil, into: newName(besides: owner, table))
         case 2, 3: return .merge(owner, into: random.pick(others))
         case 10, 11:
-            var nodes = active.filter { $0 != stranger }
+            var nodes = active.filter { $0 != unknownPeer }
             random.shuffle(&nodes)
             let replicas = nodes.prefix(
                 hasLoss || random.chance(500) ? 0 : random.number(in: 1...3))
@@ -410,7 +412,8 @@ package final class PlanRun {
                 for node in nodes where node.mode == .maintenance {
                     propose(.setMode(node.id, .active))
                 }
-                if holders(directory.table).count(where: { $0 != stranger }) < PlanRun.leastNodes {
+                if holders(directory.table).count(where: { $0 != unknownPeer }) < PlanRun.leastNodes
+                {
                     for node in nodeAgents.outsiders { join(node, directory) }
                 }
                 giveUpBooksIfLost(directory)
@@ -483,7 +486,7 @@ package final class PlanRun {
 
     private func problem(with group: GroupRecord, _ table: DirectoryTable) -> String? {
         let name = group.name.string
-        let active = holders(table).filter { $0 != stranger || group.keyspace != PlanRun.books }
+        let active = holders(table).filter { $0 != unknownPeer || group.keyspace != PlanRun.books }
         simulation.allow(group.name)
         let members = simulation.kinds(of: name)
         let isRight =

@@ -62,7 +62,7 @@ extension ChaosCluster {
     }
 
     /// Asks each node how it is.
-    func trouble(waitingFor what: String) async -> HarnessError {
+    func failure(waitingFor what: String) async -> HarnessError {
         var states: [(node: Int, state: String)] = []
         for node in members { states.append((node, await ailment(of: node) ?? "healthy")) }
         return HarnessError(waitingFor: what, states)
@@ -80,7 +80,7 @@ extension ChaosCluster {
         let deadline = ContinuousClock.now + limit
         while await !areAllWell() {
             guard ContinuousClock.now < deadline else {
-                throw await trouble(waitingFor: "all nodes to be healthy, for \(limit)")
+                throw await failure(waitingFor: "all nodes to be healthy, for \(limit)")
             }
             try? await Task.sleep(for: .milliseconds(50))
         }
@@ -139,6 +139,6 @@ extension ChaosCluster {
             }
             try? await Task.sleep(for: .milliseconds(200))
         }
-        throw await trouble(waitingFor: "\(what), for \(limit); the last answer was \(last)")
+        throw await failure(waitingFor: "\(what), for \(limit); the last answer was \(last)")
     }
 }

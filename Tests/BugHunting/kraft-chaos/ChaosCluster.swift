@@ -86,7 +86,7 @@ final class ChaosCluster: Sendable {
         do {
             try await nodes.waitUntilReady(members) { !isMember($0) }
         } catch {
-            throw await trouble(waitingFor: "the nodes: \(error)")
+            throw await failure(waitingFor: "the nodes: \(error)")
         }
     }
 

@@ -24,7 +24,7 @@ final class DiskNemesis: Nemesis {
     private struct State {
         var counts: [String: Int] = [:]
         var total = 0
-        var trouble: String?
+        var failure: String?
     }
 
     private let cluster: ChaosCluster
@@ -40,7 +40,7 @@ final class DiskNemesis: Nemesis {
     }
 
     var total: Int { state.withLock { $0.total } }
-    var trouble: String? { state.withLock { $0.trouble } }
+    var failure: String? { state.withLock { $0.failure } }
     var summary: String {
         state.withLock { state in
             state.counts.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" }
@@ -54,7 +54,7 @@ final class DiskNemesis: Nemesis {
         var random = SeededGenerator(seed: seed)
         // Every kind of fault occurs, in an order that the seed determines.
         var kinds: [DiskFault] = []
-        while ContinuousClock.now < end, isWanted(), trouble == nil {
+        while ContinuousClock.now < end, isWanted(), failure == nil {
             await pause(Int.random(in: 100...600, using: &random))
             if kinds.isEmpty { kinds = DiskFault.allCases.shuffled(using: &random) }
             let victim = Int.random(in: 1...cluster.count, using: &random)
@@ -62,7 +62,7 @@ final class DiskNemesis: Nemesis {
                 try await commit(kinds.removeLast(), victim, &random)
                 try await cluster.waitUntilWell(within: .seconds(60))
             } catch {
-                state.withLock { $0.trouble = "\(error)" }
+                state.withLock { $0.failure = "\(error)" }
             }
         }
     }
@@ -223,9 +223,9 @@ final class DiskNemesis: Nemesis {
             await pause(50)
         }
         let words = cluster.words(of: node, from: begin[node - 1]).joined(separator: "; ")
-        let trouble = await cluster.trouble(
+        let failure = await cluster.failure(
             waitingFor: "it to come back or to say why not; it has logged: \(words)")
-        return .wrong(trouble.description)
+        return .wrong(failure.description)
     }
 
     /// Why a node isn't let in. The node that refuses the other one logs it.

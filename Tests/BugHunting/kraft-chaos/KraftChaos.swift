@@ -156,8 +156,8 @@ struct KraftChaos: AsyncParsableCommand {
             }
             await tasks.waitForAll()
         }
-        if let trouble = nemesis.trouble {
-            say("chaos: \(trouble)")
+        if let failure = nemesis.failure {
+            say("chaos: \(failure)")
             throw ExitCode(1)
         }
         try await cluster.heal()

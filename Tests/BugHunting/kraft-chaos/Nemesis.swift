@@ -7,7 +7,7 @@ protocol Nemesis: Sendable {
     /// Which faults it has injected, and how often.
     var summary: String { get }
     /// Why the run has failed, whatever the history says.
-    var trouble: String? { get }
+    var failure: String? { get }
 
     func run(until end: ContinuousClock.Instant, whileTrue isWanted: @Sendable () -> Bool) async
 }
@@ -30,7 +30,7 @@ final class NodeNemesis: Nemesis {
         (self.cluster, self.seed, self.pauses) = (cluster, seed, pauses)
     }
 
-    var trouble: String? { nil }
+    var failure: String? { nil }
     var total: Int { counts.withLock { $0.values.reduce(0, +) } }
     var summary: String {
         counts.withLock { counts in

@@ -277,8 +277,8 @@ struct QuorumRecoveryTests {
         let slot = try node.engine.openGroup(
             recovered.name, voters: [1], machine: .onDisk, deadline: nil, token: 1, now: now)
         let goesOn = node.engine.opened(slot, stub, checkpoint, deadline: nil, now: now)
-        let glance = node.engine.glance(at: slot)
-        #expect(goesOn && glance.appliedIndex == position.index)
+        let summary = node.engine.summary(at: slot)
+        #expect(goesOn && summary.appliedIndex == position.index)
         #expect(node.rare.damagesFound == 0)
     }
 
@@ -312,18 +312,21 @@ struct QuorumRecoveryTests {
     func plan() throws {
         var group = try #require(try report(LostLog.memory(groups: 1, entries: 60)).groups.first)
         let loss = QuorumLoss(of: group, on: 1, lost: [2, 3])
-        #expect(loss.obstacle == nil)
+        #expect(loss.blockingReason == nil)
         #expect(loss.lost == [2, 3] && loss.survivors.isEmpty)
         #expect(loss.last == EntryPosition(index: LogIndex(60), term: Term(3)))
         #expect(loss.known == .zero && loss.term == Term(4))
 
-        #expect(QuorumLoss(of: group, on: 1, lost: [3]).obstacle?.contains("majority") == true)
-        #expect(QuorumLoss(of: group, on: 1, lost: []).survivors == [2, 3])
-        #expect(QuorumLoss(of: group, on: 1, lost: [1, 2, 3]).obstacle != nil)
-        #expect(QuorumLoss(of: group, on: 4, lost: [2, 3]).obstacle?.contains("member") == true)
-        group.isDamaged = true
-        #expect(QuorumLoss(of: group, on: 1, lost: [2, 3]).obstacle?.contains("damaged") == true)
         #expect(
-            QuorumLoss(of: group, on: 1, lost: [2, 3], acceptsDamage: true).obstacle == nil)
+            QuorumLoss(of: group, on: 1, lost: [3]).blockingReason?.contains("majority") == true)
+        #expect(QuorumLoss(of: group, on: 1, lost: []).survivors == [2, 3])
+        #expect(QuorumLoss(of: group, on: 1, lost: [1, 2, 3]).blockingReason != nil)
+        #expect(
+            QuorumLoss(of: group, on: 4, lost: [2, 3]).blockingReason?.contains("member") == true)
+        group.isDamaged = true
+        #expect(
+            QuorumLoss(of: group, on: 1, lost: [2, 3]).blockingReason?.contains("damaged") == true)
+        #expect(
+            QuorumLoss(of: group, on: 1, lost: [2, 3], acceptsDamage: true).blockingReason == nil)
     }
 }

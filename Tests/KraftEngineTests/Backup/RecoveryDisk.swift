@@ -76,7 +76,7 @@ enum LostLog {
             &memory, node: owner.node, clusterID: owner.clusterID, limits: limits, seed: 1)
         var log = SharedLog(
             recovered: recovered, node: owner.node, clusterID: owner.clusterID,
-            life: .init(number: 1, boot: 7), limits: limits, seed: 2)
+            bootEpoch: .init(number: 1, boot: 7), limits: limits, seed: 2)
         for entry in roster {
             var writer = ByteWriter()
             entry.encode(into: &writer)

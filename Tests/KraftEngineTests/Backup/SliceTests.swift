@@ -23,7 +23,8 @@ struct SliceTests {
         let state = EngineState(
             name: name, incarnation: 1, epoch: .first,
             configuration: .init(index: .zero, membership: members), sessions: nil,
-            shape: KeyRangeState(descriptor: Descriptor(owned: owned, epoch: .first)), rules: rules)
+            keyRange: KeyRangeState(descriptor: Descriptor(owned: owned, epoch: .first)),
+            rules: rules)
         let position = EntryPosition(index: LogIndex(500), term: Term(1))
         var frozen = FrozenGroup(
             SnapshotName(group: GroupID(1), position: position, nonce: 1), state,

@@ -103,7 +103,7 @@ final class CrashProof {
         guard node.engine.rare.damagesFound == 0 else {
             throw LifeFinding("damage: \(node.engine.effects.notices)")
         }
-        guard node.engine.lives.record.store == dead.engine.lives.record.store else {
+        guard node.engine.bootEpochs.record.store == dead.engine.bootEpochs.record.store else {
             throw LifeFinding("another store")
         }
         for (group, nodes) in life.ledger.removed

@@ -35,10 +35,10 @@ extension TestNet {
         for place in nodes.indices { try turn(place) { try $0.endTurn() } }
     }
 
-    var leader: Int? { nodes.indices.first { glance($0)?.role == .leader } }
+    var leader: Int? { nodes.indices.first { summary($0)?.role == .leader } }
 
-    func glance(_ place: Int) -> Engine.GroupSummary? {
-        nodes[place].slots.first.map { nodes[place].engine.glance(at: $0) }
+    func summary(_ place: Int) -> Engine.GroupSummary? {
+        nodes[place].slots.first.map { nodes[place].engine.summary(at: $0) }
     }
 
     /// Proposes on a node. Returns the token that its `outcomes` will have.

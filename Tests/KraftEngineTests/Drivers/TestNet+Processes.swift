@@ -64,9 +64,9 @@ extension TestNet {
         peers(of: node).filter(\.isConnected).map(\.node).sorted()
     }
 
-    func glance(_ group: GroupName, on node: NodeID) -> Engine.GroupSummary? {
+    func summary(_ group: GroupName, on node: NodeID) -> Engine.GroupSummary? {
         guard let node = running(node), let slot = node.engine.slot(of: group) else { return nil }
-        return node.engine.glance(at: slot)
+        return node.engine.summary(at: slot)
     }
 
     /// Returns the token that `completed` contains once the command is committed.

@@ -56,11 +56,11 @@ struct EngineFuzzTests {
     }
 
     @Test("strangers that send arbitrary bytes are disconnected, and disturb nobody")
-    func strangers() throws {
+    func unknownPeers() throws {
         let cluster = try EngineFuzzTests.led()
         let hello = Hello(
             clusterID: "fuzz", node: 1, expected: 2, boot: 9, store: 4,
-            lives: 1, address: "1"
+            bootCount: 1, address: "1"
         ).encoded()
         let samples = [
             WireSamples.frame(.hello, hello),

@@ -108,7 +108,7 @@ struct HostileNumberTests {
         cluster.run(for: .seconds(1))
         for place in cluster.nodes.indices {
             #expect(cluster.nodes[place].machine.ids == [1, 2])
-            #expect(cluster.glance(place).map { $0.term < Term(1_000) } == true)
+            #expect(cluster.summary(place).map { $0.term < Term(1_000) } == true)
         }
     }
 

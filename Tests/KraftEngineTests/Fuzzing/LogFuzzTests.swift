@@ -103,11 +103,12 @@ struct LogFuzzTests {
         case .groupCreated, .groupRemoved: return WireSamples.record?.encoded ?? []
         case .boot:
             BootRecord(
-                store: 7, lives: 3, leaseMilliseconds: 500, earlierLeaseMilliseconds: 400, boot: 9,
+                store: 7, bootCount: 3, leaseMilliseconds: 500, earlierLeaseMilliseconds: 400,
+                boot: 9,
                 founding: Founding(members: [1, 2, 3], settings: "router hash")
             ).encode(into: &writer)
         case .roster: WireSamples.roster[0].encode(into: &writer)
-        case .identity: PeerIdentity(store: 7, lives: 3, boot: 9).encode(into: &writer)
+        case .identity: PeerIdentity(store: 7, bootCount: 3, boot: 9).encode(into: &writer)
         case .rewritten: return WireSamples.entries
         case .checkpoint: WireSamples.checkpoint?.encode(into: &writer)
         case .nodeLists: WireSamples.nodeLists.encode(into: &writer)

@@ -57,7 +57,7 @@ struct SnapshotSample {
         var states = [plain, plain, plain, plain]
         for index in [0, 3] { states[index].rules.skipVersions(upTo: time, at: LogIndex(5)) }
         for index in [1, 3] { states[index].rules.confinement = part }
-        for index in [2, 3] { states[index].shape = shape }
+        for index in [2, 3] { states[index].keyRange = shape }
         return states
     }
 

@@ -76,7 +76,7 @@ enum WireSamples {
             (.sessionCommand, sessionCommand), (.session, sessionChanges[0]),
             (.stampedCommand, [9, 1, 0, 0, 0, 0, 0, 0, 65]),
             (.stampedRoutedCommand, [9, 1, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 88]),
-            (.advance, [9, 1, 0, 0, 0, 0, 0, 0]), (.shape, shapes[1]),
+            (.advance, [9, 1, 0, 0, 0, 0, 0, 0]), (.keyRange, shapes[1]),
         ] {
             writer.write(UInt32(payload.count))
             writer.write(kind.rawValue)
@@ -178,7 +178,8 @@ enum WireSamples {
             },
             proposal(.command, [1, 2, 3, 4]), proposal(.sessionCommand, sessionCommand),
             proposal(.session, sessionChanges[1]), proposal(.session, sessionChanges[2]),
-            proposal(.shape, shapes[0]), proposal(.shape, shapes[2]), proposal(.shape, shapes[5]),
+            proposal(.keyRange, shapes[0]), proposal(.keyRange, shapes[2]),
+            proposal(.keyRange, shapes[5]),
             message(.inquiry) { out in
                 out.write(group.rawValue)
                 out.write(position: replica.added)
@@ -443,9 +444,10 @@ enum WireSamples {
         var lists = NodeLists()
         lists.note(
             BootRecord(
-                store: 7, lives: 3, leaseMilliseconds: 500, earlierLeaseMilliseconds: 400, boot: 9))
+                store: 7, bootCount: 3, leaseMilliseconds: 500, earlierLeaseMilliseconds: 400,
+                boot: 9))
         for entry in roster { lists.note(entry) }
-        lists.note(PeerIdentity(store: 7, lives: 3, boot: 9), of: 2)
+        lists.note(PeerIdentity(store: 7, bootCount: 3, boot: 9), of: 2)
         if let name = GroupName("group-b") { lists.note(tombstone: 3, of: name) }
         lists.note(former: replica, of: GroupID(9))
         return lists
@@ -453,7 +455,8 @@ enum WireSamples {
 
     static let hello = Hello(
         clusterID: "cluster", node: 1, expected: 2, boot: 3, store: 4,
-        lives: 5, known: PeerIdentity(store: 6, lives: 7, boot: 8), address: "127.0.0.1:7001",
+        bootCount: 5, known: PeerIdentity(store: 6, bootCount: 7, boot: 8),
+        address: "127.0.0.1:7001",
         info: "127.0.0.1:8001")
 
     /// A block of whole frames, the first of them bound so, with other bodies.

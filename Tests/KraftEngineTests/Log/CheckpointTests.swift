@@ -64,7 +64,7 @@ struct CheckpointTests {
                 })
         }
         #expect(again.boot == lists.boot)
-        #expect(again.lives == lists.lives)
+        #expect(again.epochs == lists.epochs)
         #expect(again.roster == lists.roster)
         #expect(again.neighbours == lists.neighbours)
         #expect(again.tombstones == lists.tombstones)

@@ -69,7 +69,7 @@ struct LogLife {
             &memory, node: 1, clusterID: "life", limits: limits, seed: seed)
         let log = SharedLog(
             recovered: recovered, node: 1, clusterID: "life",
-            life: .init(number: (recovered.lists.lives.last?.number ?? 0) + 1, boot: seed),
+            bootEpoch: .init(number: (recovered.lists.epochs.last?.number ?? 0) + 1, boot: seed),
             limits: limits, seed: seed ^ 1)
         return (log, recovered)
     }

@@ -28,7 +28,7 @@ struct LogLifeTests {
     }
 
     @Test("after any writes, rewrites, freed segments and losses, the log matches the model")
-    func lives() throws {
+    func bootCount() throws {
         var released = 0
         var rewritten = 0
         var torn = 0

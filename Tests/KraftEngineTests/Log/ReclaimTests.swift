@@ -149,9 +149,9 @@ struct ReclaimTests {
         let again = try TestNode(
             groups: 3, memory: node.memory, limits: ReclaimTests.limits, life: 2)
         #expect(again.engine.groups.removedIncarnation(of: name) == 1)
-        #expect(again.engine.lives.record.store == node.engine.lives.record.store)
-        #expect(again.engine.lives.record.lives == 2)
-        #expect(again.engine.lives.newest.first == .init(number: 1, boot: 1, firstBatch: 1))
+        #expect(again.engine.bootEpochs.record.store == node.engine.bootEpochs.record.store)
+        #expect(again.engine.bootEpochs.record.bootCount == 2)
+        #expect(again.engine.bootEpochs.newest.first == .init(number: 1, boot: 1, firstBatch: 1))
     }
 
     @Test("a damaged group stays damaged after the evidence was freed")

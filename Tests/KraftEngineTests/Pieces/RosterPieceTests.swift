@@ -12,17 +12,17 @@ struct RosterPieceTests {
     }
 
     @Test("a configured node is replaced by what the cluster says, never the other way round")
-    func news() {
+    func update() {
         var roster = roster()
         let configured = RosterEntry(node: 2, address: "other", generation: 0)
-        #expect(roster.news(in: configured) == nil)
+        #expect(roster.update(in: configured) == nil)
         let moved = RosterEntry(node: 2, address: "other", generation: 1)
-        #expect(roster.news(in: moved) == moved)
+        #expect(roster.update(in: moved) == moved)
         guard case .changed(0, isBack: false, isMoved: true) = roster.take(moved, isConnected: true)
         else { return #expect(Bool(false), "a known node was moved") }
         #expect(roster[0].address == "other")
-        #expect(roster.news(in: moved) == nil)
-        #expect(roster.news(in: RosterEntry(node: 4, address: "d", generation: 0)) != nil)
+        #expect(roster.update(in: moved) == nil)
+        #expect(roster.update(in: RosterEntry(node: 4, address: "d", generation: 0)) != nil)
     }
 
     @Test("a node that left while it was away is let in until it has been told")
@@ -41,9 +41,9 @@ struct RosterPieceTests {
     @Test("a member can't be replaced by another node of its id, but may come back with its data")
     func identity() {
         var roster = roster()
-        let isUpdate = roster.recognise(PeerIdentity(store: 7, lives: 1, boot: 1), at: 0)
+        let isUpdate = roster.recognise(PeerIdentity(store: 7, bootCount: 1, boot: 1), at: 0)
         #expect(isUpdate)
-        let isNewsAgain = roster.recognise(PeerIdentity(store: 7, lives: 1, boot: 1), at: 0)
+        let isNewsAgain = roster.recognise(PeerIdentity(store: 7, bootCount: 1, boot: 1), at: 0)
         #expect(!isNewsAgain)
         #expect(roster.rejection(toJoining: 2, address: "x", store: 8) != nil)
         #expect(roster.rejection(toJoining: 2, address: "x", store: 7) == nil)
@@ -75,25 +75,25 @@ struct RosterPieceTests {
     @Test("a node that joins again may have another folder, which then counts as a successor")
     func joinsAgain() throws {
         var roster = roster()
-        _ = roster.recognise(PeerIdentity(store: 7, lives: 1, boot: 1), at: 0)
+        _ = roster.recognise(PeerIdentity(store: 7, bootCount: 1, boot: 1), at: 0)
         _ = roster.take(try roster.removal(of: 2), isConnected: true)
         _ = roster.take(roster.admission(of: 2, address: "b"), isConnected: false)
-        #expect(!roster.isStranger(8, at: 0) && !roster.isStranger(7, at: 0))
+        #expect(!roster.isUnknownFolder(8, at: 0) && !roster.isUnknownFolder(7, at: 0))
         let same = try #require(roster.arrival(of: 7, at: 0))
         #expect(!same.folder.isSuccessor)
         let other = try #require(roster.arrival(of: 8, at: 0))
         #expect(other.folder.isSuccessor && other.generation == 2)
         _ = roster.take(other, isConnected: true)
-        #expect(roster.isStranger(7, at: 0) && !roster.isStranger(8, at: 0))
+        #expect(roster.isUnknownFolder(7, at: 0) && !roster.isUnknownFolder(8, at: 0))
         #expect(roster.arrival(of: 8, at: 0) == nil)
-        #expect(roster.news(in: same) == nil, "if both come at once, all choose this one")
+        #expect(roster.update(in: same) == nil, "if both come at once, all choose this one")
     }
 
     @Test("a node that has met a folder names it, if an earlier version has let it in unnamed")
     func unnamed() throws {
         func whoHasMet(_ store: UInt64) -> Roster {
             var roster = roster()
-            _ = roster.recognise(PeerIdentity(store: store, lives: 1, boot: 1), at: 0)
+            _ = roster.recognise(PeerIdentity(store: store, bootCount: 1, boot: 1), at: 0)
             let entry = RosterEntry(node: 2, address: "b", generation: 2)
             _ = roster.take(entry, isConnected: true)
             return roster
@@ -102,9 +102,9 @@ struct RosterPieceTests {
         let named = try #require(whoHasMet(8).arrival(of: 8, at: 0))
         #expect(named.folder == AdmittedFolder(store: 8))
         // One that was away knows another folder, and its groups may still count on that.
-        let news = try #require(whoHasMet(7).news(in: named))
-        #expect(news.folder == AdmittedFolder(store: 8, isSuccessor: true))
-        #expect(whoHasMet(8).news(in: named) == named)
+        let update = try #require(whoHasMet(7).update(in: named))
+        #expect(update.folder == AdmittedFolder(store: 8, isSuccessor: true))
+        #expect(whoHasMet(8).update(in: named) == named)
     }
 
     @Test("who missed an entry still learns that there was another folder")

@@ -16,12 +16,12 @@ import Testing
         let names = "host;x-amz-date;x-amz-target"
         let canonical =
             "POST\n/\n\nhost:\(node.http)\nx-amz-date:\(time)\nx-amz-target:\(target)\n\n\(names)\n"
-            + Cryptography.hash(Array("{}".utf8)).hex
+            + Cryptography.sha256(Array("{}".utf8)).hex
         let text =
             "AWS4-HMAC-SHA256\n\(time)\n\(scope.joined(separator: "/"))\n"
-            + Cryptography.hash(Array(canonical.utf8)).hex
+            + Cryptography.sha256(Array(canonical.utf8)).hex
         let signature = (scope + [text]).reduce(Array("AWS4\(secret)".utf8)) { key, part in
-            Cryptography.signature(of: Array(part.utf8), key: key)
+            Cryptography.hmac(of: Array(part.utf8), key: key)
         }
         let credential = ([id] + scope).joined(separator: "/")
         let header =
@@ -41,10 +41,10 @@ import Testing
             let salt: [UInt8] = [1, 2, 3]
             let earlier = AccessTokens.Issued(
                 id: String(repeating: "a", count: 20),
-                secret: Cryptography.signature(of: salt, key: Array(admin.utf8)).hex)
+                secret: Cryptography.hmac(of: salt, key: Array(admin.utf8)).hex)
             let stored = StoredToken(
                 description: TokenDescription(id: earlier.id, name: "earlier", role: .read),
-                salt: salt, hash: Cryptography.hash(Array(earlier.token.utf8)))
+                salt: salt, hash: Cryptography.sha256(Array(earlier.token.utf8)))
             _ = try await node.tokens.keyspace(until: .now + .seconds(30)).propose(.add(stored))
             try await waitFor("the signing key") {
                 node.tokens.known.find(earlier.id)?.stored.signingKey != nil

@@ -61,7 +61,7 @@ struct DemoViewTests {
     }
 
     @Test("a failed demo says what is wrong, with a few examples")
-    func troubles() {
+    func problems() {
         var ledger = WriteLedger(counters: 1_001) { "n/\($0)" }
         var readback = Readback()
         for place in 0..<ledger.count {
@@ -86,7 +86,7 @@ struct DemoViewTests {
         }
         expected.append("  a: node 1 has digest x at index 5")
         expected.append("  a: node 2 has digest y at index 5")
-        #expect(summary.troubles == expected)
+        #expect(summary.problems == expected)
     }
 
     @Test("catching up is 100 % only when everything is applied")

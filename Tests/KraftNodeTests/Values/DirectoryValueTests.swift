@@ -76,10 +76,10 @@ struct DepartureTests {
 @Suite struct NodeNewsTests {
     @Test func `a node reports whom it misses, and who claims to be somebody else`() {
         var status = node([], absent: 3)
-        status.peers[1].stranger = UnknownPeer(store: 9, address: "h:9")
-        let report = observe(status).news(CommandRates(), DirectoryTable()).node
+        status.peers[1].unknownPeer = UnknownPeer(store: 9, address: "h:9")
+        let report = observe(status).update(CommandRates(), DirectoryTable()).node
         #expect(report.missing == [3])
-        #expect(report.strangers == [.init(3, store: 9, address: "h:9")])
+        #expect(report.unknownPeers == [.init(3, store: 9, address: "h:9")])
     }
 
     @Test func `a node reports the groups that it leads, and how far their replicas are`() throws {
@@ -90,15 +90,15 @@ struct DepartureTests {
         seen.sizes[names[0]] = .init(keyCount: 1, byteCount: 4_096)
         rates.look([names[0]: 0], at: .zero)
         rates.look([names[0]: 25], at: Instant.zero + .seconds(2))
-        let news = seen.news(rates, DirectoryTable())
-        #expect(news.node.groups == names)
-        let report = try #require(news.groups.first)
-        #expect(news.groups.count == 1)
+        let update = seen.update(rates, DirectoryTable())
+        #expect(update.node.groups == names)
+        let report = try #require(update.groups.first)
+        #expect(update.groups.count == 1)
         #expect(report.isChanging && report.load.now == 12 && report.sizeBytes == 4_096)
         #expect(!report.isDivisible)
         func isDivisible(_ keyCount: Int, _ byteCount: Int) -> Bool? {
             seen.sizes[names[0]] = .init(keyCount: keyCount, byteCount: byteCount)
-            return seen.news(rates, DirectoryTable()).groups.first?.isDivisible
+            return seen.update(rates, DirectoryTable()).groups.first?.isDivisible
         }
         // A single key can't be divided, and a few only because they are large.
         #expect(isDivisible(1, 100 << 20) == false && isDivisible(2, 100 << 20) == true)

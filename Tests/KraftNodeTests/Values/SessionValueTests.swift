@@ -25,7 +25,7 @@ struct SessionValueTests {
         let text = "00000000000000ab-b1800000000000"
         let use = try #require(try SessionUse.read(session: text, sequence: "17"))
         #expect(use.token.text == text)
-        #expect(use.tag.brief?.birth.milliseconds == 1_800_000_000_000)
+        #expect(use.tag.brief?.startTime.milliseconds == 1_800_000_000_000)
         for end in ["b", "c5", "b05", "b+5", "b4398046511104"] {
             #expect(SessionToken("00000000000000ab-\(end)") == nil, "\(end)")
         }

@@ -149,7 +149,7 @@ struct HealthTests {
         let halt = Halt(
             cause: .undecodable, index: LogIndex(7), command: "Command.archive of Flags")
         var stopped = group("a", applied: 6)
-        (stopped.state, stopped.halt, stopped.trouble) = (.halted, halt, halt.description)
+        (stopped.state, stopped.halt, stopped.faultReason) = (.halted, halt, halt.description)
         var diverged = group("b", role: .leader, leader: 1)
         diverged.divergence = Divergence(index: LogIndex(9), nodes: [3])
         let health = ClusterHealth(node(groups: [stopped, diverged]))
@@ -168,7 +168,7 @@ struct HealthTests {
     @Test("is critical where nodes disagree about how the cluster or a group began")
     func conflicts() {
         var divided = group("a")
-        (divided.state, divided.trouble) = (.divided, "conflict: it began with …")
+        (divided.state, divided.faultReason) = (.divided, "conflict: it began with …")
         let view = ClusterHealth(node(groups: [divided, group("b")]))
         #expect(view.verdict == .critical && !view.isReady)
         #expect(view.reasons == ["group a: conflict: it began with …"])

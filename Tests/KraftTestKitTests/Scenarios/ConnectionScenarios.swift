@@ -250,11 +250,11 @@ struct ConnectionScenarios {
     // MARK: Strangers
 
     @Test("A stranger costs its own connection at most", arguments: UnknownPeerConduct.allCases)
-    func stranger(conduct: UnknownPeerConduct) {
+    func unknownPeer(conduct: UnknownPeerConduct) {
         let stage = Stage { $0.timing.handshakeTimeout = .milliseconds(800) }
         let leader = stage.elect()
         let term = stage.term(leader)
-        for node in stage.nodes { stage.simulation.meetStranger(conduct, at: node) }
+        for node in stage.nodes { stage.simulation.connectUnknownPeer(conduct, at: node) }
         stage.load([leader], millis: 6_000, everyMillis: 100)
         stage.reached(.strangers, atLeast: 3)
         #expect(stage.acknowledgedCount() >= 50)
@@ -267,7 +267,7 @@ struct ConnectionScenarios {
     func manyStrangers() {
         let stage = Stage { $0.limits.pendingHandshakes = 4 }
         let leader = stage.elect()
-        for _ in 0..<40 { stage.simulation.meetStranger(.silence, at: leader) }
+        for _ in 0..<40 { stage.simulation.connectUnknownPeer(.silence, at: leader) }
         stage.load([leader], millis: 1_000, everyMillis: 50)
         stage.reached(.strangersClosed, atLeast: 36)
         #expect(stage.acknowledgedCount() >= 18)
@@ -280,7 +280,7 @@ struct ConnectionScenarios {
         let leader = stage.elect()
         let other = stage.others(than: leader)[0]
         stage.simulation.kill(other)
-        for _ in 0..<20 { stage.simulation.meetStranger(.slowHello, at: leader) }
+        for _ in 0..<20 { stage.simulation.connectUnknownPeer(.slowHello, at: leader) }
         stage.simulation.restart(other)
         let isBack = stage.simulation.run(atMost: .seconds(15), lookingEvery: .milliseconds(20)) {
             stage.simulation.isInStep("g")

@@ -247,7 +247,7 @@ struct BackupDownload {
     struct Failure: Error {
         var message: String
         /// Whether a retry may succeed.
-        var isPassing: Bool
+        var isTransient: Bool
         var exit: ExitCode
     }
 
@@ -263,9 +263,9 @@ struct BackupDownload {
             attempts += 1
             do {
                 return try await attempt()
-            } catch let trouble as Failure {
-                complain("\(group): \(trouble.message)")
-                guard trouble.isPassing, attempts < 5 else { throw trouble.exit }
+            } catch let failure as Failure {
+                complain("\(group): \(failure.message)")
+                guard failure.isTransient, attempts < 5 else { throw failure.exit }
                 try await Task.sleep(for: .milliseconds(300))
             }
         }
@@ -285,7 +285,7 @@ struct BackupDownload {
                 part = try await iterator.next()
             } catch {
                 throw Failure(
-                    message: "it was interrupted: \(error)", isPassing: true,
+                    message: "it was interrupted: \(error)", isTransient: true,
                     exit: NodeExit.unreachable)
             }
             guard let part else { break }
@@ -316,7 +316,7 @@ struct BackupDownload {
 
     private static func spoilt(_ damage: SnapshotDecoder.Damage, _ client: NodeClient) -> Failure {
         Failure(
-            message: "the data from \(client.url) is \(damage)", isPassing: true,
+            message: "the data from \(client.url) is \(damage)", isTransient: true,
             exit: NodeExit.storage)
     }
 
@@ -330,7 +330,7 @@ struct BackupDownload {
                 timeout: .milliseconds(client.timeoutMilliseconds + 2_000))
         } catch {
             throw Failure(
-                message: "\(client.url) can't be reached: \(error)", isPassing: true,
+                message: "\(client.url) can't be reached: \(error)", isTransient: true,
                 exit: NodeExit.unreachable)
         }
         guard response.status == 200 else {
@@ -340,7 +340,7 @@ struct BackupDownload {
             let error = try? answer.json(ErrorInfo.self).error
             throw Failure(
                 message: error.map { "\($0.code): \($0.message)" } ?? "status \(answer.status)",
-                isPassing: [429, 503].contains(answer.status),
+                isTransient: [429, 503].contains(answer.status),
                 exit: NodeClient.exit(status: answer.status))
         }
         return parts

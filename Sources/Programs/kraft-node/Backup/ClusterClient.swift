@@ -155,8 +155,8 @@ struct ClusterOptions: ParsableArguments {
     /// The selected groups. Throws if one of the names isn't in `known`.
     func chosen(from known: [String], _ index: String) throws -> [String] {
         guard !group.isEmpty else { return known }
-        if let stranger = group.first(where: { !known.contains($0) }) {
-            complain("\(stranger): no such group \(index)")
+        if let unknown = group.first(where: { !known.contains($0) }) {
+            complain("\(unknown): no such group \(index)")
             throw NodeExit.usage
         }
         return group

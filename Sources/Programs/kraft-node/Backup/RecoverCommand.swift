@@ -106,7 +106,7 @@ struct RecoverCommand: ParsableCommand {
             losses.append(loss)
             for line in RecoverText.plan(loss) { tell(line) }
         }
-        let possible = losses.filter { $0.obstacle == nil }
+        let possible = losses.filter { $0.blockingReason == nil }
         // If groups were named, all of them must be recoverable.
         guard !possible.isEmpty, all || possible.count == losses.count else {
             throw KraftError(.conflict, "nothing was changed: see above")
@@ -183,7 +183,9 @@ enum RecoverText {
     /// What is known, what may be lost, and what else has to be done.
     static func plan(_ loss: QuorumLoss) -> [String] {
         var lines = ["\(loss.name): members \(members(loss.members))"]
-        if let obstacle = loss.obstacle { return lines + ["  can't be recovered: \(obstacle)"] }
+        if let blockingReason = loss.blockingReason {
+            return lines + ["  can't be recovered: \(blockingReason)"]
+        }
         lines.append(
             "  node \(loss.node)'s log ends with \(loss.last.index) of term \(loss.last.term)")
         lines.append("  up to \(loss.known) all is known to have been committed")

@@ -117,8 +117,8 @@ struct RestoreCommand: AsyncParsableCommand {
                     + "cluster with this version")
         }
         let known = Set(cluster.info.members.map(\.id))
-        if let stranger = memberList?.first(where: { !known.contains($0) }) {
-            throw KraftError(.conflict, "members: node \(stranger) is not in the cluster")
+        if let unknown = memberList?.first(where: { !known.contains($0) }) {
+            throw KraftError(.conflict, "members: node \(unknown) is not in the cluster")
         }
         var only = try keys.groups(in: cluster.sharding)
         if !options.group.isEmpty {

@@ -34,7 +34,7 @@ struct DemoSummary {
             "replicas",
             "\(digests.equal.count) of \(Words.many(groups, "group")): digests equal on "
                 + "all \(nodeCount) nodes", screen)
-        for line in troubles { screen.say(line, .bad) }
+        for line in problems { screen.say(line, .bad) }
         let lost = "\(Words.count(readback.lost.count)) lost"
         screen.say("")
         screen.say(isClean ? lost : "\(lost); the demo FAILED", isClean ? .good : .bad)
@@ -47,7 +47,7 @@ struct DemoSummary {
     }
 
     /// What is wrong, with a few examples.
-    var troubles: [String] {
+    var problems: [String] {
         let kinds = [
             ("lost", readback.lost), ("have values that nobody wrote", readback.wrong),
             ("could not be read", readback.unreadable),

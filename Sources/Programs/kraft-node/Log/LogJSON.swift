@@ -87,7 +87,7 @@ struct LogJSON: Encodable {
         node = report.owner?.node.rawValue
         clusterID = report.owner?.clusterID
         store = LogJSON.hex(report.store)
-        lives = report.lives
+        lives = report.bootCount
         end = Place(report.end)
         lastSequence = report.lastSequence
         tornTail = report.tornTail.map(Place.init)

@@ -40,7 +40,7 @@ struct LogText {
         var lines: [String] = []
         if let owner = report.owner {
             lines.append(
-                "node \(owner.node) of cluster '\(owner.clusterID)', \(report.lives) lives, "
+                "node \(owner.node) of cluster '\(owner.clusterID)', \(report.bootCount) lives, "
                     + "store \(hex(report.store))")
         }
         return lines + [""] + segments + [""] + groups + [""] + verdict

@@ -123,7 +123,7 @@ extension BinaryCodable {
 
 extension KraftError {
     /// Whether a step of a backup or restore may succeed if it is tried again.
-    package var isPassing: Bool {
+    package var isTransient: Bool {
         [.unavailable, .overloaded, .outcomeUnknown, .notFound, .staleRoute].contains(code)
     }
 }

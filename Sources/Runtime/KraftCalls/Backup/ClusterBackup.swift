@@ -48,7 +48,7 @@ package struct ClusterBackup: Sendable {
                         Result { () throws(KraftError) in try folder.empty() }
                     }.get()
                 }
-                guard error.isPassing, attempts < ClusterBackup.attemptLimit else { throw error }
+                guard error.isTransient, attempts < ClusterBackup.attemptLimit else { throw error }
             }
         }
     }
@@ -83,7 +83,7 @@ package struct ClusterBackup: Sendable {
                 }
                 return .done(try await cut(on: groups.map(ClusterBackup.leaders), pause: pause))
             } catch {
-                guard error.isPassing else { throw error }
+                guard error.isTransient else { throw error }
                 // Before the next attempt, let writes run for as long as this attempt may have
                 // paused them.
                 let lost = min(Environment.now - began, pause)

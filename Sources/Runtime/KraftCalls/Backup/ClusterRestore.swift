@@ -102,7 +102,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
                     }
                 }
             } catch {
-                guard error.isPassing else { throw error }
+                guard error.isTransient else { throw error }
                 // A piece may still be on its way. It must not count for the next load.
                 plan = RestorePlan(backup: plan.backup, attempt: plan.attempt &+ 1)
                 let end = deadline ?? Environment.now + timeout

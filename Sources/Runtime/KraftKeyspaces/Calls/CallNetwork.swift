@@ -79,7 +79,7 @@ package enum ReplicaRole { case absent, witness, follower, leader }
 
 /// How a session for a group's commands can begin.
 package enum SessionStart {
-    case brief(birth: GroupTime)
+    case brief(startTime: GroupTime)
     /// It must be opened in the group's log.
     case opened
     /// This side can't tell, so the caller must ask a node.

@@ -76,15 +76,15 @@ extension Caller {
         if case .impossible = start { return true }
         let id = SessionID(network.randomNumber())
         switch contact.sessions.mayBeBrief ? start : .opened {
-        case .brief(let birth):
-            contact.sessions.add(id, .brief(birth), at: now)
+        case .brief(let startTime):
+            contact.sessions.add(id, .brief(startTime), at: now)
             return enterSession(call, contact)
         case .unknown:
             prepare(.open(session: 0), contact, for: call) { reply in
-                guard let birth = GroupTime(birth: reply) else {
+                guard let startTime = GroupTime(startTime: reply) else {
                     return contact.sessions.refuseBriefOnes()
                 }
-                contact.sessions.add(id, .brief(birth), at: now)
+                contact.sessions.add(id, .brief(startTime), at: now)
             }
         case .opened, .impossible:
             prepare(.open(session: id.rawValue), contact, for: call) { _ in
@@ -146,10 +146,10 @@ extension Caller {
 
 extension GroupTime {
     /// Reads the answer to `Work.open(session: 0)`. Nil if there can be no brief session.
-    init?(birth reply: UnsafeRawBufferPointer) {
+    init?(startTime reply: UnsafeRawBufferPointer) {
         var reader = ByteReader(reply)
         guard let milliseconds = try? reader.read(UInt64.self),
-            GroupTime(milliseconds: milliseconds) < SessionTag.birthLimit
+            GroupTime(milliseconds: milliseconds) < SessionTag.startTimeLimit
         else { return nil }
         self.init(milliseconds: milliseconds)
     }

@@ -37,13 +37,13 @@ package final class Caller: @unchecked Sendable {
         case route(Route, place: Int = 0)
     }
 
-    /// The most entries in `strangers`. At the limit, the cache is cleared.
-    private static let strangerLimit = 4_096
+    /// The most entries in `looseContacts`. At the limit, the cache is cleared.
+    private static let looseContactLimit = 4_096
 
     package let network: any CallNetwork
     @exclusivity(unchecked) private var lanes: [Lane] = []
     /// The contacts of groups that are called by name, outside any keyspace.
-    private var strangers: [GroupName: GroupContact] = [:]
+    private var looseContacts: [GroupName: GroupContact] = [:]
     var transactions = TransactionsUnderWay()
 
     /// How long other nodes have taken to answer commands.
@@ -94,7 +94,7 @@ package final class Caller: @unchecked Sendable {
         _ call: GroupCall, _ work: KeyspaceRequest.Work, to group: GroupName,
         in table: KeyspaceTable?, timeout: Nanoseconds, isRepeated: Bool = false
     ) {
-        let contact = table.map { lane(of: $0).contact(group) } ?? stranger(group)
+        let contact = table.map { lane(of: $0).contact(group) } ?? looseContact(group)
         start(call, work, to: contact, timeout: timeout, isRepeated: isRepeated)
     }
 
@@ -107,11 +107,11 @@ package final class Caller: @unchecked Sendable {
         attempt(call)
     }
 
-    private func stranger(_ group: GroupName) -> GroupContact {
-        if let known = strangers[group] { return known }
-        if strangers.count == Caller.strangerLimit { strangers = [:] }
+    private func looseContact(_ group: GroupName) -> GroupContact {
+        if let known = looseContacts[group] { return known }
+        if looseContacts.count == Caller.looseContactLimit { looseContacts = [:] }
         let contact = GroupContact(group, in: nil)
-        strangers[group] = contact
+        looseContacts[group] = contact
         return contact
     }
 

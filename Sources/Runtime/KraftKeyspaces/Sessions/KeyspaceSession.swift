@@ -59,8 +59,8 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
             throw KraftError(.badRequest, "number: must be from 1 to 2^62 - 1")
         }
         let deadline = keyspace.deadline(timeout)
-        if history.withLock({ $0.needsBirth(at: Environment.now) }) {
-            await renewBirth(deadline: deadline)
+        if history.withLock({ $0.needsStartTime(at: Environment.now) }) {
+            await renewStartTime(deadline: deadline)
         }
         let (need, isRepeated) = history.withLock { ($0.need(at: Environment.now), $0.use(number)) }
         switch need {
@@ -89,10 +89,12 @@ public final class KeyspaceSession<Schema: KeyspaceSchema>: Sendable {
 
     /// Fetches a fresh start time for a brief session. If that fails, further numbers keep the
     /// previous start time. That is safe, because groups refuse a start time that is too old.
-    private func renewBirth(deadline: ContinuousClock.Instant) async {
+    private func renewStartTime(deadline: ContinuousClock.Instant) async {
         let start = Environment.now
-        guard let birth = await keyspace.onLoop.sessionBirth(deadline: deadline) else { return }
-        history.withLock { $0.wasBorn(birth, at: start) }
+        guard let startTime = await keyspace.onLoop.sessionStartTime(deadline: deadline) else {
+            return
+        }
+        history.withLock { $0.wasBorn(startTime, at: start) }
     }
 }
 
@@ -108,8 +110,9 @@ extension Keyspace {
     ) async throws(KraftError) -> KeyspaceSession<Schema> {
         let (id, start) = (SessionID.random(), Environment.now)
         var history = SessionHistory(start)
-        if let birth = try await openSession(id, mayBeBrief: true, deadline: deadline(timeout)) {
-            history.wasBorn(birth, at: start)
+        if let startTime = try await openSession(id, mayBeBrief: true, deadline: deadline(timeout))
+        {
+            history.wasBorn(startTime, at: start)
         }
         return KeyspaceSession(self, id, history)
     }
@@ -135,9 +138,9 @@ extension Keyspace {
             let failures = errors.compactMap { $0 }
             if let ended = failures.first(where: { $0.code == .sessionExpired }) { throw ended }
             if mayBeBrief, failures.contains(where: { $0.code == .overloaded }),
-                let birth = await onLoop.sessionBirth(deadline: deadline)
+                let startTime = await onLoop.sessionStartTime(deadline: deadline)
             {
-                return .done(birth)
+                return .done(startTime)
             }
             if let failure = failures.first ?? blockingError {
                 return try await recover(from: failure, version, deadline)
@@ -153,11 +156,11 @@ extension Keyspace {
 extension LoopKeyspace {
     /// Asks a node for the start time of a brief session that starts now. Nil if the cluster has no
     /// brief sessions, or the request fails.
-    func sessionBirth(deadline: ContinuousClock.Instant) async -> GroupTime? {
+    func sessionStartTime(deadline: ContinuousClock.Instant) async -> GroupTime? {
         guard let group = table.claims.first?.group,
             let reply = try? await ask(group, .open(session: 0), deadline: deadline)
         else { return nil }
-        return reply.withUnsafeBytes { GroupTime(birth: $0) }
+        return reply.withUnsafeBytes { GroupTime(startTime: $0) }
     }
 
     fileprivate func ask(

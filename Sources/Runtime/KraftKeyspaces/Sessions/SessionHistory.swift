@@ -14,9 +14,9 @@ struct SessionHistory: Sendable {
     private var numbers = [UInt64](repeating: 0, count: SessionNumbers.limit)
     /// Nil unless the session is brief. Holds the start time for unused numbers, and when that
     /// start time was requested.
-    private var young: (birth: GroupTime, since: ContinuousClock.Instant)?
-    /// `births[i]` is the start time with which `numbers[i]` was first used.
-    private var births = [GroupTime](repeating: .zero, count: SessionNumbers.limit)
+    private var young: (startTime: GroupTime, since: ContinuousClock.Instant)?
+    /// `startTimes[i]` is the start time with which `numbers[i]` was first used.
+    private var startTimes = [GroupTime](repeating: .zero, count: SessionNumbers.limit)
 
     init(_ now: ContinuousClock.Instant) { lastUse = now }
 
@@ -39,12 +39,12 @@ struct SessionHistory: Sendable {
     }
 
     /// Whether the session is brief, and its start time is too old for further numbers.
-    func needsBirth(at now: ContinuousClock.Instant) -> Bool {
+    func needsStartTime(at now: ContinuousClock.Instant) -> Bool {
         young.map { $0.since + SessionPool.briefUse <= now } ?? false
     }
 
-    mutating func wasBorn(_ birth: GroupTime, at time: ContinuousClock.Instant) {
-        young = (birth, time)
+    mutating func wasBorn(_ startTime: GroupTime, at time: ContinuousClock.Instant) {
+        young = (startTime, time)
     }
 
     /// The tag that every attempt with this number carries. Call `use` first. Nil if the session is
@@ -53,7 +53,7 @@ struct SessionHistory: Sendable {
         guard young != nil else { return SessionTag(session: id, sequence: number) }
         let index = Int(number % UInt64(numbers.count))
         guard numbers[index] == number else { return nil }
-        return SessionTag(brief: id, born: births[index], number: number)
+        return SessionTag(brief: id, born: startTimes[index], number: number)
     }
 
     /// Records that a number is used. Returns true if an earlier transaction with this number may
@@ -62,7 +62,7 @@ struct SessionHistory: Sendable {
         let index = Int(number % UInt64(numbers.count))
         guard numbers[index] < number else { return true }
         numbers[index] = number
-        births[index] = young?.birth ?? .zero
+        startTimes[index] = young?.startTime ?? .zero
         return false
     }
 }

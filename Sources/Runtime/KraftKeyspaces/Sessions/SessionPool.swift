@@ -82,8 +82,8 @@ package struct SessionPool: Sendable {
         guard let index = sessions.firstIndex(where: { $0.numbers.hasRoom }) else { return nil }
         let (id, number) = (sessions[index].id, sessions[index].numbers.take())
         var tag = SessionTag(session: id, sequence: number)
-        if case .brief(let birth?) = sessions[index].kind {
-            tag = SessionTag(brief: id, born: birth, number: number)
+        if case .brief(let startTime?) = sessions[index].kind {
+            tag = SessionTag(brief: id, born: startTime, number: number)
         }
         return Ticket(session: id, tag: tag, number: number, taken: now)
     }

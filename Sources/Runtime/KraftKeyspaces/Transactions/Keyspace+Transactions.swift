@@ -223,7 +223,7 @@ public struct SpanningTransaction: Sendable {
         if first.table.maySpan { return }
         try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<Void> in
-            if !first.table.maySpan, await first.sessionBirth(deadline: deadline) == nil {
+            if !first.table.maySpan, await first.sessionStartTime(deadline: deadline) == nil {
                 let reason: String =
                     "a transaction over several keyspaces needs a reachable cluster in format 4"
                 return .retry(after: KraftError(.unavailable, reason))

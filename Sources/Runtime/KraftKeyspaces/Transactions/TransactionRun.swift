@@ -92,10 +92,10 @@ final class TransactionRun {
         let network = caller.network
         blockingError = nil
         let time = max(network.time(of: primary), primary.time(at: network.now))
-        let birth = waitsInLine ? network.clusterTime ?? time : nil
+        let startTime = waitsInLine ? network.clusterTime ?? time : nil
         func id() -> TransactionID {
             let id = TransactionID(process: network.randomNumber(), number: network.randomNumber())
-            return birth.map(id.inLine) ?? id
+            return startTime.map(id.inLine) ?? id
         }
         perform(
             coordinator.begin(id(), at: time, span, extraTime: Duration(caller.extended(.zero))))

@@ -13,8 +13,8 @@ public final class AccessGate: Sendable {
     /// guessing down, and lets this node learn of a token that another node has just made.
     public static let pauseMilliseconds: UInt64 = 300
     /// The limits on bytes and time for a connection that hasn't shown a valid token.
-    public static let strangerLimitBytes = 32 << 10
-    public static let strangerLimitNanoseconds: UInt64 = 10_000_000_000
+    public static let unauthenticatedLimitBytes = 32 << 10
+    public static let unauthenticatedLimitNanoseconds: UInt64 = 10_000_000_000
 
     /// How long a port waits for an update of the cluster's tokens before it gives up on an unknown
     /// token.

@@ -10,14 +10,14 @@ final class RunningNode: Sendable {
     /// The shared adapter, then the dedicated ones.
     let runtimes: [NodeRuntime]
     let fence: Fence
-    private let places: GroupPlaces?
+    private let places: GroupAdapters?
     /// The node founds no cluster before this time.
     let listensUntil: ContinuousClock.Instant
     private let isBegun = Atomic(false)
 
     var shared: NodeRuntime { runtimes[0] }
 
-    private init(_ runtimes: [NodeRuntime], _ indexes: GroupPlaces?, _ fence: Fence) {
+    private init(_ runtimes: [NodeRuntime], _ indexes: GroupAdapters?, _ fence: Fence) {
         (self.runtimes, self.places, self.fence) = (runtimes, indexes, fence)
         listensUntil = .now + (runtimes.first?.configuration.listeningTime ?? .zero)
     }
@@ -41,7 +41,7 @@ final class RunningNode: Sendable {
         try configuration.refuseForgottenAdapters()
         try configuration.refuseEmptiedAdapters()
         let parts = configuration.fittedToMemory.parts
-        let places = parts.count > 1 ? GroupPlaces(parts.map(\.adapter)) : nil
+        let places = parts.count > 1 ? GroupAdapters(parts.map(\.adapter)) : nil
         // Must come before the first work on any loop. `FileSnapshots` leaves one of four threads
         // to its own loop's log, but doesn't know about other loops.
         if places != nil { EventLoop.wantPool(threadCount: 4 * parts.count) }

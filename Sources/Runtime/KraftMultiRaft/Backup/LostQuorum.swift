@@ -62,8 +62,8 @@ package struct LostQuorum {
     ) throws(KraftError) {
         for name in names {
             let loss = try loss(of: name, lost: lost, acceptsDamage: acceptsDamage)
-            if let obstacle = loss.obstacle {
-                throw KraftError(.conflict, "\(name): \(obstacle)", group: name)
+            if let blockingReason = loss.blockingReason {
+                throw KraftError(.conflict, "\(name): \(blockingReason)", group: name)
             }
             if groups.first(where: { $0.name == name })?.snapshot?.name.isStub == true,
                 !StateFolders.hasFiles(of: name, in: folder)

@@ -106,7 +106,7 @@ private func decode<Value: BinaryCodable>(
 extension KraftError.Code {
     /// The call had no effect here, and should be forwarded to another node. This code never leaves
     /// the module.
-    static let elsewhere = KraftError.Code(rawValue: "elsewhere")
+    static let misdirected = KraftError.Code(rawValue: "elsewhere")
     /// The call had no effect. The only nodes that might answer it run an earlier release.
     public static let earlierRelease = KraftError.Code(rawValue: "earlier_release")
 }
@@ -158,14 +158,14 @@ extension KraftCluster {
         to call: ClusterCall, _ addressee: Addressee, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> [UInt8] {
         _ = try await kraft.started()
-        var own = KraftError(.elsewhere, "this node can't answer")
+        var own = KraftError(.misdirected, "this node can't answer")
         if case .node(let node) = addressee, node != kraft.node {
-            own = KraftError(.elsewhere, "node \(node) can't be asked now")
+            own = KraftError(.misdirected, "node \(node) can't be asked now")
         } else {
             do throws(KraftError) {
                 return try await answer(call, deadline)
             } catch {
-                guard error.isElsewhere(addressee) else { throw error }
+                guard error.isMisdirected(addressee) else { throw error }
                 own = error
             }
         }
@@ -202,7 +202,7 @@ extension KraftCluster {
             return KraftError(isEarlier ? .earlierRelease : .unavailable, own.message)
         }
         let group = own.group ?? addressed
-        let isKnown = own.code == .elsewhere || mustExist(group)
+        let isKnown = own.code == .misdirected || mustExist(group)
         return KraftError(
             earlier.isEmpty ? isKnown ? .unavailable : .notFound : .earlierRelease, own.message,
             group: group)
@@ -263,7 +263,8 @@ extension KraftCluster {
             // The sender knows that the cluster has a directory, even if this node doesn't know
             // yet.
             let isUninformed = group == .directory && error.code == .notImplemented
-            if isUninformed || error.isElsewhere(group.map(Addressee.holder) ?? .node(kraft.node)) {
+            if isUninformed || error.isMisdirected(group.map(Addressee.holder) ?? .node(kraft.node))
+            {
                 throw KraftError(.notFound, error.message)
             }
             reply = .failed(
@@ -342,10 +343,10 @@ extension KraftCluster {
 extension KraftError {
     /// Whether another node should be tried. A `notFound` from the directory is final. From any
     /// other group, `notFound` only means that this node has no replica.
-    fileprivate func isElsewhere(_ addressee: Addressee) -> Bool {
+    fileprivate func isMisdirected(_ addressee: Addressee) -> Bool {
         guard case .holder(let group) = addressee, group != .directory else {
-            return code == .elsewhere
+            return code == .misdirected
         }
-        return code == .elsewhere || code == .notFound
+        return code == .misdirected || code == .notFound
     }
 }

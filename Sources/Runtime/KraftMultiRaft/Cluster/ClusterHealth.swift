@@ -130,11 +130,11 @@ public struct ClusterHealth: Hashable, Sendable {
         total += 1
         let isStateMissing = group.state == .unrestored || group.state == .halted
         if isStateMissing {
-            let reason = group.trouble ?? "this node can't restore its state"
+            let reason = group.faultReason ?? "this node can't restore its state"
             worsen(to: .degraded, "group \(group.name): \(reason)")
         }
         if group.state == .divided {
-            worsen(to: .critical, "group \(group.name): \(group.trouble ?? "conflict")")
+            worsen(to: .critical, "group \(group.name): \(group.faultReason ?? "conflict")")
             return
         }
         guard group.state == .running || isStateMissing else {

@@ -119,7 +119,7 @@ package final class DirectoryAgent: Sendable {
             await kraft.openDirectory()
             await awaitProgram(kraft)
             while !Task.isCancelled, kraft.running != nil {
-                if state.withLock({ $0.nodeAgent.needsSummaries }) { await glance(at: kraft) }
+                if state.withLock({ $0.nodeAgent.needsSummaries }) { await summary(at: kraft) }
                 if await isDue(kraft) {
                     if await kraft.cluster.hasDirectory() { await DirectoryRound(kraft).run() }
                     state.withLock { $0.rounds.ended += 1 }
@@ -151,7 +151,7 @@ package final class DirectoryAgent: Sendable {
 
     /// Passes a cheap summary of the node to the node agent, which uses it to decide when a round
     /// is due.
-    private func glance(at kraft: KraftMultiRaft) async {
+    private func summary(at kraft: KraftMultiRaft) async {
         let loops = await kraft.running?.all { driver in
             (
                 groups: driver.engine.groupCount, led: driver.engine.groupsLed,
@@ -161,9 +161,9 @@ package final class DirectoryAgent: Sendable {
         }
         guard let loops, let peers = loops.first?.peers else { return }
         let living = peers.filter(\.isAlive).map(\.node)
-        var glance = Pace.NodeSummary(living: living, missesPeer: living.count < peers.count)
-        for loop in loops { glance.add(groups: loop.groups, led: loop.led, entries: loop.entries) }
-        state.withLock { $0.nodeAgent.take(glance, at: .loopClock) }
+        var summary = Pace.NodeSummary(living: living, missesPeer: living.count < peers.count)
+        for loop in loops { summary.add(groups: loop.groups, led: loop.led, entries: loop.entries) }
+        state.withLock { $0.nodeAgent.take(summary, at: .loopClock) }
     }
 }
 

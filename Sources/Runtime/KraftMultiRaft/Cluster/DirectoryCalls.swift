@@ -3,7 +3,7 @@ import KraftDirectory
 /// Answers a `ClusterCall` that is addressed to the directory, with this node's replica of it.
 ///
 /// Most calls read the directory, check the request and propose a command or a plan. A call throws
-/// `elsewhere` if this node has no replica, or if the call needs what only the directory's leader
+/// `misdirected` if this node has no replica, or if the call needs what only the directory's leader
 /// knows. The caller then forwards the call to another node.
 struct DirectoryCalls {
     let cluster: KraftCluster
@@ -13,7 +13,7 @@ struct DirectoryCalls {
 
     func answer(_ report: [UInt8]) async throws(KraftError) -> [UInt8] {
         do throws(KraftError) { return try kraft.agent.answer(report) } catch {
-            throw error.code == .notFound ? await elsewhere(error.message) : error
+            throw error.code == .notFound ? await misdirected(error.message) : error
         }
     }
 
@@ -240,11 +240,11 @@ struct DirectoryCalls {
     func recordedPlans() async throws(KraftError) -> [ClusterPlan.Status] {
         guard let directory = try? await group().read((), .local, timeout: deadline.timeLeft),
             let own = try? await kraft.status(of: GroupName.directory.string)
-        else { throw await elsewhere("this node can't read a replica of the directory") }
+        else { throw await misdirected("this node can't read a replica of the directory") }
         let plans = directory.recentPlans
         // After a restart, a replica may need a leader to learn which of its entries are committed.
         guard !plans.isEmpty || !own.leader.isNone || own.appliedIndex >= own.lastIndex else {
-            throw await elsewhere("this node's replica of the directory is behind")
+            throw await misdirected("this node's replica of the directory is behind")
         }
         return plans.map { plan in
             let status =
@@ -294,7 +294,7 @@ struct DirectoryCalls {
         let group = try await group()
         do throws(KraftError) {
             return try await group.read((), timeout: max(.milliseconds(1), deadline.timeLeft))
-        } catch { throw error.code == .notFound ? await elsewhere(error.message) : error }
+        } catch { throw error.code == .notFound ? await misdirected(error.message) : error }
     }
 
     /// Returns the version of the directory.
@@ -306,7 +306,7 @@ struct DirectoryCalls {
         do throws(KraftError) {
             reply = try await group.propose(
                 command, timeout: max(.milliseconds(1), deadline.timeLeft))
-        } catch { throw error.code == .notFound ? await elsewhere(error.message) : error }
+        } catch { throw error.code == .notFound ? await misdirected(error.message) : error }
         switch reply {
         case .done(let version): return version
         case .refused(let refusal): throw KraftError(refusal)
@@ -320,17 +320,17 @@ struct DirectoryCalls {
 
     private func group() async throws(KraftError) -> Group<Directory> {
         if let group = kraft.directory { return group }
-        throw await elsewhere("this node has no replica of the directory")
+        throw await misdirected("this node has no replica of the directory")
     }
 
     private func office() async throws(KraftError) -> NodeAgent.Office {
         if let office = kraft.agent.office { return office }
-        throw await elsewhere("the directory has no leader that knows the cluster yet")
+        throw await misdirected("the directory has no leader that knows the cluster yet")
     }
 
-    private func elsewhere(_ reason: String) async -> KraftError {
+    private func misdirected(_ reason: String) async -> KraftError {
         await cluster.hasDirectory()
-            ? KraftError(.elsewhere, reason, group: .directory) : .noDirectory
+            ? KraftError(.misdirected, reason, group: .directory) : .noDirectory
     }
 }
 

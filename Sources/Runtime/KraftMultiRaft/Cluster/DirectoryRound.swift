@@ -92,9 +92,10 @@ struct DirectoryRound {
         case .expel(let node, let command):
             try await cluster.expel(node)
             try await directory.propose(command)
-        case .readmit(let stranger):
+        case .readmit(let unknownPeer):
             try await kraft.readmit(
-                stranger.node, UnknownPeer(store: stranger.store, address: stranger.address))
+                unknownPeer.node,
+                UnknownPeer(store: unknownPeer.store, address: unknownPeer.address))
         case .order(let orders):
             _ = await orders.mapAtOnce(limit: NodeAgent.ordersAtOnce) { await send(.order($0)) }
         case .found(let group, let keyspace, let voters):
@@ -162,8 +163,8 @@ struct DirectoryRound {
             case .group(let copies) where table.group(name) == nil:
                 guard let own = status.groups.first(where: { $0.name == name }), own.role == .leader
                 else { continue }
-                let shape = GroupDescriptor(name, id: own.id, incarnation: own.incarnation)
-                command = .createGroup(shape, copies: copies)
+                let descriptor = GroupDescriptor(name, id: own.id, incarnation: own.incarnation)
+                command = .createGroup(descriptor, copies: copies)
             case .keyspace, .group:
                 kraft.agent.state.withLock { $0.placed[name]?.entry = nil }
                 continue

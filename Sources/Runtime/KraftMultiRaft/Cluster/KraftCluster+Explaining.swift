@@ -122,8 +122,8 @@ extension KraftCluster {
         else { throw .notRunning() }
         for part in parts.dropFirst() {
             whole.condition.groups += part.condition.groups
-            whole.condition.troubles += part.condition.troubles.filter { new in
-                !whole.condition.troubles.contains { $0.code == new.code }
+            whole.condition.problems += part.condition.problems.filter { new in
+                !whole.condition.problems.contains { $0.code == new.code }
             }
         }
         let certificate = configuration.tls?.source.term
@@ -136,22 +136,22 @@ extension KraftCluster {
         if let warning = certificate?.warning(
             atUnixSeconds: Int(EventLoop.wallClockMilliseconds / 1_000)), warning.isUrgent
         {
-            whole.condition.troubles.append(
+            whole.condition.problems.append(
                 .init(.certificate, "needs another certificate: \(warning.text)"))
         }
         if let fault = configuration.tls?.source.fault {
-            whole.condition.troubles.append(
+            whole.condition.problems.append(
                 .init(.certificate, "can't use its TLS files: \(fault)"))
         }
         for fault in configuration.gate?.tokens?.faults ?? [] {
-            whole.condition.troubles.append(.init(.tokens, "has trouble with tokens: \(fault)"))
+            whole.condition.problems.append(.init(.tokens, "has trouble with tokens: \(fault)"))
         }
         // A node that the others remember has lost its folder. Its cluster has been founded.
-        let isShutOut = whole.condition.troubles.contains {
+        let isShutOut = whole.condition.problems.contains {
             $0.code == Explanation.Code.shutOut.rawValue
         }
         if !isShutOut, await kraft.awaitsInitialization {
-            whole.condition.troubles.append(
+            whole.condition.problems.append(
                 .init(.notFounded, "waits for its cluster to be founded"))
         }
         return whole
@@ -160,7 +160,7 @@ extension KraftCluster {
 
 extension Diagnosis {
     fileprivate var refusal: KraftError? {
-        obstacle.map { KraftError(.unavailable, "\($0); ask another node") }
+        blockingReason.map { KraftError(.unavailable, "\($0); ask another node") }
     }
 }
 
@@ -168,7 +168,7 @@ extension NodeDriver {
     fileprivate func bulletin(_ scope: NodeBulletin.Scope, joins: Bool) -> NodeBulletin {
         watch()
         let slots = slots(in: scope)
-        var condition = watching.troubles.condition(of: meter.node, engine, slots: slots, now: now)
+        var condition = watching.problems.condition(of: meter.node, engine, slots: slots, now: now)
         for (index, slot) in slots.enumerated() {
             let leader = engine.leader(of: slot).node
             if leader == meter.node {
@@ -187,7 +187,7 @@ extension NodeDriver {
         }
         if joins, condition.peers.isEmpty {
             let why = failures.first.map { " (\($0))" } ?? ""
-            condition.troubles.append(.init(.notJoined, "hasn't been let into a cluster\(why)"))
+            condition.problems.append(.init(.notJoined, "hasn't been let into a cluster\(why)"))
         }
         let memory = memoryStatus
         if let level = memory?.level,
@@ -197,7 +197,7 @@ extension NodeDriver {
                 level.isFull
                 ? "has no memory left, and refuses more data"
                 : "has used \(level.percent) % of its memory for data"
-            condition.troubles.append(.init(.memoryFull, text + memoryUsers(evicts: level.evicts)))
+            condition.problems.append(.init(.memoryFull, text + memoryUsers(evicts: level.evicts)))
         }
         return NodeBulletin(
             condition: condition, disk: engine.diskCondition.rawValue,
@@ -231,7 +231,7 @@ extension NodeDriver {
         case .group(let name): GroupName(name).flatMap { engine.slot(of: $0) }.map { [$0] } ?? []
         case .notable:
             engine.slots.filter { slot in
-                let group = engine.glance(at: slot)
+                let group = engine.summary(at: slot)
                 return group.role == .leader || group.state != .running || !isAlive(group.leader)
             }
         }

@@ -132,7 +132,7 @@ extension HolderCalls {
     /// Removes a node from one group. Returns nil on success, or the reason why the node is still a
     /// member at the deadline.
     private func remove(_ node: NodeID, from name: GroupName) async -> KraftError? {
-        var (hasBegun, obstacle) = (false, "its removal isn't committed yet")
+        var (hasBegun, blockingReason) = (false, "its removal isn't committed yet")
         var removal: EntryPosition?
         let isOut: Bool = await Backoff(every: .milliseconds(30)).poll(until: deadline) {
             do throws(KraftError) {
@@ -150,17 +150,20 @@ extension HolderCalls {
                     removal = try await kraft.changeMembers(
                         of: name.string, remove: [node], timeout: deadline.timeLeft
                     ).position
-                    (hasBegun, obstacle) = (true, "its removal isn't committed yet")
+                    (hasBegun, blockingReason) = (true, "its removal isn't committed yet")
                 }
             } catch {
                 // A replica is deleted when its removal is committed.
                 if error.code == .notFound { return true }
-                (hasBegun, obstacle) = (hasBegun || error.code == .outcomeUnknown, error.message)
+                (hasBegun, blockingReason) = (
+                    hasBegun || error.code == .outcomeUnknown, error.message
+                )
             }
             return false
         }
         return isOut
-            ? nil : KraftError(hasBegun ? .outcomeUnknown : .unavailable, obstacle, group: name)
+            ? nil
+            : KraftError(hasBegun ? .outcomeUnknown : .unavailable, blockingReason, group: name)
     }
 }
 

@@ -179,7 +179,7 @@ extension KraftCluster {
         case .split: throw KraftError(.notImplemented, "a split that is applied can't be cancelled")
         case .members(let change):
             guard try await kraft.status(of: change.group.string).role == .leader else {
-                throw KraftError(.elsewhere, "the group has no leader", group: change.group)
+                throw KraftError(.misdirected, "the group has no leader", group: change.group)
             }
             try await kraft.cancel(change, timeout: deadline.timeLeft)
             kraft.ownPlans.addCancelled(id)

@@ -25,7 +25,7 @@ extension NodeDriver {
             {
                 work.splits.append((engine.name(of: slot), engine.name(of: child)))
             }
-            let configurations = engine.glance(at: slot).configurations
+            let configurations = engine.summary(at: slot).configurations
             if let finished = configurations.first?.membership.finished {
                 changes.append(ChangeID(group: engine.name(of: slot), position: finished.change))
             }

@@ -72,10 +72,11 @@ extension NodeDriver {
         }
     }
 
-    func readmit(_ node: NodeID, _ stranger: UnknownPeer, call: DoneCall) {
+    func readmit(_ node: NodeID, _ unknownPeer: UnknownPeer, call: DoneCall) {
         roster(call) { token throws(KraftError) in
             try engine.readmit(
-                node, address: stranger.address, store: stranger.store, token: token, now: now)
+                node, address: unknownPeer.address, store: unknownPeer.store, token: token, now: now
+            )
         }
     }
 

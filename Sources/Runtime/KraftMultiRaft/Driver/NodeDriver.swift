@@ -47,7 +47,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// The name of a dedicated adapter; nil means the shared one.
     let adapter: String?
     /// Which group is on which adapter. Nil if the node has only the shared adapter.
-    let places: GroupPlaces?
+    let places: GroupAdapters?
     /// This adapter's index among the node's adapters.
     let place: Int
     var logger: Logger
@@ -113,7 +113,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         engine: consuming Engine, loop: EventLoop, transport: any Transport, files: LogFiles,
         snapshots: FileSnapshots, states: StateFolders, traps: TrappedGroups,
         queue: SubmissionQueue, hub: EventHub, adapter: String?,
-        place: (all: GroupPlaces, number: Int)?, logger: Logger, node: NodeID,
+        place: (all: GroupAdapters, number: Int)?, logger: Logger, node: NodeID,
         machines: MachineProvider?,
         whenFenced: @escaping @Sendable () -> Void
     ) {

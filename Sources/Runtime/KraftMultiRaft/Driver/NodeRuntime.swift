@@ -39,7 +39,7 @@ final class NodeRuntime: Sendable {
     /// Starts a loop and the adapter on it.
     static func start(
         _ configuration: KraftConfiguration, adapter: String?,
-        place: (GroupPlaces, Int)?, hub: EventHub, keyspaces: Keyspaces, memory: MemoryWatch?,
+        place: (GroupAdapters, Int)?, hub: EventHub, keyspaces: Keyspaces, memory: MemoryWatch?,
         whenFenced: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> NodeRuntime {
         let loop: EventLoop
@@ -69,7 +69,7 @@ final class NodeRuntime: Sendable {
     /// Locks the folder, recovers and listens. Blocks the loop's thread, on which nothing else runs
     /// yet.
     private static func boot(
-        _ configuration: KraftConfiguration, adapter: String?, place: (GroupPlaces, Int)?,
+        _ configuration: KraftConfiguration, adapter: String?, place: (GroupAdapters, Int)?,
         loop: EventLoop, hub: EventHub, keyspaces: Keyspaces, memory: MemoryWatch?,
         whenFenced: @escaping @Sendable () -> Void
     ) throws(KraftError) -> NodeRuntime {

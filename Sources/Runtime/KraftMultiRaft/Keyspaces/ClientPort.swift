@@ -140,7 +140,7 @@ final class ServedClient: TCPConnectionDelegate {
 
     init(_ port: ClientPort, _ socket: TCPConnection) {
         (self.port, self.socket, lastUse) = (port, socket, port.driver.loop.now)
-        (lastWelcome, socket.isStranger) = (lastUse, true)
+        (lastWelcome, socket.isUnauthenticated) = (lastUse, true)
     }
 
     /// Tells a client that waits for answers, or still sends a request, that the node is alive. Closes an idle
@@ -148,7 +148,7 @@ final class ServedClient: TCPConnectionDelegate {
     func beat() {
         let isIdle = port.driver.loop.now - lastUse > ClientPort.idleLimitNanoseconds
         if isGreeted, identity?.isValid != false { lastWelcome = port.driver.loop.now }
-        let isLate = port.driver.loop.now - lastWelcome > AccessGate.strangerLimitNanoseconds
+        let isLate = port.driver.loop.now - lastWelcome > AccessGate.unauthenticatedLimitNanoseconds
         if underWayCount == 0 && isIdle || isLate { return close() }
         if underWayCount > 0 || frames.isWaitingForMore { write(0, []) }
     }
@@ -255,7 +255,7 @@ final class ServedClient: TCPConnectionDelegate {
         } else if port.gate?.isOptional == false {
             return refuse(number, .missingToken)
         }
-        (isGreeted, socket.isStranger) = (true, false)
+        (isGreeted, socket.isUnauthenticated) = (true, false)
         frames.sizeLimitBytes = port.requestSizeLimitBytes + 8
         let welcome = ClientWelcome(requestSizeLimitBytes: UInt64(port.requestSizeLimitBytes))
         send(number, NodeAnswer(.done(ByteWriter.bytes(of: welcome) ?? [])))

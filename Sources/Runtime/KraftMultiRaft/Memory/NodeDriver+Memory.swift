@@ -54,7 +54,7 @@ extension NodeDriver {
         memoryLooks.wasFull = status.isFull
         remember(
             .node, status.isFull ? "its memory is full" : "it has memory again",
-            isTrouble: status.isFull)
+            isProblem: status.isFull)
         logger.log(
             level: status.isFull ? .warning : .notice,
             status.isFull

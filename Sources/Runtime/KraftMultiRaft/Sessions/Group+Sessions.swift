@@ -202,10 +202,10 @@ extension KraftMultiRaft {
     /// The start time for a brief session that begins now; nil if brief sessions can't be used.
     ///
     /// - `group`: if this group is on this node, its adapter supplies the time.
-    package func sessionBirth(for group: GroupName? = nil) async -> GroupTime? {
+    package func sessionStartTime(for group: GroupName? = nil) async -> GroupTime? {
         guard let node = running else { return nil }
         let runtime = group.flatMap { try? node.runtime(of: $0) } ?? node.shared
-        let birth = await runtime.run { $0.engine.sessionBirth(now: $0.now) }
-        return birth.flatMap { $0 }
+        let startTime = await runtime.run { $0.engine.sessionStartTime(now: $0.now) }
+        return startTime.flatMap { $0 }
     }
 }

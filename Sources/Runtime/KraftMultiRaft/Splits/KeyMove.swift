@@ -139,7 +139,7 @@ extension KraftMultiRaft {
                 let to = try await status(of: receiver.string)
                 switch try slices.next(from, to, at: .after(.zero)) {
                 case .done: return .done
-                case .wait(let time, let obstacle): (pause, reason) = (time, obstacle)
+                case .wait(let time, let blockingReason): (pause, reason) = (time, blockingReason)
                 case .give(let part):
                     reason = try await give(part, of: from, to: to)
                     if reason == nil { slices.gave() }

@@ -93,7 +93,7 @@ extension KraftMultiRaft {
                         (service: $0.service, counts: $0.counts)
                     },
                     syncs: driver.watching.syncs, elections: driver.watching.elections,
-                    lags: peers.map { driver.watching.troubles.lag(of: $0, now: driver.now) }
+                    lags: peers.map { driver.watching.problems.lag(of: $0, now: driver.now) }
                 )
             } ?? []
         let services = parts.first?.requests ?? []

@@ -4,7 +4,7 @@ import Logging
 
 /// What a driver keeps for logs, metrics and explanations.
 struct Watching {
-    var troubles = ProblemWatch()
+    var problems = ProblemWatch()
     var story = LeaderStory()
     var history = History()
     var syncs = Durations()
@@ -45,8 +45,8 @@ extension NodeDriver {
     /// Call this about once a second, and before what it keeps is read.
     /// - `isRoutine`: nobody has asked.
     func watch(isRoutine: Bool = false) {
-        if !isRoutine || watching.quorum.isStale || watching.troubles.isDue(at: now) {
-            watching.troubles.look(at: engine, now: now)
+        if !isRoutine || watching.quorum.isStale || watching.problems.isDue(at: now) {
+            watching.problems.look(at: engine, now: now)
         }
         let (meters, syncs, elections) = (watching.meters, watching.syncs, watching.elections)
         watching.history.look(unixMilliseconds: EventLoop.wallClockMilliseconds) {
@@ -63,7 +63,7 @@ extension NodeDriver {
     // MARK: The log
 
     func tellStory() {
-        if let summary = watching.story.summary { remember(.leaders, summary, isTrouble: false) }
+        if let summary = watching.story.summary { remember(.leaders, summary, isProblem: false) }
         rememberFailures()
         for line in watching.story.take() {
             logger.info("\(line.message)", metadata: line.metadata)
@@ -76,7 +76,7 @@ extension NodeDriver {
         defer { watching.quorum = (lost.count, !lost.isEmpty) }
         guard lost.count != watching.quorum.lostCount else { return }
         guard let example = lost.first else {
-            remember(.leaders, "all its groups have a quorum again", isTrouble: false)
+            remember(.leaders, "all its groups have a quorum again", isProblem: false)
             return logger.notice("all groups have a quorum again")
         }
         remember(

@@ -4,7 +4,7 @@ extension NodeStatus {
 
     private var conditions: [MetricFamily] {
         let states: [GroupStatus.State] = [.halted, .unrestored, .damaged, .divided]
-        let troubled =
+        let faulty =
             [
                 ("leaderless", groups.count { $0.leader.isNone }),
                 ("diverged", groups.count { $0.divergence != nil }),
@@ -16,7 +16,7 @@ extension NodeStatus {
             .init("kraft_groups_led", "Groups that this node leads.", groupsLed),
             .init(
                 "kraft_groups_troubled", "Groups in trouble on this node.", by: "reason",
-                troubled.map { ($0, Double($1)) }),
+                faulty.map { ($0, Double($1)) }),
             .init("kraft_fenced", "1 when the disk failed and the node stopped.", flag: isFenced),
             .init(
                 "kraft_founding_conflict", "1 when another node was founded differently.",

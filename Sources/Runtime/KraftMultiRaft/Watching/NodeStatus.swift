@@ -4,7 +4,7 @@
 /// <!-- snippet: let kraft: KraftMultiRaft -->
 /// ```swift
 /// for group in await kraft.status().groups {
-///     print(group.name, group.role, group.trouble ?? "is fine")
+///     print(group.name, group.role, group.faultReason ?? "is fine")
 /// }
 /// ```
 public struct NodeStatus: Sendable {

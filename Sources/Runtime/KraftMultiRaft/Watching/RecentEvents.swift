@@ -12,7 +12,7 @@ package final class RecentEvents: Sendable {
         package var kind: String
         package var text: String
         /// Whether the event reports a problem, as opposed to the end of a problem.
-        package var isTrouble: Bool
+        package var isProblem: Bool
     }
 
     package static let limitOfKind: Int = 24
@@ -23,10 +23,10 @@ package final class RecentEvents: Sendable {
     /// The oldest first.
     var all: [Event] { events.withLock { $0 } }
 
-    func add(_ kind: Kind, _ text: String, isTrouble: Bool = false) {
+    func add(_ kind: Kind, _ text: String, isProblem: Bool = false) {
         let event: Event = Event(
             unixMilliseconds: EventLoop.wallClockMilliseconds, kind: kind.rawValue,
-            text: String(text.prefix(RecentEvents.textLimit)), isTrouble: isTrouble)
+            text: String(text.prefix(RecentEvents.textLimit)), isProblem: isProblem)
         events.withLock { events in
             if events.count(where: { $0.kind == event.kind }) == RecentEvents.limitOfKind,
                 let oldest = events.firstIndex(where: { $0.kind == event.kind })
@@ -39,8 +39,8 @@ package final class RecentEvents: Sendable {
 }
 
 extension NodeDriver {
-    func remember(_ kind: RecentEvents.Kind, _ text: String, isTrouble: Bool = true) {
-        hub.recent.add(kind, adapter.map { "adapter \($0): \(text)" } ?? text, isTrouble: isTrouble)
+    func remember(_ kind: RecentEvents.Kind, _ text: String, isProblem: Bool = true) {
+        hub.recent.add(kind, adapter.map { "adapter \($0): \(text)" } ?? text, isProblem: isProblem)
     }
 
     /// Keeps the notices about whole nodes.
@@ -50,21 +50,21 @@ extension NodeDriver {
         where adapter == nil && watching.heard.contains(peer):
             remember(
                 .node, "node \(peer) \(isAlive ? "is heard again" : "is not heard any more")",
-                isTrouble: !isAlive)
+                isProblem: !isAlive)
         case .rosterChanged(let node, let hasLeft) where adapter == nil:
             remember(
                 .node, "node \(node) has \(hasLeft ? "left" : "joined") the cluster",
-                isTrouble: false)
+                isProblem: false)
         case .diskFull(let isFull):
             remember(
-                .node, isFull ? "its disk is full" : "its disk has space again", isTrouble: isFull)
+                .node, isFull ? "its disk is full" : "its disk has space again", isProblem: isFull)
         case .diskStalled(let isStalled):
             remember(
-                .node, isStalled ? "its disk hangs" : "its disk answers again", isTrouble: isStalled
+                .node, isStalled ? "its disk hangs" : "its disk answers again", isProblem: isStalled
             )
         case .diskSlow(let isSlow):
             remember(
-                .node, isSlow ? "its disk is slow" : "its disk is quick again", isTrouble: isSlow)
+                .node, isSlow ? "its disk is slow" : "its disk is quick again", isProblem: isSlow)
         case .fenced(let reason): remember(.node, "it is fenced: \(reason)")
         default: break
         }

@@ -96,9 +96,9 @@ extension HTTPAnswer {
 extension HTTPFault {
     /// If the error only says that this node can't answer, the node that has asked tries the next one.
     fileprivate init(tryingOthers error: KraftError) {
-        let isElsewhere = error.code == .notFound || error.code == .earlierRelease
-        self.init(isElsewhere ? .unavailable : error.code, error.message)
-        (group, forwardTarget) = (error.group?.string, isElsewhere ? .anyHolder : nil)
+        let isMisdirected = error.code == .notFound || error.code == .earlierRelease
+        self.init(isMisdirected ? .unavailable : error.code, error.message)
+        (group, forwardTarget) = (error.group?.string, isMisdirected ? .anyHolder : nil)
     }
 }
 

@@ -46,11 +46,11 @@ enum ForwardingPolicy {
         deadline: ContinuousClock.Instant,
         deliver: (NodeID, Duration) async -> Delivery
     ) async throws(HTTPFault) -> (node: NodeID, answer: HTTPAnswer) {
-        var trouble: String?
+        var failure: String?
         for candidate in candidates {
             let remaining = deadline - .now
             guard remaining > .zero else {
-                trouble = trouble ?? "the time has run out"
+                failure = failure ?? "the time has run out"
                 break
             }
             switch await deliver(candidate, remaining) {
@@ -59,7 +59,7 @@ enum ForwardingPolicy {
                     return (candidate, answer)
                 }
             case .notSent(let reason):
-                trouble = "node \(candidate) can't be reached: \(reason)"
+                failure = "node \(candidate) can't be reached: \(reason)"
             case .broken(let reason):
                 guard request.isRead else {
                     throw HTTPFault(
@@ -67,13 +67,13 @@ enum ForwardingPolicy {
                         "the request was passed on to node \(candidate), whose answer is "
                             + "missing: \(reason)")
                 }
-                trouble = "node \(candidate) didn't answer: \(reason)"
+                failure = "node \(candidate) didn't answer: \(reason)"
             }
         }
         var fault = fault
-        if let trouble {
+        if let failure {
             let group = fault.group
-            fault = HTTPFault(.unavailable, "\(fault.message); \(trouble)")
+            fault = HTTPFault(.unavailable, "\(fault.message); \(failure)")
             fault.group = group
         }
         fault.forwardTarget = nil

@@ -32,7 +32,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     /// Headers that let a foreign page read the answer.
     @exclusivity(unchecked) private var originFields: [UInt8] = []
     /// The port needs tokens, and the client hasn't shown a valid one yet.
-    @exclusivity(unchecked) private var isStranger = false
+    @exclusivity(unchecked) private var isUnauthenticated = false
     /// How much of the current head an unauthenticated client has sent.
     private var headBytes = 0
     /// Whether `advance` is running, so that an answer needn't start it again.
@@ -67,7 +67,7 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         lastActive = port.loop.now
         receivingSince = lastActive
         if case .socket(let socket) = client, port.authorizer.needsTokens {
-            (isStranger, socket.isStranger) = (true, true)
+            (isUnauthenticated, socket.isUnauthenticated) = (true, true)
         }
     }
 
@@ -102,9 +102,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         if !stream.isReceiving { receivingSince = lastActive }
         stream.receive(bytes)
         advance()
-        guard isStranger, stream.isInHead else { return }
+        guard isUnauthenticated, stream.isInHead else { return }
         headBytes += bytes.count
-        if headBytes > AccessGate.strangerLimitBytes { close() }
+        if headBytes > AccessGate.unauthenticatedLimitBytes { close() }
     }
 
     func ended(_ connection: TCPConnection) {
@@ -172,7 +172,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
         socket.setReading(mayRead)
     }
 
-    private func limit(_ bytes: Int) -> Int { isStranger ? AccessGate.strangerLimitBytes : bytes }
+    private func limit(_ bytes: Int) -> Int {
+        isUnauthenticated ? AccessGate.unauthenticatedLimitBytes : bytes
+    }
 
     /// The current request, if it may go on. Nil if it is answered, or will be looked at again.
     private func admit(pausedSince: Instant?) throws(HTTPFault) -> RequestHead? {
@@ -207,8 +209,10 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
     }
 
     private func welcome() {
-        guard isStranger, visitor.identity != nil, case .socket(let socket) = client else { return }
-        (isStranger, socket.isStranger) = (false, false)
+        guard isUnauthenticated, visitor.identity != nil, case .socket(let socket) = client else {
+            return
+        }
+        (isUnauthenticated, socket.isUnauthenticated) = (false, false)
     }
 
     private func begin(pausedSince: Instant?) {
@@ -559,7 +563,9 @@ final class HTTPConnection: TCPConnectionDelegate, @unchecked Sendable {
             return true
         }
         let idle = now - min(now, lastActive)
-        let limit = isStranger ? AccessGate.strangerLimitNanoseconds : HTTPPort.idleLimitNanoseconds
+        let limit =
+            isUnauthenticated
+            ? AccessGate.unauthenticatedLimitNanoseconds : HTTPPort.idleLimitNanoseconds
         if unreadBytes > 0, port.answers.isFull, hasStoppedReading(now: now) { return true }
         if queuedBytes > 0 { return idle > limit }
         if isBusy {

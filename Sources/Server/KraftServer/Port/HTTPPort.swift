@@ -36,7 +36,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     private var listener: TCPListener?
     /// Unchecked, like `touched`: accesses can't overlap, and each request makes several.
     @exclusivity(unchecked) private var connections: [HTTPConnection?] = []
-    private var freePlaces: [Int] = []
+    private var freeIndexes: [Int] = []
     @exclusivity(unchecked) private var touched: [HTTPConnection] = []
     private var sweeper: LoopTimer?
     private var fields: AnswerFields
@@ -116,7 +116,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
 
     private func add(_ client: HTTPConnection.Client) -> HTTPConnection {
         let index: Int
-        if let free = freePlaces.popLast() {
+        if let free = freeIndexes.popLast() {
             index = free
         } else {
             index = connections.count
@@ -130,7 +130,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
     func remove(_ connection: HTTPConnection) {
         guard connections[connection.place] === connection else { return }
         connections[connection.place] = nil
-        freePlaces.append(connection.place)
+        freeIndexes.append(connection.place)
     }
 
     private func sweep() {
@@ -138,7 +138,7 @@ final class HTTPPort: LoopServer, @unchecked Sendable {
         for connection in connections where connection?.isOverdue(now: now) == true {
             connection?.close()
         }
-        if freePlaces.count == connections.count {
+        if freeIndexes.count == connections.count {
             sweeper?.stop()
             sweeper = nil
         }

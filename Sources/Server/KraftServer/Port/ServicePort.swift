@@ -40,7 +40,9 @@ public struct PortSocket {
     /// Pauses or resumes `received`.
     public func setReading(_ isReading: Bool) { connection.setReading(isReading) }
     /// Keeps reads short while the client hasn't authenticated, so that it can't make the handler keep much.
-    public func setStranger(_ isStranger: Bool) { connection.isStranger = isStranger }
+    public func setUnauthenticated(_ isUnauthenticated: Bool) {
+        connection.isUnauthenticated = isUnauthenticated
+    }
     public func close() { connection.close() }
 }
 

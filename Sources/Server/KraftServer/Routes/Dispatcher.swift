@@ -52,13 +52,13 @@ final class Dispatcher: Sendable {
     // MARK: Answers
 
     func answer(_ request: ServerRequest, by route: HTTPRoute) async -> HTTPAnswer {
-        do { return try await passingOn(request) { try await route.answer(request) } } catch {
+        do { return try await forwarding(request) { try await route.answer(request) } } catch {
             return route.answer(to: error)
         }
     }
 
     /// Answers with `here`, or asks another node if this one doesn't have the data.
-    func passingOn(
+    func forwarding(
         _ request: ServerRequest, _ here: () async throws -> HTTPAnswer
     ) async throws(HTTPFault) -> HTTPAnswer {
         let fault: HTTPFault

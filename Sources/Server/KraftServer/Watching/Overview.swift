@@ -20,7 +20,7 @@ actor Overview {
         var signature: [String]
 
         /// How long it is good enough.
-        var lifeMilliseconds: Int {
+        var timeToLiveMilliseconds: Int {
             min(max(diagnosis.groups.count * (verdict.status == .healthy ? 3 : 1), 900), 30_000)
         }
     }
@@ -86,7 +86,7 @@ actor Overview {
             }
         let json: JSON = [
             "unix_ms": .unsigned(look.unixMilliseconds),
-            "refresh_ms": .whole(max(2_000, look.lifeMilliseconds)),
+            "refresh_ms": .whole(max(2_000, look.timeToLiveMilliseconds)),
             "keyspaces": .array(keyspaces),
         ]
         groupsDocument = .raw(json.text)
@@ -105,7 +105,7 @@ actor Overview {
     private func gather() async throws -> JSON {
         let bulletins = try await kraft.cluster.bulletins(.node)
         let signature = bulletins.map(\.condition).map { node in
-            "\(node.node) \(node.peers.filter { $0.isAlive && !$0.hasLeft }.map(\.node)) \(node.troubles.map(\.code))"
+            "\(node.node) \(node.peers.filter { $0.isAlive && !$0.hasLeft }.map(\.node)) \(node.problems.map(\.code))"
         }
         let look = try await currentLook(signature)
         let total = look.diagnosis.groups.count
@@ -130,7 +130,7 @@ actor Overview {
 
     private func currentLook(_ signature: [String]) async throws -> Reading {
         if let (last, at) = look, last.signature == signature,
-            at + .milliseconds(last.lifeMilliseconds) > .now
+            at + .milliseconds(last.timeToLiveMilliseconds) > .now
         {
             return last
         }
@@ -170,7 +170,7 @@ actor Overview {
             )
             let (info, record) = (NodeInfo(peer?.info ?? ownInfo), table.node(node))
             let hasLeft =
-                peer?.hasLeft ?? own?.condition.troubles.contains {
+                peer?.hasLeft ?? own?.condition.problems.contains {
                     $0.code == Explanation.Code.hasLeft.rawValue
                 } ?? false
             let seen =
@@ -216,7 +216,7 @@ actor Overview {
             [
                 "unix_ms": .unsigned(event.unixMilliseconds), "node": .node(node),
                 "kind": .string(event.kind),
-                "text": .string(event.text), "trouble": .bool(event.isTrouble),
+                "text": .string(event.text), "trouble": .bool(event.isProblem),
             ]
         }
     }

@@ -43,7 +43,7 @@ public struct KeyValueStore: StateMachine, Sendable {
     /// The latest expiry, in the year 10889. Later ones count as this.
     package static let expiryLimitMilliseconds = RecordTable.Expiry.limit - 1
     /// The longest time to live that stays below it for centuries.
-    package static let lifeLimitMilliseconds = expiryLimitMilliseconds - 1 << 44
+    package static let timeToLiveLimitMilliseconds = expiryLimitMilliseconds - 1 << 44
 
     /// The limit of expired keys that are removed at once, because other groups have to wait.
     private static let removalLimit = 4_096

@@ -76,7 +76,7 @@ struct KeyRoutes: Sendable {
     /// table, or while the cluster is in format 3.
     private func forward(_ call: KeyCall) async -> HTTPAnswer {
         var answer = await HTTPAnswer { () async throws(HTTPFault) in
-            try await server.passingOn(call.request) {
+            try await server.forwarding(call.request) {
                 let group = try store.get().router.route(call.work.key.bytes).group
                 var fault = HTTPFault.inGroup(group, .unavailable, "no such group on this node")
                 fault.forwardTarget = .anyHolder

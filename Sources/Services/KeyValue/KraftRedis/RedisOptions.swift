@@ -36,7 +36,8 @@ extension RedisReader {
         let (time, isOver) = try number(index).multipliedReportingOverflow(
             by: isSeconds ? 1_000 : 1)
         let limit =
-            isAbsolute ? KeyValueStore.expiryLimitMilliseconds : KeyValueStore.lifeLimitMilliseconds
+            isAbsolute
+            ? KeyValueStore.expiryLimitMilliseconds : KeyValueStore.timeToLiveLimitMilliseconds
         guard !isOver, time <= limit else { throw .time(command) }
         return time
     }

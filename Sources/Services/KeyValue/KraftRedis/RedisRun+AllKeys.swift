@@ -22,10 +22,10 @@ extension RedisRun {
             add { $0.error("ERR not_implemented for more than \(RedisRun.groupLimit) groups") }
             return true
         }
-        let shape: ReplyKind
+        let replyKind: ReplyKind
         switch command {
-        case .dbsize: shape = .keyCount
-        case .randomkey: shape = .someKey(random)
+        case .dbsize: replyKind = .keyCount
+        case .randomkey: replyKind = .someKey(random)
         default:
             // The store decides whether memory is freed immediately.
             guard
@@ -35,10 +35,10 @@ extension RedisRun {
                 add { $0.error(RedisProblem.syntax.text) }
                 return true
             }
-            shape = .allRemoved
+            replyKind = .allRemoved
         }
         let only = command == .flushall || !isUpgraded ? nil : UInt8(database)
-        addToAll(shape, command.isWrite ? .writes : .reads, groups, database: only)
+        addToAll(replyKind, command.isWrite ? .writes : .reads, groups, database: only)
         return true
     }
 
@@ -49,16 +49,16 @@ extension RedisRun {
     }
 
     private mutating func addToAll(
-        _ shape: ReplyKind, _ kind: Kind, _ groups: RedisGroups, database: UInt8?
+        _ replyKind: ReplyKind, _ kind: Kind, _ groups: RedisGroups, database: UInt8?
     ) {
         let number = database.map { [$0] } ?? []
         let none = UnsafeRawBufferPointer(start: nil, count: 0)
-        begin(kind, shape)
+        begin(kind, replyKind)
         // The answer combines the replies of all calls, so no further command may join the run.
         isClosed = true
         for group in groups.numbers {
             addCall(of: group) { call in
-                switch shape {
+                switch replyKind {
                 case .keyCount: number.withUnsafeBytes { call.read(.keyCount, $0) }
                 case .information: call.read(.census, none)
                 case .someKey(let random):
@@ -118,7 +118,7 @@ extension RedisRun {
     }
 
     /// Writes an answer that combines one or two replies of each call.
-    mutating func writeOfAll(_ shape: ReplyKind, _ out: inout RedisWriter) {
+    mutating func writeOfAll(_ replyKind: ReplyKind, _ out: inout RedisWriter) {
         var count: Int64 = 0
         var key: [UInt8]?
         var errors: [String] = []
@@ -132,7 +132,7 @@ extension RedisRun {
                 guard case .number(let ownCount) = reply else { return }
                 // The count may come from another node, so an overflow must not trap.
                 count &+= ownCount
-                guard case .someKey(let random) = shape,
+                guard case .someKey(let random) = replyKind,
                     case .value(let own) = try EditReply(from: &reader)
                 else { return }
                 // Weight each group by its key count, so that the order of the groups doesn't
@@ -144,10 +144,10 @@ extension RedisRun {
         }
         if let error = errors.first {
             let isPartial = errors.count < calls.count || errors.contains { $0.isUnknown }
-            guard case .allRemoved = shape, isPartial else { return out.error(error) }
+            guard case .allRemoved = replyKind, isPartial else { return out.error(error) }
             return out.error("UNKNOWNOUTCOME some keys may be left: \(error)")
         }
-        switch shape {
+        switch replyKind {
         case .keyCount: out.number(count)
         case .someKey: if let key { key.withUnsafeBytes { out.bulk($0) } } else { out.null() }
         default: out.simple("OK")

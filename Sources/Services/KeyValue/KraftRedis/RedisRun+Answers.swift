@@ -6,12 +6,12 @@ import KraftKeyValue
 extension RedisRun.Call {
     /// Consumes a command's replies from `reader`, and writes the command's answer.
     static func write(
-        _ shape: RedisRun.ReplyKind, _ reader: inout ByteReader, _ out: inout RedisWriter
+        _ replyKind: RedisRun.ReplyKind, _ reader: inout ByteReader, _ out: inout RedisWriter
     ) throws(ByteReader.Malformed) {
-        switch shape {
+        switch replyKind {
         case .text: preconditionFailure("a text has no call")
         case .set, .value, .number:
-            out.write(try EditReply(from: &reader), isNumber: shape.isNumber)
+            out.write(try EditReply(from: &reader), isNumber: replyKind.isNumber)
         case .type:
             if try EditReply(from: &reader) == .none {
                 out.simple("none")

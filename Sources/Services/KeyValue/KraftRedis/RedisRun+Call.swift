@@ -20,12 +20,12 @@ extension RedisRun.Call {
     var sizeBytes: Int { reads.count > 0 ? reads.count : edits.bytes.count }
 
     /// Whether the group omitted a value from its replies to the next unanswered command.
-    func isOmitted(_ shape: RedisRun.ReplyKind) -> Bool {
+    func isOmitted(_ replyKind: RedisRun.ReplyKind) -> Bool {
         guard failures.first?.position != position else { return false }
         if position == replies.count { return isCut }
         return replies.bytes.withUnsafeBytes { bytes in
             var reader = ByteReader(UnsafeRawBufferPointer(rebasing: bytes[position...]))
-            for _ in 0..<shape.replyCount {
+            for _ in 0..<replyKind.replyCount {
                 if let reply = try? EditReply(from: &reader), reply == .omitted { return true }
             }
             return false
@@ -79,7 +79,7 @@ extension RedisRun.Call {
         reads.write(raw: key)
     }
 
-    mutating func write(_ shape: RedisRun.ReplyKind, _ out: inout RedisWriter) {
+    mutating func write(_ replyKind: RedisRun.ReplyKind, _ out: inout RedisWriter) {
         writtenCount += 1
         if let failure = failures.first, failure.position == position {
             failures.removeFirst()
@@ -89,7 +89,7 @@ extension RedisRun.Call {
         // A refused transaction answers 0, as `MSETNX` does. A refused `EXEC` never gets here.
         if isRefused { return out.number(0) }
         let isRead = takeReplies { reader throws(ByteReader.Malformed) in
-            try RedisRun.Call.write(shape, &reader, &out)
+            try RedisRun.Call.write(replyKind, &reader, &out)
         }
         if !isRead { out.error(RedisProblem.malformedReply.text) }
     }

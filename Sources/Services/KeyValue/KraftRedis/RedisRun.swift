@@ -114,7 +114,7 @@ public struct RedisRun: Sendable {
     }
 
     private struct Item {
-        var shape: ReplyKind
+        var replyKind: ReplyKind
         /// Where the command begins in the bytes of its call.
         var start: UInt32 = 0
         /// An index in `calls`, or the end of a text.
@@ -123,7 +123,7 @@ public struct RedisRun: Sendable {
 
     /// A text, or a command that only reads, encoded as in `Call.reads`.
     private struct Postponed {
-        var shape: ReplyKind
+        var replyKind: ReplyKind
         var bytes: [UInt8]
     }
 
@@ -180,7 +180,7 @@ public struct RedisRun: Sendable {
     /// Further commands wait for the next run, because there are long answers already.
     var isFull: Bool { texts.bytes.count >= RedisRun.sizeLimitBytes }
     var hasPostponed: Bool { !postponed.isEmpty }
-    var isInforming: Bool { if case .information = items.first?.shape { true } else { false } }
+    var isInforming: Bool { if case .information = items.first?.replyKind { true } else { false } }
     /// Whether all calls have ended.
     public var isComplete: Bool { open == 0 }
     /// Whether some effect may remain unknown.
@@ -197,7 +197,7 @@ public struct RedisRun: Sendable {
     /// Adds an answer that needs no call.
     public mutating func add(text: (inout RedisWriter) -> Void) {
         text(&texts)
-        items.append(Item(shape: .text, place: texts.bytes.count))
+        items.append(Item(replyKind: .text, place: texts.bytes.count))
     }
 
     /// The protocol version for the following answers.
@@ -253,12 +253,12 @@ public struct RedisRun: Sendable {
 
     /// A `GET` of the key that the last command sets takes effect together with it, and so needs no call.
     private mutating func joinLastSet(_ reader: borrowing RedisReader) -> Bool {
-        guard let last = items.last, case .set = last.shape else { return false }
+        guard let last = items.last, case .set = last.replyKind else { return false }
         let isSame = calls[last.place].edits.withPlainSet(at: Int(last.start)) { key, _ in
             reader.withArgument(1) { $0.elementsEqual(key) }
         }
         guard isSame == true else { return false }
-        items[items.count - 1].shape = .setAndGet
+        items[items.count - 1].replyKind = .setAndGet
         return true
     }
 
@@ -268,9 +268,9 @@ public struct RedisRun: Sendable {
     ) {
         do throws(RedisProblem) {
             let start = calls[call].sizeBytes
-            let shape = try RedisRun.add(command, reader, to: &calls[call])
+            let replyKind = try RedisRun.add(command, reader, to: &calls[call])
             if start > 0 { calls[call].progress.count += 1 }
-            items.append(Item(shape: shape, start: UInt32(start), place: call))
+            items.append(Item(replyKind: replyKind, start: UInt32(start), place: call))
             if kind == .transaction, command.isWrite { hasWrites = true }
         } catch {
             // Nothing was added to the call, so don't execute it.
@@ -337,9 +337,9 @@ public struct RedisRun: Sendable {
     }
 
     /// Begins an empty run, whose first answer uses the replies of all calls.
-    mutating func begin(_ kind: Kind, _ shape: ReplyKind?) {
+    mutating func begin(_ kind: Kind, _ replyKind: ReplyKind?) {
         self.kind = kind
-        if let shape { items.append(Item(shape: shape, place: 0)) }
+        if let replyKind { items.append(Item(replyKind: replyKind, place: 0)) }
     }
 
     // MARK: Replies
@@ -436,7 +436,7 @@ public struct RedisRun: Sendable {
     private mutating func locateCommands() {
         guard calls.first?.progress.starts.isEmpty == true else { return }
         for item in items {
-            if case .text = item.shape { continue }
+            if case .text = item.replyKind { continue }
             calls[item.place].progress.starts.append(Int(item.start))
         }
     }
@@ -471,26 +471,26 @@ public struct RedisRun: Sendable {
                 postpone(from: number, textStart)
                 break
             }
-            switch item.shape {
+            switch item.replyKind {
             case .exec(let count): guard beginAnswers(count, &out) else { break answers }
             case .text:
                 out.bytes.append(contentsOf: texts.bytes[textStart..<item.place])
                 textStart = item.place
-            case .keyCount, .allRemoved, .someKey: writeOfAll(item.shape, &out)
+            case .keyCount, .allRemoved, .someKey: writeOfAll(item.replyKind, &out)
             case .information: writeInformation(&out)
             case .setAndGet:
                 let read = calls[item.place].writeSetAndGet(at: Int(item.start), &out, &counts)
                 if let read { missingReads.append((out.bytes.count, read)) }
             case .value where kind == .reads, .array where kind == .reads:
-                calls[item.place].countHits(among: item.shape.replyCount, &counts)
-                calls[item.place].write(item.shape, &out)
-            default: calls[item.place].write(item.shape, &out)
+                calls[item.place].countHits(among: item.replyKind.replyCount, &counts)
+                calls[item.place].write(item.replyKind, &out)
+            default: calls[item.place].write(item.replyKind, &out)
             }
         }
         // The answers behind such a read wait for it.
         for (position, read) in missingReads.reversed() {
-            let later = Postponed(shape: .text, bytes: Array(out.bytes[position...]))
-            postponed.insert(contentsOf: [Postponed(shape: .value, bytes: read), later], at: 0)
+            let later = Postponed(replyKind: .text, bytes: Array(out.bytes[position...]))
+            postponed.insert(contentsOf: [Postponed(replyKind: .value, bytes: read), later], at: 0)
             out.bytes.removeSubrange(position...)
         }
         if kind == .reads {
@@ -503,8 +503,8 @@ public struct RedisRun: Sendable {
     // MARK: Reads that don't fit
 
     private func isOmitted(_ item: Item) -> Bool {
-        if case .text = item.shape { return false }
-        return calls[item.place].isOmitted(item.shape)
+        if case .text = item.replyKind { return false }
+        return calls[item.place].isOmitted(item.replyKind)
     }
 
     /// Postpones the item at `first` and all later items to the next run.
@@ -513,13 +513,13 @@ public struct RedisRun: Sendable {
         var textStart = textStart
         var rest: [Postponed] = []
         for item in items[first...] {
-            if case .text = item.shape {
+            if case .text = item.replyKind {
                 let text = Array(texts.bytes[textStart..<item.place])
-                rest.append(Postponed(shape: .text, bytes: text))
+                rest.append(Postponed(replyKind: .text, bytes: text))
                 textStart = item.place
             } else {
                 let command = calls[item.place].takeUnwritten()
-                rest.append(Postponed(shape: item.shape, bytes: command))
+                rest.append(Postponed(replyKind: item.replyKind, bytes: command))
             }
         }
         postponed = rest + postponed
@@ -533,7 +533,7 @@ public struct RedisRun: Sendable {
         postponed.removeFirst(next.count)
         isNextAlone = false
         for command in next {
-            if case .text = command.shape {
+            if case .text = command.replyKind {
                 add { $0.bytes.append(contentsOf: command.bytes) }
                 continue
             }
@@ -548,7 +548,7 @@ public struct RedisRun: Sendable {
             let start = calls[call].reads.count
             if start > 0 { calls[call].progress.count += 1 }
             calls[call].reads.write(raw: command.bytes)
-            items.append(Item(shape: command.shape, start: UInt32(start), place: call))
+            items.append(Item(replyKind: command.replyKind, start: UInt32(start), place: call))
         }
         return true
     }
@@ -559,7 +559,7 @@ public struct RedisRun: Sendable {
     /// The most that the values in the replies to writes or a transaction can take.
     var returnedLimitBytes: Int {
         let count = items.reduce(0) { count, item in
-            switch item.shape {
+            switch item.replyKind {
             case .value, .range: count + 1
             case .array(let length): count + length
             default: count

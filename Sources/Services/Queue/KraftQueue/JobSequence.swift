@@ -15,7 +15,7 @@ public final class LeasedJob: Sendable {
             // the lease.
             while (try? await Task.sleep(for: visibility / 3)) != nil {
                 do throws(KraftError) { try await queues.extend([job], by: visibility) } catch {
-                    guard error.isPassing else { return }
+                    guard error.isTransient else { return }
                 }
             }
         }
@@ -64,7 +64,7 @@ public struct JobSequence: AsyncSequence, AsyncIteratorProtocol, Sendable {
                     from: queue, visibility: visibility, wait: .seconds(20))
                 if let job = jobs.first { return LeasedJob(job, queues, visibility: visibility) }
             } catch {
-                guard error.isPassing || Task.isCancelled else { throw error }
+                guard error.isTransient || Task.isCancelled else { throw error }
                 try? await Task.sleep(for: .milliseconds(200))
             }
         }
@@ -87,5 +87,5 @@ extension TaskQueues {
 
 extension KraftError {
     /// Whether the error is transient, so that the same call may succeed later.
-    var isPassing: Bool { [.unavailable, .overloaded, .outcomeUnknown].contains(code) }
+    var isTransient: Bool { [.unavailable, .overloaded, .outcomeUnknown].contains(code) }
 }

@@ -24,19 +24,19 @@ extension KeyspaceQueues {
                 let turn = await waiters.wait(for: queue, count: request.count, until: end)
                 (isWatching, maySkipLook) = (turn == .watch, turn == .lease)
             }
-            var glance: QueueSummary?
+            var summary: QueueSummary?
             do throws(KraftError) {
                 if !maySkipLook {
-                    glance = try await look(at: queue, until: end, mustExist: mustExist, timeout)
+                    summary = try await look(at: queue, until: end, mustExist: mustExist, timeout)
                 }
-                if isWatching, let glance {
-                    waiters.wake(queue, jobCount: glance.readyCount - request.count)
+                if isWatching, let summary {
+                    waiters.wake(queue, jobCount: summary.readyCount - request.count)
                 }
-                if maySkipLook || glance?.readyCount ?? 0 > 0, !Task.isCancelled {
+                if maySkipLook || summary?.readyCount ?? 0 > 0, !Task.isCancelled {
                     let (jobs, rest) = try await take(request, from: queue, timeout)
-                    glance = rest
+                    summary = rest
                     guard jobs.isEmpty else { return jobs }
-                } else if glance?.leavingCount ?? 0 > 0 {
+                } else if summary?.leavingCount ?? 0 > 0 {
                     await moveDeadLetters(of: queue, timeout)
                 }
             } catch {
@@ -46,9 +46,9 @@ extension KeyspaceQueues {
                 }
                 if hasTime { try? await Environment.sleep(for: .milliseconds(50)) }
             }
-            if wait == nil, let glance { end = start + .milliseconds(glance.waitMilliseconds) }
+            if wait == nil, let summary { end = start + .milliseconds(summary.waitMilliseconds) }
             // A lease that set many jobs aside may return none although ready jobs remain.
-            guard end > Environment.now || glance?.readyCount ?? 0 > 0 else { break }
+            guard end > Environment.now || summary?.readyCount ?? 0 > 0 else { break }
             maySkipLook = false
         }
         return []
@@ -62,8 +62,8 @@ extension KeyspaceQueues {
         // Rounded up, or the last millisecond would be spent asking again and again.
         let milliseconds = UInt32((wait / .milliseconds(1)).rounded(.up))
         let query = QueueQuery.glance(queue, waitMilliseconds: milliseconds, mustExist: mustExist)
-        if case .glance(let glance) = try await keyspace.read(query, timeout: wait + timeout) {
-            return glance
+        if case .glance(let summary) = try await keyspace.read(query, timeout: wait + timeout) {
+            return summary
         }
         guard !mustExist else { throw KraftError(.noQueue, queue) }
         return nil

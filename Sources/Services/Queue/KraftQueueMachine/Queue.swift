@@ -213,10 +213,10 @@ struct Queue: Sendable {
             }
             leased.append(Delivery(id: id, job: delivered))
         }
-        return .leased(leased, glance)
+        return .leased(leased, summary)
     }
 
-    var glance: QueueSummary {
+    var summary: QueueSummary {
         QueueSummary(
             readyCount: table.counts[.ready], leavingCount: table.counts[.leaving],
             waitMilliseconds: head.settings.waitMilliseconds)

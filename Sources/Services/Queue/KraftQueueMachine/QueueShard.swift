@@ -162,7 +162,7 @@ public struct QueueShard: KeyedStateMachine, Sendable {
     public func answer(_ query: QueueQuery, at now: GroupTime) -> QueueAnswer {
         var answer: QueueAnswer?
         switch query {
-        case .glance(let name, _, _): answer = queues[name].map { .glance($0.glance) }
+        case .glance(let name, _, _): answer = queues[name].map { .glance($0.summary) }
         case .status(let name):
             answer = queues[name].map { .queues([QueueStatus($0, at: now.milliseconds)]) }
         case .list(let start, let limit, let hasNotes):

@@ -186,7 +186,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
             box.engine.slot(of: simulation.groupNames[replica.group]) == slot
         else { return nil }
         replica.machine.box.readiness =
-            switch box.engine.glance(at: slot).state {
+            switch box.engine.summary(at: slot).state {
             case .recovering: .restoring
             case .unrestored: .broken
             default: .ready

@@ -166,9 +166,9 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
                 return
             }
             return record(command, agent) { next() }
-        case .readmit(let stranger):
+        case .readmit(let unknownPeer):
             counts.count("readmissions")
-            simulation.readmit(stranger.node, store: stranger.store, on: node)
+            simulation.readmit(unknownPeer.node, store: unknownPeer.store, on: node)
         case .order(let orders):
             for order in orders where !give(order, on: node) { break }
         case .found(let name, _, let voters): simulation.found(name, voters: voters, on: node)

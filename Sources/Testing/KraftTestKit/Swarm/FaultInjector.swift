@@ -179,7 +179,7 @@ package final class FaultInjector<Machine: StateMachine> {
         case .movingRing: moveRing(left: 6)
         case .deposedLeaderReturns: deposeLeaderAndReturn()
         case .stranger:
-            simulation.meetStranger(random.pick(UnknownPeerConduct.allCases), at: someNode)
+            simulation.connectUnknownPeer(random.pick(UnknownPeerConduct.allCases), at: someNode)
         default:
             guard let (a, b) = somePair() else { return }
             injectIntoLink(fault, a, b)

@@ -95,7 +95,7 @@ extension Plan {
         var random = SeededRandom(seed: seed, stream: 9)
         var plan = Plan(seed: seed)
         plan.options.checks.commandsAreUnique = true
-        plan.drawShape(&random)
+        plan.drawClusterSize(&random)
         plan.drawTiming(&random)
         plan.drawWorld(&random)
         plan.drawLimits(&random)
@@ -137,7 +137,7 @@ extension Plan {
         options.timing.gatherLeast = random.pick(1, 2, 4)
     }
 
-    private mutating func drawShape(_ random: inout SeededRandom) {
+    private mutating func drawClusterSize(_ random: inout SeededRandom) {
         smallGroupPermille = random.pick(0, 0, 300, 1_000)
         guard !Plan.isStandardShape(seed) else { return }
         nodes = random.pick(1, 2, 3, 3, 3, 3, 4, 7)

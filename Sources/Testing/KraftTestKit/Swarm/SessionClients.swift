@@ -270,12 +270,12 @@ final class SessionClients {
 
     /// How long it takes until every short session has expired: its time to live, plus a margin for
     /// clocks that run a tenth too slow.
-    var longestShortLife: Nanoseconds {
+    var longestShortTimeToLive: Nanoseconds {
         .milliseconds(plan.load.shortSessionMilliseconds * 5 / 4 + 1_000)
     }
 
     /// The sessions of the groups' current incarnations that are known to be either open or expired
-    /// once the short ones haven't been used for `longestShortLife`.
+    /// once the short ones haven't been used for `longestShortTimeToLive`.
     var judged: [ClientSession] {
         sessions.filter { session in
             session.state == .open && (session.ttlMilliseconds < 10_000 || !session.mayBeClosed)

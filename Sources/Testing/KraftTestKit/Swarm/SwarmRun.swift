@@ -184,7 +184,7 @@ public final class SwarmRun {
         for _ in 0..<5 {
             let elections = simulation.coverage[.leadersElected]
             insist { [sessionClients] in sessionClients.probe($0, on: $1, timeout: $2, then: $3) }
-            simulation.run(for: sessionClients.longestShortLife)
+            simulation.run(for: sessionClients.longestShortTimeToLive)
             if simulation.coverage[.leadersElected] == elections { break }
         }
         let timeout = Nanoseconds(4 * electionTimeout)

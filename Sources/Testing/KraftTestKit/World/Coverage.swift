@@ -116,8 +116,8 @@ public struct Coverage: Sendable {
         self[.comparisonsBegun] += rare.comparisonsBegun
         self[.comparisonsDone] += rare.comparisonsDone
         self[.groupsSplit] += rare.splits
-        self[.groupsBorn] += rare.births
-        self[.birthsRepeated] += rare.birthsRepeated
+        self[.groupsBorn] += rare.splitsBegun
+        self[.birthsRepeated] += rare.splitsRepeated
         self[.childrenHomeless] += rare.childrenHomeless
         self[.partsGiven] += rare.partsGiven
         self[.partsTaken] += rare.partsTaken

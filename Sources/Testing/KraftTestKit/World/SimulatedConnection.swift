@@ -29,7 +29,7 @@ struct SimulatedConnection {
 
     struct End {
         var node: Int
-        var life: Int
+        var bootEpoch: Int
         var id: ConnectionID
         /// The engine still uses this end: it hasn't closed it or seen it closed.
         var isKnown: Bool

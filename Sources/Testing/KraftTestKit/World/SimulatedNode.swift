@@ -18,7 +18,7 @@ enum NodeEvent {
     case connected(connection: Int)
     case sent(connection: Int, side: Int, byteCount: Int)
     case closed(connection: Int, side: Int)
-    indirect case stranger(UnknownPeerStep, ConnectionID)
+    indirect case unknownPeer(UnknownPeerStep, ConnectionID)
     case logWritten(LogWrite.ID)
     case logWriteFailed(LogWrite.ID, isOutOfSpace: Bool = false)
     case segmentPrepared(UInt64)
@@ -78,7 +78,7 @@ final class SimulatedNode<Machine: StateMachine> {
     let id: NodeID
     let disk: SimulatedDisk
     /// Incremented at each start. Events for an earlier boot epoch are dropped.
-    @exclusivity(unchecked) var life = 0
+    @exclusivity(unchecked) var bootEpoch = 0
     /// Whether the computer has power. It may still run no process, and then refuses connections.
     @exclusivity(unchecked) var hasPower = false
     /// Nil while no process is running.
@@ -116,7 +116,7 @@ final class SimulatedNode<Machine: StateMachine> {
     /// `Simulation.connections`.
     @exclusivity(unchecked) var connections: [(id: ConnectionID, connection: Int, side: Int)] = []
     /// Inbound connections from unknown peers, which aren't nodes.
-    @exclusivity(unchecked) var strangers: [ConnectionID] = []
+    @exclusivity(unchecked) var unknownPeers: [ConnectionID] = []
     /// Connections that were closed in this turn. The engine may have sent on them before it
     /// learned that.
     @exclusivity(unchecked) var closedInTurn: [ConnectionID] = []
@@ -229,7 +229,7 @@ final class SimulatedNode<Machine: StateMachine> {
         inbox.removeAll()
         tickTime = nil
         connections.removeAll()
-        strangers.removeAll()
+        unknownPeers.removeAll()
         closedInTurn.removeAll()
         pendingWrite = nil
         preparations.removeAll()

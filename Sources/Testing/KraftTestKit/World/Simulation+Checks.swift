@@ -61,7 +61,7 @@ extension Simulation {
             let event = NodeEvent.digested(
                 oracles.ids[replica.track], work.lastIndex,
                 replica.machine.digest() ^ node.digestError)
-            schedule(.node(event, node: node.position, life: node.life), after: 1_000_000)
+            schedule(.node(event, node: node.position, bootEpoch: node.bootEpoch), after: 1_000_000)
         }
         return replica.machine.nextDeadline
     }
@@ -196,15 +196,15 @@ extension Simulation {
             guard let box = node.box, let other = node.replica(of: replica.group),
                 other.track == replica.track, other.isOpen
             else { continue }
-            let glance = box.engine.glance(at: other.slot, now: instant(node))
+            let summary = box.engine.summary(at: other.slot, now: instant(node))
             pastCoverage.count(.leasesChecked)
-            guard glance.holdsLease, glance.term < look.term else { continue }
+            guard summary.holdsLease, summary.term < look.term else { continue }
             report(
                 (
                     .linearizability,
                     """
                     node \(leader.id) leads \(groupNames[replica.group]) in term \(look.term), \
-                    while node \(node.id) holds the lease of term \(glance.term)
+                    while node \(node.id) holds the lease of term \(summary.term)
                     """
                 ))
         }
@@ -320,14 +320,14 @@ extension Simulation {
 /// Everything that the simulation reads from an engine beyond its public interface.
 enum EngineView {
     static func look(_ engine: borrowing Engine, _ slot: GroupSlot) -> GroupSample {
-        let glance = engine.glance(at: slot)
+        let summary = engine.summary(at: slot)
         return GroupSample(
-            id: glance.id, role: glance.role, term: glance.term, leader: glance.leader,
-            commit: glance.commitIndex, applied: glance.appliedIndex, last: glance.lastIndex,
-            lastTerm: glance.role == .leader
-                ? engine.termOfEntry(at: glance.lastIndex, in: slot) : nil,
-            base: glance.base, isDamaged: glance.state == .damaged,
-            configurations: glance.configurations)
+            id: summary.id, role: summary.role, term: summary.term, leader: summary.leader,
+            commit: summary.commitIndex, applied: summary.appliedIndex, last: summary.lastIndex,
+            lastTerm: summary.role == .leader
+                ? engine.termOfEntry(at: summary.lastIndex, in: slot) : nil,
+            base: summary.base, isDamaged: summary.state == .damaged,
+            configurations: summary.configurations)
     }
 
     static func term(

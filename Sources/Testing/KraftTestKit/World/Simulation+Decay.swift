@@ -78,7 +78,7 @@ extension Simulation {
             guard let box = other.box else { return false }
             return box.engine.slots.allSatisfy { slot in
                 !box.engine.isChangeWanted(slot)
-                    && box.engine.glance(at: slot).configurations.allSatisfy {
+                    && box.engine.summary(at: slot).configurations.allSatisfy {
                         canSpare(node.id, $0.membership)
                     }
             }
@@ -100,9 +100,9 @@ extension Simulation {
     /// A node has started on a log that had decayed.
     func noteDecay(of node: SimulatedNode<Machine>) {
         guard let box = node.box else { return }
-        node.disk.wentOn(at: box.engine.lifeStart)
+        node.disk.wentOn(at: box.engine.bootStart)
         if box.engine.isForgetful { pastCoverage.count(.decaysNoticed) }
-        let glances = box.engine.slots.map { box.engine.glance(at: $0) }
+        let glances = box.engine.slots.map { box.engine.summary(at: $0) }
         let ids = oracles.ids
         report(
             oracles.durability.damage(node: node.position) { track in

@@ -40,14 +40,15 @@ extension Simulation {
         }
         node.pendingWrite = pending
         let delay = diskRandom.number(in: options.disk.writeDelay)
-        schedule(.disk(.cache(write.id), node: node.position, life: node.life), after: delay)
+        schedule(
+            .disk(.cache(write.id), node: node.position, bootEpoch: node.bootEpoch), after: delay)
         guard let kind = node.endInWrite else { return }
         node.endInWrite = nil
         let most = diskRandom.chance(500) ? delay : delay + options.disk.syncDelay.upperBound
-        let (life, era) = (node.life, faultEra)
+        let (bootEpoch, era) = (node.bootEpoch, faultEra)
         schedule(
             .run { [self] in
-                guard node.life == life, faultEra == era else { return }
+                guard node.bootEpoch == bootEpoch, faultEra == era else { return }
                 pastCoverage.count(.endsInWrite)
                 if kind == .powerCut { crash(node.id) } else { kill(node.id) }
             }, after: diskRandom.number(in: UInt64(0)...most))
@@ -62,11 +63,11 @@ extension Simulation {
         return bytes
     }
 
-    func perform(_ step: DiskStep, _ node: SimulatedNode<Machine>, life: Int) {
-        guard node.life == life, node.isUp else { return }
+    func perform(_ step: DiskStep, _ node: SimulatedNode<Machine>, bootEpoch: Int) {
+        guard node.bootEpoch == bootEpoch, node.isUp else { return }
         guard time >= node.hangsUntil else {
             schedule(
-                .disk(step, node: node.position, life: life),
+                .disk(step, node: node.position, bootEpoch: bootEpoch),
                 after: min(node.hangsUntil - time, diskRandom.number(in: 1_000_000...20_000_000)))
             return
         }
@@ -80,9 +81,9 @@ extension Simulation {
             if node.nextReadFails {
                 node.nextReadFails = false
                 pastCoverage.count(.logReadFailures)
-                deliver(.logReadFailed(read), to: node, life: life)
+                deliver(.logReadFailed(read), to: node, bootEpoch: bootEpoch)
             } else {
-                deliver(.logRead(read), to: node, life: life)
+                deliver(.logRead(read), to: node, bootEpoch: bootEpoch)
             }
         case .snapshot(let step): perform(step, node)
         }
@@ -112,14 +113,14 @@ extension Simulation {
             pastCoverage.count(.logWriteFailures)
             cache(part: sectors(of: pending), of: pending, node)
             node.pendingWrite = nil
-            deliver(.logWriteFailed(id), to: node, life: node.life)
+            deliver(.logWriteFailed(id), to: node, bootEpoch: node.bootEpoch)
             return
         }
         if failure == nil, time < node.fullUntil, node.isFullForWrites {
             pastCoverage.count(.writesOutOfSpace)
             cache(part: sectors(of: pending), of: pending, node)
             node.pendingWrite = nil
-            deliver(.logWriteFailed(id, isOutOfSpace: true), to: node, life: node.life)
+            deliver(.logWriteFailed(id, isOutOfSpace: true), to: node, bootEpoch: node.bootEpoch)
             return
         }
         node.pendingWrite?.isCached = true
@@ -129,7 +130,7 @@ extension Simulation {
             pastCoverage.count(.diskStalls)
             delay += diskRandom.number(in: UInt64(100_000_000)...700_000_000)
         }
-        schedule(.disk(.sync(id), node: node.position, life: node.life), after: delay)
+        schedule(.disk(.sync(id), node: node.position, bootEpoch: node.bootEpoch), after: delay)
     }
 
     private func cache(
@@ -171,7 +172,7 @@ extension Simulation {
             node.disk.failSync(
                 segment: pending.write.segment, bytesStay: failure == .syncKeptReadable)
             inspectDisk(of: node)
-            deliver(.logWriteFailed(id), to: node, life: node.life)
+            deliver(.logWriteFailed(id), to: node, bootEpoch: node.bootEpoch)
             return
         }
         node.disk.sync(segment: pending.write.segment)
@@ -179,7 +180,7 @@ extension Simulation {
         // The write is durable, but nobody has been told.
         guard !losesPowerNow(node) else { return }
         node.pendingWrite = nil
-        deliver(.logWritten(id), to: node, life: node.life)
+        deliver(.logWritten(id), to: node, bootEpoch: node.bootEpoch)
     }
 
     // MARK: Segments
@@ -188,7 +189,7 @@ extension Simulation {
         trace(node, 31, preparation.number)
         node.preparations.append(preparation)
         schedule(
-            .disk(.nameSegment(preparation.number), node: node.position, life: node.life),
+            .disk(.nameSegment(preparation.number), node: node.position, bootEpoch: node.bootEpoch),
             after: diskRandom.number(in: options.disk.prepareDelay))
     }
 
@@ -200,7 +201,7 @@ extension Simulation {
             node.nextPreparationFails = false
             node.preparations.removeAll { $0.number == number }
             pastCoverage.count(.preparationFailures)
-            deliver(.segmentFailed(number), to: node, life: node.life)
+            deliver(.segmentFailed(number), to: node, bootEpoch: node.bootEpoch)
             return
         }
         let need = preparation.sizeBytes + preparation.spareBytes
@@ -208,7 +209,7 @@ extension Simulation {
         if isFull, preparation.recycles == nil {
             node.preparations.removeAll { $0.number == number }
             pastCoverage.count(.segmentsOutOfSpace)
-            deliver(.segmentFailed(number, isOutOfSpace: true), to: node, life: node.life)
+            deliver(.segmentFailed(number, isOutOfSpace: true), to: node, bootEpoch: node.bootEpoch)
             return
         }
         guard node.disk.add(preparation, isEntryDurable: false) else {
@@ -216,7 +217,7 @@ extension Simulation {
             return
         }
         schedule(
-            .disk(.syncFolder(number), node: node.position, life: node.life),
+            .disk(.syncFolder(number), node: node.position, bootEpoch: node.bootEpoch),
             after: diskRandom.number(in: options.disk.syncDelay))
     }
 
@@ -225,7 +226,7 @@ extension Simulation {
         node.preparations.removeAll { $0.number == number }
         node.disk.syncEntry(segment: number)
         guard !losesPowerNow(node) else { return }
-        deliver(.segmentPrepared(number), to: node, life: node.life)
+        deliver(.segmentPrepared(number), to: node, bootEpoch: node.bootEpoch)
     }
 
     // MARK: Reads
@@ -235,7 +236,7 @@ extension Simulation {
         detail("node \(node.id) reads \(read.count) at \(read.offset) of segment \(read.segment)")
         pastCoverage.count(.logReads)
         schedule(
-            .disk(.read(read), node: node.position, life: node.life),
+            .disk(.read(read), node: node.position, bootEpoch: node.bootEpoch),
             after: diskRandom.number(in: options.disk.readDelay))
     }
 

@@ -86,7 +86,7 @@ extension Simulation {
         note("node \(node.id) pauses for \(span.rawValue / 1_000_000) ms")
         trace(node, 42, span.rawValue)
         node.pausedUntil = time + span.rawValue
-        schedule(.resume(node: node.position, life: node.life), after: span.rawValue)
+        schedule(.resume(node: node.position, bootEpoch: node.bootEpoch), after: span.rawValue)
     }
 
     /// Ends a pause early.
@@ -94,7 +94,7 @@ extension Simulation {
         let node = nodes[position(of: node)]
         guard node.isPaused else { return }
         node.pausedUntil = time
-        resume(node, life: node.life)
+        resume(node, bootEpoch: node.bootEpoch)
     }
 
     /// Ends all pauses.

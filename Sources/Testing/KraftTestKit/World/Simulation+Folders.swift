@@ -40,7 +40,7 @@ extension Simulation {
         // A group that is blank everywhere begins anew with the same replicas. The oracles would take
         // this node's for lost.
         guard let box = node.box,
-            box.engine.slots.allSatisfy({ box.engine.glance(at: $0).lastIndex > .zero })
+            box.engine.slots.allSatisfy({ box.engine.summary(at: $0).lastIndex > .zero })
         else { return false }
         let isKnown = nodes.allSatisfy { other in
             other === node
@@ -61,7 +61,7 @@ extension Simulation {
     package func emptyDisk(of id: NodeID) -> Bool {
         let node = nodes[position(of: id)]
         guard canSpare(node), !hasDecayed, let box = node.box,
-            box.engine.slots.allSatisfy({ box.engine.glance(at: $0).lastIndex > .zero }),
+            box.engine.slots.allSatisfy({ box.engine.summary(at: $0).lastIndex > .zero }),
             peers(of: id).allSatisfy({ $0.isConnected && $0.isAlive })
         else { return false }
         crash(id)
@@ -73,13 +73,13 @@ extension Simulation {
     }
 
     /// One node lets another one in again, with this data folder.
-    package func readmit(_ stranger: NodeID, store: UInt64, on id: NodeID) {
+    package func readmit(_ unknownPeer: NodeID, store: UInt64, on id: NodeID) {
         let node = nodes[position(of: id)]
         guard node.isUp, !node.isPaused, !node.isFenced else { return }
         let token = begin(.readmission, on: node, group: 0)
         do throws(KraftError) {
             try node.box?.engine.readmit(
-                stranger, address: "", store: store, token: token, now: instant(node))
+                unknownPeer, address: "", store: store, token: token, now: instant(node))
         } catch {
             end(Int(token) - 1, .unknown)
         }
@@ -108,11 +108,12 @@ extension Simulation {
             }
             for other in nodes where !other.isPaused && !other.isFenced {
                 let seen = other.box?.engine.peerStatus(now: instant(other))
-                guard let stranger = seen?.first(where: { $0.node == node.id })?.stranger else {
+                guard let unknownPeer = seen?.first(where: { $0.node == node.id })?.unknownPeer
+                else {
                     continue
                 }
                 rolledBack = node.position
-                readmit(node.id, store: stranger.store, on: other.id)
+                readmit(node.id, store: unknownPeer.store, on: other.id)
                 break
             }
             letIn(node)

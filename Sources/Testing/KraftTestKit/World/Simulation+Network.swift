@@ -32,7 +32,7 @@ extension Simulation {
         }
         let ends = [node, other].map { node in
             SimulatedConnection.End(
-                node: node.position, life: node.life, id: id, isKnown: false)
+                node: node.position, bootEpoch: node.bootEpoch, id: id, isKnown: false)
         }
         connections.append(
             SimulatedConnection(
@@ -69,15 +69,15 @@ extension Simulation {
         connections[index].state = .open
         connections[index].wasOpen = true
         connections[index].ends[1] = SimulatedConnection.End(
-            node: target.position, life: target.life,
+            node: target.position, bootEpoch: target.bootEpoch,
             id: ConnectionID(rawValue: target.nextInboundID), isKnown: true)
         target.connections.append((connections[index].ends[1].id, index, 1))
         target.nextInboundID += 2
-        deliver(.accepted(connection: index), to: target, life: target.life)
+        deliver(.accepted(connection: index), to: target, bootEpoch: target.bootEpoch)
         let delay = delay(from: target.position, to: dialler.node)
         connections[index].streams[1].lastArrival = time + delay
         schedule(
-            .node(.connected(connection: index), node: dialler.node, life: dialler.life),
+            .node(.connected(connection: index), node: dialler.node, bootEpoch: dialler.bootEpoch),
             after: delay)
     }
 
@@ -123,7 +123,7 @@ extension Simulation {
         launch(block.bytes, index, side: side)
         let event = NodeEvent.sent(connection: index, side: side, byteCount: block.count)
         schedule(
-            .node(event, node: node.position, life: node.life),
+            .node(event, node: node.position, bootEpoch: node.bootEpoch),
             after: networkRandom.number(in: 1_000...50_000))
     }
 
@@ -215,7 +215,8 @@ extension Simulation {
         }
         if !bytes.isEmpty { receive(bytes, index, side: 1 - side) }
         if isEnd {
-            deliver(.closed(connection: index, side: 1 - side), to: node, life: receiver.life)
+            deliver(
+                .closed(connection: index, side: 1 - side), to: node, bootEpoch: receiver.bootEpoch)
         }
         if sender.isKnown || sender.isClosing { pump(index, side: side) }
     }
@@ -307,7 +308,8 @@ extension Simulation {
             schedule(.closeNotice(connection: index, side: side), after: pollDelay)
             return
         }
-        deliver(.closed(connection: index, side: side), to: nodes[end.node], life: end.life)
+        deliver(
+            .closed(connection: index, side: side), to: nodes[end.node], bootEpoch: end.bootEpoch)
     }
 
     /// A process ended. `isSudden`: it lost power, so its peers aren't told.

@@ -10,14 +10,14 @@ extension Simulation {
     func boot(_ node: SimulatedNode<Machine>) {
         node.hasPower = true
         while node.box == nil, violations.isEmpty {
-            node.life += 1
+            node.bootEpoch += 1
             let skew = options.clock.skewPercent
             node.clock = SimulatedClock(
                 offset: bootRandom.number(in: 1_000_000_000...1_000_000_000_000_000),
                 skewPercent: bootRandom.number(in: -skew...skew))
             if node.clock.isSkewed { pastCoverage.count(.skewedClocks) }
             var directory = node.disk
-            let willCrash = node.life > 1 && bootRandom.chance(bootCrashPermille)
+            let willCrash = node.bootEpoch > 1 && bootRandom.chance(bootCrashPermille)
             directory.begin(operationsUntilCrash: willCrash ? bootRandom.below(8) : nil)
             let boot = bootRandom.next()
             let seed = bootRandom.next()
@@ -40,9 +40,9 @@ extension Simulation {
         node.disk.begin(operationsUntilCrash: nil)
         if node.disk.isDecayed { noteDecay(of: node) }
         followDisk(of: node)
-        if node.life > 1 { pastCoverage.count(.recoveries) }
-        trace(node, 1, UInt64(node.life))
-        note("node \(node.id) starts, life \(node.life)")
+        if node.bootEpoch > 1 { pastCoverage.count(.recoveries) }
+        trace(node, 1, UInt64(node.bootEpoch))
+        note("node \(node.id) starts, life \(node.bootEpoch)")
         for group in groupNames.indices { reconcile(group, on: node) }
         touch(node)
         if node.isUp { didBoot?(node.id) }
@@ -61,7 +61,7 @@ extension Simulation {
         configuration.limits = options.limits
         configuration.snapshots = options.snapshots
         // Every other restart goes back, as long as no node has marked its folder.
-        if options.beginsWithOldestFormat, node.life % 2 == 1, rolledBack == nil,
+        if options.beginsWithOldestFormat, node.bootEpoch % 2 == 1, rolledBack == nil,
             nodes.allSatisfy({ $0.disk.hasOldestFormat })
         {
             configuration.newestFormat = .oldest
@@ -151,11 +151,11 @@ extension Simulation {
         node.turnIsOpen = true
         let isShared = turnRandom.chance(options.turns.sharePermille)
         let span = isShared ? turnRandom.number(in: options.turns.span) : 0
-        schedule(.node(.endTurn, node: node.position, life: node.life), after: span)
+        schedule(.node(.endTurn, node: node.position, bootEpoch: node.bootEpoch), after: span)
     }
 
-    func deliver(_ event: NodeEvent, to node: SimulatedNode<Machine>, life: Int) {
-        guard node.life == life, node.isUp else { return }
+    func deliver(_ event: NodeEvent, to node: SimulatedNode<Machine>, bootEpoch: Int) {
+        guard node.bootEpoch == bootEpoch, node.isUp else { return }
         guard !node.isPaused else {
             node.inbox.append(event)
             return
@@ -163,14 +163,15 @@ extension Simulation {
         handle(event, node)
     }
 
-    func tick(_ node: SimulatedNode<Machine>, life: Int, number: UInt64) {
-        guard node.life == life, node.tickNumber == number else { return }
+    func tick(_ node: SimulatedNode<Machine>, bootEpoch: Int, number: UInt64) {
+        guard node.bootEpoch == bootEpoch, node.tickNumber == number else { return }
         node.tickTime = nil
-        deliver(.tick, to: node, life: life)
+        deliver(.tick, to: node, bootEpoch: bootEpoch)
     }
 
-    func resume(_ node: SimulatedNode<Machine>, life: Int) {
-        guard node.life == life, node.isUp, let until = node.pausedUntil, until <= time else {
+    func resume(_ node: SimulatedNode<Machine>, bootEpoch: Int) {
+        guard node.bootEpoch == bootEpoch, node.isUp, let until = node.pausedUntil, until <= time
+        else {
             return
         }
         note("node \(node.id) resumes")
@@ -180,7 +181,7 @@ extension Simulation {
         node.inbox.removeAll()
         // An event loop may check its timers before or after its sockets.
         if turnRandom.chance(500) { inbox = inbox.filter(\.isTick) + inbox.filter { !$0.isTick } }
-        for event in inbox { deliver(event, to: node, life: life) }
+        for event in inbox { deliver(event, to: node, bootEpoch: bootEpoch) }
         for group in groupNames.indices { reconcile(group, on: node) }
     }
 
@@ -219,7 +220,7 @@ extension Simulation {
             box.engine.step(
                 .logWriteFailed(id, reason: "simulated failure", isOutOfSpace: isOutOfSpace),
                 now: now)
-        case .stranger(let step, let id):
+        case .unknownPeer(let step, let id):
             trace(node, 11, id.rawValue)
             guard meet(step, id, node, box) else { return }
         case .digested(let group, let index, let digest):
@@ -297,7 +298,7 @@ extension Simulation {
         node.tickTime = next
         let lateness = turnRandom.number(in: options.clock.tickLateness)
         queue.add(
-            .tick(node: node.position, life: node.life, number: node.tickNumber),
+            .tick(node: node.position, bootEpoch: node.bootEpoch, number: node.tickNumber),
             at: next + lateness)
     }
 
@@ -309,16 +310,16 @@ extension Simulation {
             if effects.sends[..<position].contains(where: { $0.connection == send.connection }) {
                 report((.interface, "node \(node.id) sends twice to a connection in one turn"))
             }
-            if node.strangers.contains(send.connection) {
+            if node.unknownPeers.contains(send.connection) {
                 pastCoverage.count(.strangersAnswered)
                 continue
             }
             self.send(node, id: send.connection, block: send.block)
         }
         for id in effects.closes {
-            if node.strangers.contains(id) {
+            if node.unknownPeers.contains(id) {
                 pastCoverage.count(.strangersClosed)
-                node.strangers.removeAll { $0 == id }
+                node.unknownPeers.removeAll { $0 == id }
             } else {
                 close(node, id: id)
             }

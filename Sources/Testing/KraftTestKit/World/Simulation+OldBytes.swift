@@ -44,7 +44,7 @@ extension Simulation {
         schedule(
             .node(
                 .connected(connection: index), node: dialler,
-                life: connections[index].ends[0].life), after: delay)
+                bootEpoch: connections[index].ends[0].bootEpoch), after: delay)
         // Not before the dialler has sent something.
         connections[index].streams[1].lastArrival = time + delay + 2_000_000
         bytes.withUnsafeBytes { launch($0, index, side: 1) }

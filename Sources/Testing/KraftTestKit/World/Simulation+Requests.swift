@@ -26,14 +26,14 @@ public enum RequestOutcome<Value> {
 /// What the simulation knows about a request. Its position in `Simulation.requests` is `token - 1`.
 struct Request<Machine: StateMachine> {
     enum Kind {
-        case open, propose, read, transfer, remove, change, session, snapshot, shape, readmission
+        case open, propose, read, transfer, remove, change, session, snapshot, keyRange, readmission
         /// Removes an incarnation of a group, so that the next can be created.
         case replace
     }
 
     var kind: Kind
     var node: Int
-    var life: Int
+    var bootEpoch: Int
     var group: Int
     var begun: UInt64
     /// The simulated time by which it must have ended.
@@ -46,7 +46,7 @@ struct Request<Machine: StateMachine> {
     var sessionTickets: [SessionOracle.Ticket] = []
     var change: SessionChange?
     var reply: RequestOutcome<Machine.Reply> = .pending
-    /// For `session`, `snapshot` and `shape` requests.
+    /// For `session`, `snapshot` and `keyRange` requests.
     var sessions: RequestOutcome<[UInt8]> = .pending
     var answer: RequestOutcome<Machine.Answer> = .pending
     /// Whether a request of any kind is done, refused or unknown.
@@ -278,7 +278,7 @@ extension Simulation {
         timeout: Nanoseconds? = nil
     ) -> RequestToken {
         var request = Request<Machine>(
-            kind: kind, node: node.position, life: node.life, group: group, begun: time)
+            kind: kind, node: node.position, bootEpoch: node.bootEpoch, group: group, begun: time)
         if let timeout { request.due = time + timeout.rawValue }
         requests.append(request)
         pendingRequests += 1
@@ -353,7 +353,8 @@ extension Simulation {
         }
         let place = Int(token) - 1
         let request = requests[place]
-        guard request.node == node.position, request.life == node.life, !request.isEnded else {
+        guard request.node == node.position, request.bootEpoch == node.bootEpoch, !request.isEnded
+        else {
             report((.interface, "node \(node.id) ends request \(token) twice or for another"))
             return nil
         }
@@ -374,7 +375,7 @@ extension Simulation {
         case .remove, .readmission: break
         case .replace: reconcile(request.group, on: node)
         case .change: pastCoverage.count(.changesBegun)
-        case .snapshot, .shape: requests[position].sessions = .done(index: index, Array(bytes))
+        case .snapshot, .keyRange: requests[position].sessions = .done(index: index, Array(bytes))
         case .transfer:
             pastCoverage.count(.transfersDone)
         case .session:

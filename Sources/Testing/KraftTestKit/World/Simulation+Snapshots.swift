@@ -52,7 +52,8 @@ extension Simulation {
                 }
                 // The new group is opened at the end of this turn.
                 schedule(
-                    .node(.partTaken(restore), node: node.position, life: node.life), after: 1_000)
+                    .node(.partTaken(restore), node: node.position, bootEpoch: node.bootEpoch),
+                    after: 1_000)
                 continue
             }
             guard let replica = node.replica(at: restore.slot) else {
@@ -68,7 +69,8 @@ extension Simulation {
     private func schedule(
         _ step: SnapshotStep, on node: SimulatedNode<Machine>, after span: UInt64
     ) {
-        schedule(.disk(.snapshot(step), node: node.position, life: node.life), after: span)
+        schedule(
+            .disk(.snapshot(step), node: node.position, bootEpoch: node.bootEpoch), after: span)
     }
 
     /// The state is captured now; the file is written later.
@@ -88,7 +90,8 @@ extension Simulation {
         }
         guard persist(capture.checkpoint, replica, node) else {
             let failure = NodeEvent.snapshotCaptureFailed(capture.name)
-            return schedule(.node(failure, node: node.position, life: node.life), after: 1_000)
+            return schedule(
+                .node(failure, node: node.position, bootEpoch: node.bootEpoch), after: 1_000)
         }
         if capture.checkpoint != nil, !capture.name.isStub { workerCounts.copies += 1 }
         node.captures.append((capture.name, SnapshotFile.bytes(of: replica.machine, capture)))
@@ -112,19 +115,19 @@ extension Simulation {
             node.disk.syncSnapshotEntries()
             guard !losesPowerNow(node) else { return }
             if let id {
-                deliver(.snapshotWritten(id), to: node, life: node.life)
+                deliver(.snapshotWritten(id), to: node, bootEpoch: node.bootEpoch)
             } else {
                 let count = node.disk.snapshot(name)?.bytes.count ?? 0
                 deliver(
-                    .snapshotCaptured(name, byteCount: count), to: node, life: node.life)
+                    .snapshotCaptured(name, byteCount: count), to: node, bootEpoch: node.bootEpoch)
             }
         case .read(let read):
             if node.nextSnapshotReadFails {
                 node.nextSnapshotReadFails = false
                 pastCoverage.count(.snapshotReadFailures)
-                deliver(.snapshotReadFailed(read), to: node, life: node.life)
+                deliver(.snapshotReadFailed(read), to: node, bootEpoch: node.bootEpoch)
             } else {
-                deliver(.snapshotRead(read), to: node, life: node.life)
+                deliver(.snapshotRead(read), to: node, bootEpoch: node.bootEpoch)
             }
         case .restore(let restore, let replica):
             let isUnreadable = node.nextRestoreFails || drawsFailure
@@ -132,7 +135,7 @@ extension Simulation {
             if isUnreadable { pastCoverage.count(.restoreFailures) }
             deliver(
                 .restored(restore, replica: replica, isUnreadable: isUnreadable), to: node,
-                life: node.life)
+                bootEpoch: node.bootEpoch)
         }
     }
 
@@ -142,7 +145,7 @@ extension Simulation {
         if node.nextCaptureFails || node.disk.freeBytes < bytes.count || drawsFailure {
             node.nextCaptureFails = false
             pastCoverage.count(.captureFailures)
-            deliver(.snapshotCaptureFailed(name), to: node, life: node.life)
+            deliver(.snapshotCaptureFailed(name), to: node, bootEpoch: node.bootEpoch)
             return
         }
         _ = node.disk.write(bytes, of: name, at: 0)
@@ -158,7 +161,7 @@ extension Simulation {
         if node.nextSnapshotWriteFails || node.disk.freeBytes < write.bytes.count || drawsFailure {
             node.nextSnapshotWriteFails = false
             pastCoverage.count(.snapshotWriteFailures)
-            deliver(.snapshotWriteFailed(id), to: node, life: node.life)
+            deliver(.snapshotWriteFailed(id), to: node, bootEpoch: node.bootEpoch)
             return
         }
         guard node.disk.write(write.bytes, of: write.name, at: write.offset) else {
@@ -166,7 +169,7 @@ extension Simulation {
             return
         }
         guard write.isLast else {
-            deliver(.snapshotWritten(id), to: node, life: node.life)
+            deliver(.snapshotWritten(id), to: node, bootEpoch: node.bootEpoch)
             return
         }
         schedule(

@@ -59,7 +59,7 @@ extension Simulation {
         _ body: (inout Engine, GroupSlot, RequestToken, Instant) -> Void
     ) -> RequestID {
         let node = nodes[position(of: node)]
-        let token = begin(.shape, on: node, group: position(of: group), timeout: timeout)
+        let token = begin(.keyRange, on: node, group: position(of: group), timeout: timeout)
         let index = Int(token) - 1
         guard let (box, replica) = usable(node, group: position(of: group)) else {
             end(index, .refused(.nodeStopped))

@@ -68,7 +68,8 @@ extension Simulation {
         if workerRandom.chance(options.machines.stallPermille) {
             span += workerRandom.number(in: 100_000_000...500_000_000)
         }
-        schedule(.node(.worker(report), node: node.position, life: node.life), after: span)
+        schedule(
+            .node(.worker(report), node: node.position, bootEpoch: node.bootEpoch), after: span)
     }
 
     private func fails(_ replica: Replica<Machine>, _ node: SimulatedNode<Machine>) -> Bool {

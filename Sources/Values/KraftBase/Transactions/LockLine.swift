@@ -23,10 +23,10 @@ package struct LockLine: Hashable {
 
     /// Older attempts come first.
     private struct Rank: Hashable, Comparable {
-        var birth: UInt64
+        var startTime: UInt64
         var id: TransactionID
 
-        static func < (a: Rank, b: Rank) -> Bool { (a.birth, a.id) < (b.birth, b.id) }
+        static func < (a: Rank, b: Rank) -> Bool { (a.startTime, a.id) < (b.startTime, b.id) }
     }
 
     private struct Member: Hashable {
@@ -41,9 +41,9 @@ package struct LockLine: Hashable {
         var end: Instant
     }
 
-    /// A pause in locking, for queries: attempts that began after `birth` wait until `end`.
+    /// A pause in locking, for queries: attempts that began after `startTime` wait until `end`.
     private struct Gap: Hashable {
-        var birth: UInt64
+        var startTime: UInt64
         var end: Instant
     }
 
@@ -81,7 +81,7 @@ package struct LockLine: Hashable {
         until end: Instant
     ) -> [Turn] {
         guard members[id] == nil else { return [.propose(item)] }
-        let rank = Rank(birth: id.birth, id: id)
+        let rank = Rank(startTime: id.startTime, id: id)
         for key in keys {
             for other in queues[key]?.prefix(2) ?? [] {
                 guard let member = members[other.id] else { continue }
@@ -107,7 +107,7 @@ package struct LockLine: Hashable {
             return [.propose(item)]
         }
         passerCount += 1
-        let rank = Rank(birth: last.birth, id: .init(process: .max, number: passerCount))
+        let rank = Rank(startTime: last.startTime, id: .init(process: .max, number: passerCount))
         guard last < rank, members[rank.id] == nil else { return [.propose(item)] }
         return add(
             Member(rank: rank, keys: keys, isLocking: false, item: item, arrival: now, end: end))
@@ -126,10 +126,11 @@ package struct LockLine: Hashable {
     package mutating func makeRoom(at now: Instant) {
         // Many queries may ask, and the line may be long.
         if let gap, gap.end + .milliseconds(2) > now + gapSpan { return }
-        let births = members.values.lazy.map(\.rank.birth)
-        guard let birth = gap?.birth ?? births.max(), births.contains(where: { $0 <= birth })
+        let births = members.values.lazy.map(\.rank.startTime)
+        guard let startTime = gap?.startTime ?? births.max(),
+            births.contains(where: { $0 <= startTime })
         else { return }
-        gap = Gap(birth: birth, end: now + gapSpan)
+        gap = Gap(startTime: startTime, end: now + gapSpan)
     }
 
     /// Expires waits, holds and the gap. Call it every few milliseconds.
@@ -184,7 +185,7 @@ package struct LockLine: Hashable {
         var (turns, candidates): ([Turn], ArraySlice<Rank>) = ([], candidates[...])
         while let rank = candidates.popFirst() {
             guard let member = members[rank.id], let item = member.item,
-                !member.isLocking || rank.birth <= gap?.birth ?? .max,
+                !member.isLocking || rank.startTime <= gap?.startTime ?? .max,
                 member.keys.allSatisfy({ queues[$0]?.first == rank })
             else { continue }
             turns.append(.propose(item))

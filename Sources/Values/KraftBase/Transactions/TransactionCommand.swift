@@ -25,16 +25,16 @@ package struct TransactionID: Hashable, Comparable, Sendable, CustomStringConver
     package var waitsInLine: Bool { number >> 48 == 0xFFFE }
 
     /// When an attempt that `waitsInLine` began, in milliseconds on the cluster's clock.
-    var birth: UInt64 { number & TransactionID.birthMask }
+    var startTime: UInt64 { number & TransactionID.startTimeMask }
 
     /// An id that `waitsInLine`, with this start time. A random id occasionally has the same marker
     /// bits, which is harmless.
     package func inLine(since time: GroupTime) -> TransactionID {
-        let birth = min(time.milliseconds, TransactionID.birthMask)
-        return TransactionID(process: process, number: 0xFFFE << 48 | birth)
+        let startTime = min(time.milliseconds, TransactionID.startTimeMask)
+        return TransactionID(process: process, number: 0xFFFE << 48 | startTime)
     }
 
-    private static let birthMask: UInt64 = 1 << 48 - 1
+    private static let startTimeMask: UInt64 = 1 << 48 - 1
 
     /// 32 hex digits.
     package var description: String {

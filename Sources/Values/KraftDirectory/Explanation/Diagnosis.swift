@@ -17,7 +17,7 @@ package struct Diagnosis: Sendable {
     private var nodeFindings: [Finding] = []
     /// Why the asking node can't judge the other nodes; nil if it can. If they refuse to talk to
     /// it, they only seem to be down.
-    package private(set) var obstacle: String?
+    package private(set) var blockingReason: String?
     /// The nodes that have left the cluster.
     package let departed: [NodeID]
     private let members: [NodeID]
@@ -38,10 +38,10 @@ package struct Diagnosis: Sendable {
         let peers = conditions.flatMap(\.peers)
         let (answered, left) = (conditions.map(\.node), peers.filter(\.hasLeft).map(\.node))
         departed = left
-        if let own = conditions.first, let trouble = own.troubles.first(where: \.isExclusion) {
-            let text = "node \(own.node) \(trouble.text)"
-            (members, obstacle) = ([own.node], text)
-            nodeFindings = [finding(.init(rawValue: trouble.code), text, members, age: trouble.age)]
+        if let own = conditions.first, let problem = own.problems.first(where: \.isExclusion) {
+            let text = "node \(own.node) \(problem.text)"
+            (members, blockingReason) = ([own.node], text)
+            nodeFindings = [finding(.init(rawValue: problem.code), text, members, age: problem.age)]
             return
         }
         members = Set(answered + peers.map(\.node)).subtracting(left).sorted()  // ordered: sorted
@@ -51,7 +51,7 @@ package struct Diagnosis: Sendable {
         if down.count == members.count - 1 { isolated = answered.first }
         for condition in conditions
         where condition.node == answered[0] || !left.contains(condition.node) {
-            nodeFindings += condition.troubles.map {
+            nodeFindings += condition.problems.map {
                 finding(
                     .init(rawValue: $0.code), "node \(condition.node) \($0.text)", [condition.node],
                     age: $0.age)

@@ -129,7 +129,7 @@ package struct GroupDiagnosis: Sendable {
     private mutating func judgeStates(_ group: NodeCondition.Group) {
         for node in nodes {
             guard let state = state(on: node), state != "running" else { continue }
-            let why = views.first { $0.node == node }?.group.trouble.map { " (\($0))" } ?? ""
+            let why = views.first { $0.node == node }?.group.faultReason.map { " (\($0))" } ?? ""
             let code = state == "recovering" ? .stopped : Explanation.Code(rawValue: state)
             problems.append(
                 Problem(

@@ -68,7 +68,7 @@ package struct NodeCondition: Codable, Sendable {
         var applied: UInt64
         var last: UInt64
         package var members: [Member]
-        var trouble: String?
+        var faultReason: String?
         var divergence: String?
         /// For how long it has had no leader.
         var leaderless: UInt64?
@@ -80,7 +80,7 @@ package struct NodeCondition: Codable, Sendable {
 
     package var node: NodeID
     package var peers: [Peer]
-    package var troubles: [Problem] = []
+    package var problems: [Problem] = []
     @PackedGroups package var groups: [Group] = []
 
     /// Adds `delay` to the peers' silences, so that they can be compared with a report that was
@@ -150,24 +150,24 @@ package struct ProblemWatch: Sendable {
         let left = engine.diskSpace.map { " (\($0.summary))" } ?? ""
         switch disk.condition {
         case .sound where engine.diskSpace?.isLow == true:
-            condition.troubles.append(.init(.diskLow, "has a disk that is nearly full\(left)"))
+            condition.problems.append(.init(.diskLow, "has a disk that is nearly full\(left)"))
         case .sound: break
-        case .slow: condition.troubles.append(.init(.diskSlow, "has a slow disk", age: age))
-        case .full: condition.troubles.append(.init(.diskFull, "has a full disk\(left)", age: age))
+        case .slow: condition.problems.append(.init(.diskSlow, "has a slow disk", age: age))
+        case .full: condition.problems.append(.init(.diskFull, "has a full disk\(left)", age: age))
         case .stalled:
-            condition.troubles.append(.init(.diskStalled, "has a disk that hangs", age: age))
+            condition.problems.append(.init(.diskStalled, "has a disk that hangs", age: age))
         case .failed:
-            condition.troubles.append(.init(.diskFailed, "has a disk that has failed", age: age))
+            condition.problems.append(.init(.diskFailed, "has a disk that has failed", age: age))
         }
         if engine.isShutOut {
-            condition.troubles.append(
+            condition.problems.append(
                 .init(.shutOut, "runs on another data folder than the cluster knows"))
         }
-        if engine.hasLeft { condition.troubles.append(.init(.hasLeft, "has left the cluster")) }
+        if engine.hasLeft { condition.problems.append(.init(.hasLeft, "has left the cluster")) }
         if let conflict = engine.foundingConflict {
             let text =
                 "was founded with \(conflict.own), but node \(conflict.node) with \(conflict.other)"
-            condition.troubles.append(
+            condition.problems.append(
                 .init(conflict.isOutvoted ? .outvoted : .foundingConflict, text))
         }
         condition.groups.reserveCapacity(slots.count)
@@ -189,7 +189,7 @@ package struct ProblemWatch: Sendable {
                     node: $0.node, kind: kind, state: $0.state, match: $0.matchIndex.rawValue,
                     lag: age($0.node) ?? 0)
             },
-            trouble: group.trouble, divergence: group.divergence?.description,
+            faultReason: group.faultReason, divergence: group.divergence?.description,
             leaderless: age(.none))
     }
 }

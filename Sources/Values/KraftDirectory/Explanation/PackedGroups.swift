@@ -46,7 +46,7 @@ extension ByteWriter {
             write(member.match)
             write(member.lag)
         }
-        pack(group.trouble) { $0.writeString($1) }
+        pack(group.faultReason) { $0.writeString($1) }
         pack(group.divergence) { $0.writeString($1) }
         pack(group.leaderless) { $0.write($1) }
         pack(group.size) {
@@ -68,7 +68,7 @@ extension ByteReader {
             name: unpackText(), state: unpackText(), leader: NodeID(rawValue: read()), term: read(),
             commit: read(), applied: read(), last: read(),
             members: (0..<read(UInt8.self)).map { _ in try unpackMember() },
-            trouble: unpackPresence() ? unpackText() : nil,
+            faultReason: unpackPresence() ? unpackText() : nil,
             divergence: unpackPresence() ? unpackText() : nil,
             leaderless: unpackPresence() ? read(UInt64.self) : nil,
             size: unpackPresence() ? unpackSize() : nil,

@@ -36,7 +36,7 @@ package struct NodeAgent: Sendable {
     package private(set) var shortages: [Shortage] = []
     private var rates = CommandRates()
     /// The round in flight. `look` sets it, and the `take` of its result clears it.
-    private var round: (seen: Observation, news: NodeUpdate)?
+    private var round: (seen: Observation, update: NodeUpdate)?
     private var pace = Pace()
     /// Whether the directory's leader has asked for more frequent reports.
     private var hasUrgentWork = false
@@ -111,10 +111,10 @@ package struct NodeAgent: Sendable {
     package var needsSummaries: Bool { pace.needsSummaries }
 
     /// Records a cheap summary of the node between two rounds.
-    package mutating func take(_ glance: Pace.NodeSummary, at now: Instant) {
-        pace.take(glance)
+    package mutating func take(_ summary: Pace.NodeSummary, at now: Instant) {
+        pace.take(summary)
         // Otherwise a node's silence would count from the last round.
-        for node in glance.living { office?.scheduler.hear(node, at: now) }
+        for node in summary.living { office?.scheduler.hear(node, at: now) }
     }
 
     /// Begins a round. Returns `readDirectory` on the directory's leader, and `report` elsewhere.
@@ -122,13 +122,13 @@ package struct NodeAgent: Sendable {
         pace.beginRound(groupCount: seen.groups.count, at: now)
         rates.look(seen.commandsApplied, at: now)
         shortages = seen.shortages(table, after: shortages, at: now)
-        let news = seen.news(rates, table)
-        round = (seen, news)
+        let update = seen.update(rates, table)
+        round = (seen, update)
         guard seen.ledTerm == nil else { return [.readDirectory] }
         office = nil
         var writer = ByteWriter()
         writer.write(needsWholeTable ? 0 : table.version.rawValue)
-        news.encode(into: &writer)
+        update.encode(into: &writer)
         return [.report(writer.bytes)]
     }
 
@@ -154,7 +154,7 @@ package struct NodeAgent: Sendable {
     /// Finishes a round on the directory's leader, and runs the scheduler. Pass nil if the read of
     /// the directory has failed.
     package mutating func take(_ directory: Directory?, at now: Instant) -> [Effect] {
-        guard let (seen, news) = round, let term = seen.ledTerm else { return [] }
+        guard let (seen, update) = round, let term = seen.ledTerm else { return [] }
         round = nil
         guard let directory else { return chores(seen, isCurrent: false) }
         var effects = adopt(directory.table)
@@ -162,7 +162,7 @@ package struct NodeAgent: Sendable {
             (office?.term == term ? office?.scheduler : nil) ?? DirectoryScheduler(now: now)
         // Drop the second reference, or a mutation would copy the scheduler's storage.
         office = nil
-        scheduler.take(news.node, news.groups, at: now)
+        scheduler.take(update.node, update.groups, at: now)
         for peer in seen.peers where peer.isAlive && !peer.hasLeft {
             scheduler.hear(peer.node, at: now)
         }
@@ -197,17 +197,19 @@ package struct NodeAgent: Sendable {
     package mutating func answer(report: [UInt8], at now: Instant) throws(KraftError) -> [UInt8] {
         let told = report.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
-            return try? (version: Epoch(reader.read(UInt64.self)), news: NodeUpdate(from: &reader))
+            return try? (
+                version: Epoch(reader.read(UInt64.self)), update: NodeUpdate(from: &reader)
+            )
         }
-        guard let (version, news) = told else {
+        guard let (version, update) = told else {
             throw KraftError(.badRequest, "body: not a node's report")
         }
-        office?.scheduler.take(news.node, news.groups, at: now)
+        office?.scheduler.take(update.node, update.groups, at: now)
         guard let office else {
             throw KraftError(.notFound, "this node doesn't lead the directory", group: .directory)
         }
-        if office.directory.table.node(news.node.id) != nil {
-            pace.take(reportOf: news.node.id, groupCount: news.groups.count)
+        if office.directory.table.node(update.node.id) != nil {
+            pace.take(reportOf: update.node.id, groupCount: update.groups.count)
         }
         var writer = ByteWriter()
         office.directory.table.changes(since: version).encode(into: &writer)

@@ -60,12 +60,12 @@ extension NodeAgent.Observation {
     private static let manyKeys = 1_000
 
     /// What the node tells the directory's leader.
-    func news(_ rates: CommandRates, _ table: DirectoryTable) -> NodeUpdate {
+    func update(_ rates: CommandRates, _ table: DirectoryTable) -> NodeUpdate {
         var report = NodeReport(node, groups: groups.map(\.name), hasRoom: hasRoom)
         let members = peers.filter { !$0.hasLeft }
         report.missing = members.filter { !$0.isAlive }.map(\.node)
-        report.strangers = members.compactMap { peer in
-            peer.stranger.map { .init(peer.node, store: $0.store, address: $0.address) }
+        report.unknownPeers = members.compactMap { peer in
+            peer.unknownPeer.map { .init(peer.node, store: $0.store, address: $0.address) }
         }
         if format >= .withNodeProfiles {
             // ordered: sorted at once

@@ -39,7 +39,7 @@ package struct Pace: Sendable {
     private var extraSeconds: UInt64 = 0
     /// The strongest activity seen since the last round.
     private var activity = Activity.quiet
-    private var glance: NodeSummary?
+    private var summary: NodeSummary?
     /// On the directory's leader, the number of groups in each node's last report.
     // ordered: looked up only
     private var toldCounts: [NodeID: Int] = [:]
@@ -67,14 +67,14 @@ package struct Pace: Sendable {
     }
 
     mutating func take(_ next: NodeSummary) {
-        defer { glance = next }
-        guard let glance, glance.groupCount == next.groupCount, glance.ledCount == next.ledCount,
-            glance.living == next.living
+        defer { summary = next }
+        guard let summary, summary.groupCount == next.groupCount, summary.ledCount == next.ledCount,
+            summary.living == next.living
         else {
             activity = .moved
             return
         }
-        if glance.entryCount != next.entryCount || next.missesPeer {
+        if summary.entryCount != next.entryCount || next.missesPeer {
             activity = max(activity, .busy)
         }
     }

@@ -56,20 +56,20 @@ extension Directory {
         guard founders.isEmpty || founders.count == new.groups.count else {
             throw Refusal(.badRequest, "founders: each group needs some")
         }
-        var (record, shapes) = (new.record, new.groups)
+        var (record, descriptors) = (new.record, new.groups)
         if !founders.isEmpty, table.hadKeyspace(new.name) {
             // Nodes and clients that were offline may still know the deleted keyspace's groups.
             // Different names keep the replicas apart, and higher epochs override the stale routes.
             record.firstEpoch = DirectoryTable.epoch(after: table.version)
-            for index in shapes.indices {
+            for index in descriptors.indices {
                 let name = GroupName("\(new.name).\(table.version).\(index + 1)")
-                shapes[index].name = name ?? shapes[index].name
-                shapes[index].epoch = record.firstEpoch
+                descriptors[index].name = name ?? descriptors[index].name
+                descriptors[index].epoch = record.firstEpoch
             }
         }
-        try create(record, shapes, copies: record.settings.copies ?? table.policy.copies)
-        for (shape, founders) in zip(shapes, founders) {
-            var group = try group(shape.name)
+        try create(record, descriptors, copies: record.settings.copies ?? table.policy.copies)
+        for (descriptor, founders) in zip(descriptors, founders) {
+            var group = try group(descriptor.name)
             // The founders derive the group's real id, and `renew` records it later.
             (group.founders, group.incarnation) = (founders, 0)
             table.put(group)

@@ -25,7 +25,7 @@ extension NodeUpdate: BinaryCodable {
         // Nodes of format 3 accept further bytes only if the list of missing peers isn't empty.
         guard node.saysMore else { return }
         writer.write(list: node.missing) { $0.write($1) }
-        writer.write(list: node.strangers) { $1.encode(into: &$0) }
+        writer.write(list: node.unknownPeers) { $1.encode(into: &$0) }
         guard let profile = node.profile else { return }
         writer.write(list: profile.serves) { $0.write($1) }
         writer.write(compact: profile.http)
@@ -50,7 +50,7 @@ extension NodeUpdate: BinaryCodable {
         node.missing = try reader.readList(upTo: DirectoryLimits.nodes) {
             reader throws(ByteReader.Malformed) in try reader.readNode()
         }
-        node.strangers = try reader.readList(upTo: DirectoryLimits.nodes) {
+        node.unknownPeers = try reader.readList(upTo: DirectoryLimits.nodes) {
             reader throws(ByteReader.Malformed) in try NodeReport.UnknownPeer(from: &reader)
         }
         if reader.remaining > 0 {
@@ -71,7 +71,7 @@ extension NodeUpdate: BinaryCodable {
 }
 
 extension NodeReport {
-    fileprivate var saysMore: Bool { !missing.isEmpty || !strangers.isEmpty || profile != nil }
+    fileprivate var saysMore: Bool { !missing.isEmpty || !unknownPeers.isEmpty || profile != nil }
 }
 
 extension ByteReader {

@@ -80,7 +80,7 @@ public struct NodeReport: Hashable, Sendable {
     /// The members that it doesn't hear.
     public var missing: [NodeID] = []
     /// Peers that the node refuses, because they use a member's id with a different data folder.
-    public var strangers: [UnknownPeer] = []
+    public var unknownPeers: [UnknownPeer] = []
     /// Further details, which nodes send from format 4 on.
     public var profile: Profile?
     /// True for a placeholder that only records the silence of a node that hasn't reported.

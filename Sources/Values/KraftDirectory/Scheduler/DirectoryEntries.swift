@@ -67,22 +67,22 @@ package enum DirectoryEntries {
     ) -> [DirectoryCommand] {
         var commands: [DirectoryCommand] = []
         if let router, table.keyspace(keyspace) == nil {
-            var shapes: [GroupDescriptor] = []
+            var descriptors: [GroupDescriptor] = []
             var copies = PlacementPolicy().copies
             for owner in router.owners {
                 guard let report = reports.group(owner.group),
                     let part = report.owned ?? router.part(of: owner.group)
                 else { return commands }
                 copies = max(copies, report.members.count { $0.kind != .learner })
-                shapes.append(
+                descriptors.append(
                     GroupDescriptor(
                         owner.group, id: report.id, incarnation: report.incarnation,
                         epoch: report.epoch, part: part))
             }
-            guard let placement = shapes.first?.part?.placement else { return commands }
+            guard let placement = descriptors.first?.part?.placement else { return commands }
             commands.append(
                 .createKeyspace(
-                    KeyspaceRecord(keyspace, kind: router.kind, placement: placement), shapes,
+                    KeyspaceRecord(keyspace, kind: router.kind, placement: placement), descriptors,
                     copies: min(copies, copiesLimit)))
         }
         if table.group(.directory) == nil, let report = reports.group(.directory) {

@@ -219,7 +219,7 @@ public struct DirectoryScheduler: Sendable {
         for order in pending where order.isOver(reports, at: now) { pending.remove(order.group) }
         for group in spared where group.until <= now { spared.remove(group.name) }
         var decided = Actions()
-        decided.commands = directory.news(in: reports, keepsPins: keepsPins)
+        decided.commands = directory.updates(in: reports, keepsPins: keepsPins)
         if let change = table.tokenCopiesChange { decided.commands.append(change) }
         account(at: now, &decided)
         advancePlans(directory, at: now, &decided)
@@ -272,13 +272,13 @@ public struct DirectoryScheduler: Sendable {
             }
             if !isMissed { heardByOthers[node.id] = now }
             let last = max(heard[node.id] ?? began, heardByOthers[node.id] ?? began)
-            let strangers = living.flatMap { reports.node($0.id)?.strangers ?? [] }
+            let unknownPeers = living.flatMap { reports.node($0.id)?.unknownPeers ?? [] }
             guard isMissed, now - last >= timeLimit,
-                let stranger = strangers.first(where: { $0.node == node.id }),
+                let unknownPeer = unknownPeers.first(where: { $0.node == node.id }),
                 directory.table.groups.allSatisfy({ reports.group($0.name) != nil }),
                 reports.canSpare(node.id)
             else { continue }
-            decided.readmissions.append(stranger)
+            decided.readmissions.append(unknownPeer)
             decided.reasons.append(
                 "node \(node.id) is let in without its data, because the one that had it has been "
                     + "silent for \((now - last).rawValue / 1_000_000_000) s")

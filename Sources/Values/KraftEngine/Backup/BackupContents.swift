@@ -82,7 +82,8 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
             let first = firstPart(file.state.name).map { Descriptor(owned: $0, epoch: .first) }
             files.append(
                 Summary(
-                    file: name, name: file.name, descriptor: file.state.shape?.descriptor ?? first,
+                    file: name, name: file.name,
+                    descriptor: file.state.keyRange?.descriptor ?? first,
                     byteCount: byteCount, time: file.state.time))
             identity.writeString(file.name.fileName)
         }
@@ -125,9 +126,11 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
     private func parcel(
         of file: BackupFile<Machine>, _ name: String
     ) throws(KraftError) -> Machine? {
-        guard let shape = file.state.shape, shape.descriptor.outgoing != nil else { return nil }
+        guard let keyRange = file.state.keyRange, keyRange.descriptor.outgoing != nil else {
+            return nil
+        }
         var machine = make()
-        guard let content = Parcel(shape.parcel)?.content, machine.unpack(content) else {
+        guard let content = Parcel(keyRange.parcel)?.content, machine.unpack(content) else {
             throw KraftError(.storage, "\(name): the keys that it was giving away can't be read")
         }
         return machine

@@ -48,7 +48,7 @@ struct BackupFile<Machine: StateMachine> {
 extension EngineState {
     /// No key that the group has had at a position has a higher version.
     func lastVersion(at position: EntryPosition) -> UInt64 {
-        position.index.rawValue + max(shape?.descriptor.versionBase ?? 0, rules.versionBase)
+        position.index.rawValue + max(keyRange?.descriptor.versionBase ?? 0, rules.versionBase)
     }
 }
 

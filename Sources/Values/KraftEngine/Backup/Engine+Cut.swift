@@ -17,10 +17,10 @@ extension Engine {
     package func backupMark(of slot: GroupSlot, firstPart: KeyPart?) -> BackupMark? {
         let slot = slot.rawValue
         guard !isFenced, groups.isValid(slot), groups[slot].canBeMarked else { return nil }
-        let shape = groups[slot].shape
+        let keyRange = groups[slot].keyRange
         let first = firstPart.map { Descriptor(owned: $0, epoch: groups[slot].epoch) }
-        guard let descriptor = shape?.descriptor ?? first else { return nil }
-        var restoration = shape?.restoration
+        guard let descriptor = keyRange?.descriptor ?? first else { return nil }
+        var restoration = keyRange?.restoration
         restoration?.staged = []
         return BackupMark(
             name: groups[slot].name, id: groups[slot].id, term: groups[slot].raft.term,
@@ -70,8 +70,8 @@ extension Engine {
         let slot = slot.rawValue
         // Each file says which keys it has, so a reader can tell whether one is missing.
         var state = appliedState(of: slot)
-        state.shape = state.shape ?? KeyRangeState(descriptor: now.descriptor)
-        state.shape?.restoration = nil
+        state.keyRange = state.keyRange ?? KeyRangeState(descriptor: now.descriptor)
+        state.keyRange?.restoration = nil
         let position = EntryPosition(index: now.appliedIndex, term: term)
         return FrozenGroup(
             SnapshotName(group: now.id, position: position, nonce: cut), state, snapshot())

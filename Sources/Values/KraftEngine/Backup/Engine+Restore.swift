@@ -13,7 +13,7 @@ extension Engine {
     ) {
         guard format >= .restores else { return refuse(.local(token), .badChange) }
         if case .load(let piece) = order,
-            let staged = groups[slot.rawValue].shape?.restoration?.staged,
+            let staged = groups[slot.rawValue].keyRange?.restoration?.staged,
             staged.reduce(piece.bytes.count, { $0 + $1.count }) > format.partLimitBytes
         {
             return refuse(.local(token), .tooLarge)
@@ -24,14 +24,14 @@ extension Engine {
     /// Whether a piece that ends a slice is the next one. Otherwise its slice can't be tried.
     package func awaits(_ piece: RestorePiece, _ slot: GroupSlot) -> Bool {
         piece.ends == .nothing
-            || groups[slot.rawValue].shape?.restoration?.phase
+            || groups[slot.rawValue].keyRange?.restoration?.phase
                 == .loading(attempt: piece.attempt, pieceCount: piece.number)
     }
 
     /// What the state machine would unpack if this piece were applied now; nil if nothing. The
     /// leader tries it first, because replicas halt at what they can't unpack.
     package func content(completedBy piece: RestorePiece, _ slot: GroupSlot) -> [UInt8]? {
-        guard piece.ends != .nothing, let restoration = groups[slot.rawValue].shape?.restoration,
+        guard piece.ends != .nothing, let restoration = groups[slot.rawValue].keyRange?.restoration,
             restoration.phase == .loading(attempt: piece.attempt, pieceCount: piece.number)
         else { return nil }
         return RestoreSlice(restoration.staged + [piece.bytes])?.content
@@ -50,13 +50,13 @@ extension Engine {
             return .remove(KeyPart(allOf: .key))
         case .load(let piece): return try load(piece, slot, index)
         case .open(let backup, let digest):
-            guard let restoration = groups[slot].shape?.restoration, restoration.backup == backup
+            guard let restoration = groups[slot].keyRange?.restoration, restoration.backup == backup
             else { throw .stale }
             guard restoration.isClosed else { return nil }
             guard restoration.phase == .whole else { throw .stale }
             groups[slot].openRestoration(digest: digest)
         case .cancel:
-            guard groups[slot].shape?.restoration?.isBlank == true else { throw .stale }
+            guard groups[slot].keyRange?.restoration?.isBlank == true else { throw .stale }
             groups[slot].cancelRestoration()
         }
         return nil
@@ -65,24 +65,24 @@ extension Engine {
     private mutating func close(
         _ slot: Int, owning owned: KeyPart, backup: UInt64, attempt: UInt64
     ) throws(Descriptor.Rejection) {
-        var shape =
-            groups[slot].shape
+        var keyRange =
+            groups[slot].keyRange
             ?? KeyRangeState(descriptor: Descriptor(owned: owned, epoch: groups[slot].epoch))
-        guard shape.descriptor.outgoing == nil, shape.descriptor.incoming == nil else {
+        guard keyRange.descriptor.outgoing == nil, keyRange.descriptor.incoming == nil else {
             throw .busy
         }
         // These sessions came with a backup.
-        if shape.restoration?.phase == .whole { groups[slot].dropSessions() }
-        shape.restoration = Restoration(
+        if keyRange.restoration?.phase == .whole { groups[slot].dropSessions() }
+        keyRange.restoration = Restoration(
             backup: backup, phase: .loading(attempt: attempt, pieceCount: 0))
-        groups[slot].reshaped(shape)
+        groups[slot].reshaped(keyRange)
         withdrawReads(slot)
     }
 
     private mutating func load(
         _ piece: RestorePiece, _ slot: Int, _ index: LogIndex
     ) throws(Descriptor.Rejection) -> PartExchange? {
-        guard var shape = groups[slot].shape, var restoration = shape.restoration,
+        guard var keyRange = groups[slot].keyRange, var restoration = keyRange.restoration,
             case .loading(piece.attempt, let count) = restoration.phase, piece.number <= count
         else { throw .stale }
         guard piece.number == count else { return nil }
@@ -96,13 +96,13 @@ extension Engine {
         if piece.ends != .nothing {
             guard let slice = RestoreSlice(restoration.staged) else { throw .notOwned }
             restoration.staged = []
-            shape.descriptor.raiseVersions(above: slice.version, at: index)
+            keyRange.descriptor.raiseVersions(above: slice.version, at: index)
             groups[slot].clockAdvanced(to: slice.time)
             if let table = slice.sessions { takeSessions(table, slot) }
             exchange = .unpack(slice.content)
         }
-        shape.restoration = restoration
-        groups[slot].reshaped(shape)
+        keyRange.restoration = restoration
+        groups[slot].reshaped(keyRange)
         return exchange
     }
 
@@ -121,7 +121,7 @@ extension Engine {
 extension Group {
     /// The group serves nothing, because a backup is being restored.
     @inline(__always)
-    var isClosed: Bool { cold.state?.pointee.shape?.restoration?.isClosed ?? false }
+    var isClosed: Bool { cold.state?.pointee.keyRange?.restoration?.isClosed ?? false }
 }
 
 extension FormatVersion {

@@ -25,7 +25,7 @@ public struct QuorumLoss: Sendable {
     public var term: Term
     public var isDamaged: Bool
     /// Why the group can't be recovered from this replica. Nil if it can.
-    public var obstacle: String?
+    public var blockingReason: String?
 
     /// - `lost`: nodes that will never come back with their data.
     /// - `acceptsDamage`: also accept a replica that may have lost something it acknowledged.
@@ -43,11 +43,11 @@ public struct QuorumLoss: Sendable {
         known = group.snapshot?.name.position.index ?? group.first.previous
         term = group.term
         isDamaged = group.isDamaged
-        obstacle = QuorumLoss.obstacle(
+        blockingReason = QuorumLoss.blockingReason(
             group, on: node, lost: lost, acceptsDamage: acceptsDamage)
     }
 
-    private static func obstacle(
+    private static func blockingReason(
         _ group: LogReport.Group, on node: NodeID, lost: [NodeID], acceptsDamage: Bool
     ) -> String? {
         let membership = group.membership

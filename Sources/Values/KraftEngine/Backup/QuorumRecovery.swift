@@ -68,11 +68,12 @@ public struct QuorumRecovery {
             &directory, node: owner.node, clusterID: owner.clusterID, limits: limits,
             seed: dice.next())
         node = owner.node
-        var life = recovered.lists.lives.last ?? .init(number: 0, boot: 0)
+        var bootEpoch = recovered.lists.epochs.last ?? .init(number: 0, boot: 0)
         // The next start won't find the end lost, and would take itself for an older copy.
-        life.number += BootEpochs.skipped(by: recovered)
+        bootEpoch.number += BootEpochs.skipped(by: recovered)
         log = SharedLog(
-            recovered: recovered, node: owner.node, clusterID: owner.clusterID, life: life,
+            recovered: recovered, node: owner.node, clusterID: owner.clusterID,
+            bootEpoch: bootEpoch,
             limits: limits, seed: dice.next())
         self.dice = dice
     }
@@ -235,7 +236,7 @@ public struct QuorumRecovery {
         var (order, entry) = (ByteWriter(), ByteWriter())
         RangeOrder.skip(upTo: now).encode(into: &order)
         entry.write(UInt32(order.count))
-        entry.write(EntryKind.shape.rawValue)
+        entry.write(EntryKind.keyRange.rawValue)
         entry.write(raw: order.bytes)
         write(.entries, entry.bytes, group: id, position, count: 1)
     }

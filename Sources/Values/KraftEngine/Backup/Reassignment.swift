@@ -161,11 +161,11 @@ extension Engine {
     mutating func reassign(
         _ slot: Int, _ part: KeyPart, at epoch: Epoch, to later: Epoch
     ) throws(Descriptor.Rejection) -> PartExchange? {
-        guard var shape = groups[slot].shape else { throw .notOwned }
-        guard shape.child == nil else { throw .busy }
-        let lost = try shape.descriptor.reassign(part, at: epoch, to: later)
-        shape.staged = []
-        groups[slot].reshaped(shape)
+        guard var keyRange = groups[slot].keyRange else { throw .notOwned }
+        guard keyRange.child == nil else { throw .busy }
+        let lost = try keyRange.descriptor.reassign(part, at: epoch, to: later)
+        keyRange.staged = []
+        groups[slot].reshaped(keyRange)
         withdrawReads(slot)
         return lost.isEmpty ? nil : .remove(lost)
     }

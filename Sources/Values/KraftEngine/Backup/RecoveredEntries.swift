@@ -41,7 +41,7 @@ struct RecoveredEntries {
             let other: (kind: EntryKind, payload: [UInt8])? =
                 switch EntryKind(rawValue: run[start + 4]) {
                 case .membership: (.noOp, RecoveredEntries.placeholder)
-                case .shape:
+                case .keyRange:
                     rewrite(
                         RangeOrder.decode(.init(rebasing: run[payloadStart..<end])), first + number)
                 default: nil
@@ -82,7 +82,7 @@ struct RecoveredEntries {
             guard let child = children.first(where: { $0.oldID == id }) else { return nil }
             var writer = ByteWriter()
             RangeOrder.safe(child: Engine.groupID(child.record)).encode(into: &writer)
-            return (.shape, writer.bytes)
+            return (.keyRange, writer.bytes)
         default: return nil
         }
     }

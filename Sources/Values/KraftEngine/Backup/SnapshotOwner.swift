@@ -33,7 +33,7 @@ extension EngineState {
         EngineState(
             name: owner.name, incarnation: owner.incarnation, epoch: owner.epoch ?? epoch,
             time: time, configuration: owner.configuration, sessions: sessions,
-            shape: owner.epoch == nil ? shape : nil,
+            keyRange: owner.epoch == nil ? keyRange : nil,
             rules: owner.epoch == nil ? rules : GroupRules())
     }
 }

@@ -4,18 +4,18 @@ import RaftCore
 /// Nodes compare how their cluster was founded when they connect.
 extension Engine {
     /// How the cluster was founded, as far as this node knows.
-    package var founding: Founding { lives.record.founding }
+    package var founding: Founding { bootEpochs.record.founding }
 
     /// Why a node must be refused whose identity is known; nil if it was founded like this one.
     mutating func foundingRejection(to hello: Hello) -> String? {
-        guard !lives.record.founding.agrees(with: hello.founding) else {
+        guard !bootEpochs.record.founding.agrees(with: hello.founding) else {
             bootstrapMismatch.forget(hello.node)
             judgeBootstrapMismatch()
             return nil
         }
         let reason =
             "conflict: node \(hello.node) was founded with \(hello.founding), "
-            + "this one with \(lives.record.founding)"
+            + "this one with \(bootEpochs.record.founding)"
         let isNew = bootstrapMismatch.note(hello.node, hello.founding, hello.holding)
         judgeBootstrapMismatch()
         if isNew {
@@ -30,23 +30,23 @@ extension Engine {
     /// It believes that only until it has met a majority of its own founders, with whom it might
     /// commit entries. The sender must have this node in its roster.
     func wasAddedLater(toClusterOf hello: Hello) -> Bool {
-        let own = lives.record.founding.members
+        let own = bootEpochs.record.founding.members
         guard configuration.isFoundingAssumed, own.contains(configuration.node),
             hello.founding.isKnown, !hello.founding.members.contains(configuration.node)
         else { return false }
-        let met = own.count { $0 == configuration.node || roster.identity(of: $0).lives > 0 }
+        let met = own.count { $0 == configuration.node || roster.identity(of: $0).bootCount > 0 }
         return met * 2 <= own.count
     }
 
     /// A node that has just joined adopts the founding of the others.
     mutating func learnFounding(_ founding: Founding) {
-        guard !lives.record.founding.isKnown, founding.isKnown else { return }
+        guard !bootEpochs.record.founding.isKnown, founding.isKnown else { return }
         adopt(founding)
     }
 
     mutating func adopt(_ founding: Founding) {
-        lives.learn(founding)
-        _ = writeRecord(.boot, lives.record)
+        bootEpochs.learn(founding)
+        _ = writeRecord(.boot, bootEpochs.record)
     }
 
     mutating func judgeBootstrapMismatch() {
@@ -62,7 +62,7 @@ extension Engine {
             }
             members.append(member.node)
             // This node knows a boot epoch only for nodes that it has accepted before.
-            if member.identity.lives > 0 { agreeing.append(member.node) }
+            if member.identity.bootCount > 0 { agreeing.append(member.node) }
         }
         isOutvoted = bootstrapMismatch.isOutvoted(
             members: members, agreeing: agreeing, former: former, holding: holding)
@@ -99,7 +99,7 @@ extension Engine {
     /// Keys also arrive without commands: from a backup, a split or another group.
     private func hasData(_ slot: Int) -> Bool {
         if groups[slot].commandsApplied > 0 || groups[slot].hasDataInSnapshot { return true }
-        return groups[slot].shape.map { $0.restoration != nil || $0.descriptor.epoch > .first }
+        return groups[slot].keyRange.map { $0.restoration != nil || $0.descriptor.epoch > .first }
             ?? false
     }
 
@@ -110,7 +110,7 @@ extension Engine {
     public var foundingConflict: FoundingConflict? {
         guard let (node, founding, other) = bootstrapMismatch.nodes.first else { return nil }
         return FoundingConflict(
-            own: lives.record.founding, other: founding, node: node, isOutvoted: isOutvoted,
+            own: bootEpochs.record.founding, other: founding, node: node, isOutvoted: isOutvoted,
             holdings: .init(own: holding, other: other))
     }
 

@@ -146,7 +146,7 @@ extension Engine {
             hardState: recovered.hardState,
             log: recovered.terms, snapshot: isHeld ? position : nil,
             options: raftOptions, seed: dice.next(),
-            isWitness: recovered.isWitness, votesHeldUntil: lives.votesHeldUntil, now: now)
+            isWitness: recovered.isWitness, votesHeldUntil: bootEpochs.votesHeldUntil, now: now)
         raft.isReluctant = disk.isBurdened
         let slot = groups.insert(
             Group(recovered, raft, beginning, serial: groups.nextSerial(), now: now))

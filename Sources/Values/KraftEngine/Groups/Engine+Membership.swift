@@ -123,7 +123,7 @@ extension Engine {
         guard !roster.hasLeft else { return }
         var record = invitation.record
         let id = invitation.group
-        if mayHaveForgotten, invitation.boot != lives.boot, !hasParent(of: record) {
+        if mayHaveForgotten, invitation.boot != bootEpochs.boot, !hasParent(of: record) {
             // This node may have held this very replica and forgotten it, unless the replica was
             // added in this boot epoch of the node.
             rare.invitationsDoubted += 1

@@ -33,7 +33,7 @@ struct ColdState {
     var clockLead: ClockLead?
     var division: String?
     var divergence: Divergence?
-    var shape: KeyRangeState?
+    var keyRange: KeyRangeState?
     var rules = GroupRules()
     var worker = WorkerState()
 }
@@ -300,11 +300,11 @@ extension Group {
         }
     }
     /// Nil until the group begins to keep track of the keys that it owns.
-    var shape: KeyRangeState? {
-        get { cold.state?.pointee.shape }
+    var keyRange: KeyRangeState? {
+        get { cold.state?.pointee.keyRange }
         set {
             guard newValue != nil || hasCold else { return }
-            cold.made().pointee.shape = newValue
+            cold.made().pointee.keyRange = newValue
         }
     }
 
@@ -376,17 +376,17 @@ extension Group {
     @inline(__always)
     var hasDamagedMembers: Bool { !(cold.state?.pointee.damagedMembers.isEmpty ?? true) }
     @inline(__always)
-    var hasKeyRange: Bool { cold.state?.pointee.shape != nil }
+    var hasKeyRange: Bool { cold.state?.pointee.keyRange != nil }
     /// What is added to log indexes for the group's state machine: see `Descriptor.versionBase`.
     @inline(__always)
     var versionBase: UInt64 {
         guard let state = cold.state else { return 0 }
         return max(
-            state.pointee.shape?.descriptor.versionBase ?? 0, state.pointee.rules.versionBase)
+            state.pointee.keyRange?.descriptor.versionBase ?? 0, state.pointee.rules.versionBase)
     }
     @inline(__always)
     var hasUnsafeChild: Bool {
-        guard let state = cold.state, state.pointee.shape?.child != nil else { return false }
-        return state.pointee.shape?.isChildSafe != true
+        guard let state = cold.state, state.pointee.keyRange?.child != nil else { return false }
+        return state.pointee.keyRange?.isChildSafe != true
     }
 }

@@ -193,10 +193,10 @@ struct Group: ~Copyable {
     }
 
     /// The group owns other keys, or begins to keep track of them.
-    mutating func reshaped(_ shape: KeyRangeState) {
-        precondition(shape.descriptor.epoch >= epoch, "an epoch falls")
-        epoch = shape.descriptor.epoch
-        self.shape = shape
+    mutating func reshaped(_ keyRange: KeyRangeState) {
+        precondition(keyRange.descriptor.epoch >= epoch, "an epoch falls")
+        epoch = keyRange.descriptor.epoch
+        self.keyRange = keyRange
     }
 
     @inline(__always)
@@ -219,7 +219,7 @@ struct Group: ~Copyable {
         if let halt, halt.index <= index { self.halt = nil }
         epoch = state.epoch
         time = state.time
-        (shape, rules) = (state.shape, state.rules)
+        (keyRange, rules) = (state.keyRange, state.rules)
         sessions = state.sessions.map { GroupSessions($0) }
         appliedIndex = index
         isStateAwaited = false

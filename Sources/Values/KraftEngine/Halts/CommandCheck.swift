@@ -116,7 +116,7 @@ extension Engine {
     /// Whether the group's state machine can decode what a client proposes.
     @inline(__always)
     func canDecode(_ payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: Int) -> Bool {
-        guard kind != .session, kind != .shape else {
+        guard kind != .session, kind != .keyRange else {
             return kind == .session || rejection(toOrder: payload, slot) == nil
         }
         let command = UnsafeRawBufferPointer(rebasing: payload[kind.proposalHeaderSize...])

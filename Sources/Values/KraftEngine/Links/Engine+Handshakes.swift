@@ -110,10 +110,10 @@ extension Engine {
             claim.isJoin ? rejection(toJoining: hello) : rejection(toLink: hello, now: now)
         guard let rejection else { return true }
         let answer = ownHello(to: hello.node, nonce: 0)
-        let isStranger =
+        let isUnknownFolder =
             noteUnknownPeer(hello, now: now) && answer.remembersAnother(than: hello.store)
         let isCopy = answer.known.rejection(hello) != nil
-        let isReminded = (isStranger || isCopy) && tell && !claim.isJoin
+        let isReminded = (isUnknownFolder || isCopy) && tell && !claim.isJoin
         if isReminded {
             // The sender learns that it had another folder, or a later state of this one.
             sendFrame(

@@ -72,7 +72,7 @@ extension Engine {
 
     mutating func updateNodeDeadline() {
         var deadline = isIntroduced ? joining.deadline : .never
-        deadline = min(deadline, min(disk.deadline, lives.promiseDeadline))
+        deadline = min(deadline, min(disk.deadline, bootEpochs.promiseDeadline))
         deadline = min(deadline, clock.waitsUntil)
         for index in peers.indices {
             deadline = min(
@@ -90,7 +90,7 @@ extension Engine {
         out.put(beat.echo)
         out.put(UInt32(clamping: groupsLed))
         out.put(UInt32(clamping: groups.liveCount))
-        out.put(lives.record.leaseMilliseconds)
+        out.put(bootEpochs.record.leaseMilliseconds)
         out.put((clock.wall?.time(at: now) ?? .zero).milliseconds)
         out.put((clock.isSettled ? clock.time(at: now) : .zero).milliseconds)
         let level = formats.inUse >= .withMemoryLevels ? memory.code : 0
@@ -107,7 +107,7 @@ extension Engine {
         peers[index].liveness.measure(beat.echo, interval: timing.beatInterval, now: now)
         if now >= peers[index].nextDurableRecord { recordDurable(of: index, now: now) }
         peers[index].liveness.receive(
-            beat, promise: .milliseconds(UInt64(lives.record.leaseMilliseconds)),
+            beat, promise: .milliseconds(UInt64(bootEpochs.record.leaseMilliseconds)),
             support: configuration.leaseUse(of: beat.leaseMilliseconds), now: now)
     }
 
@@ -176,17 +176,17 @@ extension Engine {
     func ownHello(to node: NodeID, nonce: UInt64) -> Hello {
         Hello(
             formats: formats.accepted, clusterID: configuration.clusterID,
-            node: configuration.node, expected: node, boot: lives.boot,
-            store: lives.record.store, lives: lives.record.lives,
+            node: configuration.node, expected: node, boot: bootEpochs.boot,
+            store: bootEpochs.record.store, bootCount: bootEpochs.record.bootCount,
             known: roster.identity(of: node), address: configuration.address, info: info,
-            nonce: nonce, founding: lives.record.founding, copyOf: originalToReplace,
+            nonce: nonce, founding: bootEpochs.record.founding, copyOf: originalToReplace,
             holding: holding)
     }
 
     /// The dialled node has answered with a hello that is bound to this node's.
     private mutating func answered(_ index: Int, _ hello: Hello, now: Instant) {
         if hello.node == peers[index].node, isReminder(hello) {
-            let isCopy = hello.known.store == lives.record.store
+            let isCopy = hello.known.store == bootEpochs.record.store
             reminded(by: hello, now: now)
             if isCopy { return }
         }
@@ -202,7 +202,7 @@ extension Engine {
             }
             return linkRefused(index, rejection, now: now)
         }
-        if hello.remembersAnother(than: lives.record.store) {
+        if hello.remembersAnother(than: bootEpochs.record.store) {
             let reason = "refused: " + PeerIdentity.otherFolder(configuration.node)
             return linkRefused(index, reason, now: now)
         }
@@ -233,9 +233,9 @@ extension Engine {
         if hello.node != peers[index].node {
             return "dialled node \(peers[index].node), but node \(hello.node) answered"
         }
-        let stranger = roster.rejection(to: hello)
-        if stranger != nil { rare.identitiesRefused += 1 }
-        return stranger ?? rejectionOfAll ?? self.rejection(toFormat: hello.formats.lowerBound)
+        let unknownPeer = roster.rejection(to: hello)
+        if unknownPeer != nil { rare.identitiesRefused += 1 }
+        return unknownPeer ?? rejectionOfAll ?? self.rejection(toFormat: hello.formats.lowerBound)
     }
 
     /// Changes what peers know about this node (`EngineConfiguration.info`). Connected peers are
@@ -271,7 +271,8 @@ extension Engine {
             _ = writeRecord(.roster, roster[index].record)
         }
         recognise(
-            PeerIdentity(store: hello.store, lives: hello.lives, boot: hello.boot), at: index)
+            PeerIdentity(store: hello.store, bootCount: hello.bootCount, boot: hello.boot),
+            at: index)
         learnFounding(hello.founding)
         judgeBootstrapMismatch()
         let members = peers.indices.filter { !roster[$0].hasLeft }

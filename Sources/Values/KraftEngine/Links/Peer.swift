@@ -43,7 +43,7 @@ struct Peer {
         report.newestFormat = hello.formats.upperBound
         report.folderFormat = hello.formats.lowerBound
         report.hasToldFormats = false
-        report.stranger = nil
+        report.unknownPeer = nil
         report.copySince = .never
         dialPause = pause
         liveness.connected(now: now)
@@ -131,12 +131,12 @@ struct PeerReport {
     /// On this connection.
     var hasToldFormats = false
     /// Who was refused last under the peer's id since the peer was connected, and when.
-    var stranger: UnknownPeer?
+    var unknownPeer: UnknownPeer?
     var unknownPeerRefusedAt = Instant.zero
     /// Since when an older copy of the peer's folder has been answering.
     var copySince = Instant.never
     /// How long an unknown peer is remembered. A refused peer tries again every few seconds.
-    static let strangerMemory = Nanoseconds.seconds(30)
+    static let unknownPeerMemory = Nanoseconds.seconds(30)
     /// What its wall clock showed last.
     var wallClock: ClusterClock.Reading?
 }

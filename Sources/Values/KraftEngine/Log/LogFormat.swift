@@ -35,7 +35,7 @@ enum EntryKind: UInt8 {
     /// A command chosen by a router: 8 bytes of epoch, then the command.
     case routedCommand = 2
     /// Changes which keys the group owns: see `RangeOrder`.
-    case shape = 3
+    case keyRange = 3
     /// The group's members from this entry on.
     case membership = 4
     /// A `SessionChange`: see `SessionEntry`.
@@ -187,7 +187,7 @@ struct BatchHeader: Hashable {
     /// The newest segment prepared so far. If it is missing, records in it may be lost, too.
     var prepared: UInt64
     /// The boot epoch of the node that wrote it.
-    var life: NodeLists.Life
+    var bootEpoch: NodeLists.BootEpoch
 
     func encode(to target: UnsafeMutableRawPointer, nonce: UInt64, offset: Int) {
         target.storeBytes(of: LogFormat.batchMagic.littleEndian, toByteOffset: 8, as: UInt32.self)
@@ -196,8 +196,8 @@ struct BatchHeader: Hashable {
         target.storeBytes(of: sequence.littleEndian, toByteOffset: 24, as: UInt64.self)
         target.storeBytes(of: writeSequence.littleEndian, toByteOffset: 32, as: UInt64.self)
         target.storeBytes(of: prepared.littleEndian, toByteOffset: 40, as: UInt64.self)
-        target.storeBytes(of: life.number.littleEndian, toByteOffset: 48, as: UInt64.self)
-        target.storeBytes(of: life.boot.littleEndian, toByteOffset: 56, as: UInt64.self)
+        target.storeBytes(of: bootEpoch.number.littleEndian, toByteOffset: 48, as: UInt64.self)
+        target.storeBytes(of: bootEpoch.boot.littleEndian, toByteOffset: 56, as: UInt64.self)
         let body = UnsafeRawBufferPointer(
             start: target + 8, count: LogFormat.batchHeaderSize - 8)
         let checksum = LogFormat.checksum(body, seed: nonce ^ UInt64(offset))
@@ -224,11 +224,11 @@ struct BatchHeader: Hashable {
             recordCount: load(12, as: UInt32.self), byteCount: load(16, as: UInt64.self),
             sequence: load(24, as: UInt64.self), writeSequence: load(32, as: UInt64.self),
             prepared: load(40, as: UInt64.self),
-            life: .init(number: load(48, as: UInt64.self), boot: load(56, as: UInt64.self)))
+            bootEpoch: .init(number: load(48, as: UInt64.self), boot: load(56, as: UInt64.self)))
         guard header.byteCount >= UInt64(LogFormat.batchHeaderSize),
             header.byteCount <= UInt64(segment.count - offset),
             header.sequence > 0, header.sequence < ByteReader.numberLimit,
-            header.life.number < ByteReader.numberLimit
+            header.bootEpoch.number < ByteReader.numberLimit
         else { return nil }
         return header
     }
@@ -362,7 +362,7 @@ enum EntryRun {
                 guard EntryStamp.read(payload).milliseconds < ByteReader.numberLimit else {
                     return nil
                 }
-            case .shape:
+            case .keyRange:
                 let payload = UnsafeRawBufferPointer(rebasing: bytes[offset..<(offset + size)])
                 if RangeOrder.decode(payload) == nil { return nil }
             case .membership:

@@ -534,9 +534,9 @@ struct LogRecovery {
             log.firstSequences[segment] = batch.sequence
         }
         newestPrepared = max(newestPrepared, batch.prepared)
-        var life = batch.life
-        life.firstBatch = batch.sequence
-        log.lists.note(life)
+        var bootEpoch = batch.bootEpoch
+        bootEpoch.firstBatch = batch.sequence
+        log.lists.note(bootEpoch)
         for (header, payload, index) in records {
             take(header, payload, at: LogPosition(segment: number, offset: index))
             visit(header, payload)

@@ -23,7 +23,7 @@ public struct LogReport: Sendable {
     /// The sequence of the last complete batch; 0 for an empty log.
     public var lastSequence: UInt64 = 0
     /// How often a node has started on this folder, and the folder's random identifier.
-    public var lives: UInt64 = 0
+    public var bootCount: UInt64 = 0
     public var store: UInt64 = 0
 
     public var isSound: Bool { damages.isEmpty }
@@ -186,7 +186,7 @@ private struct LogReading {
         }
         report.end = .init(segment: log.end.segment, offset: log.end.offset)
         report.lastSequence = max(1, log.nextSequence) - 1
-        report.lives = log.lists.boot?.lives ?? 0
+        report.bootCount = log.lists.boot?.bootCount ?? 0
         report.store = log.store
         report.groups = log.groups.map(LogReading.group)
         // A batch may not fit into the rest of a segment. Then the log continues in the next one.

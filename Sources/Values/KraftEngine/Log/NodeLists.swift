@@ -17,7 +17,7 @@ struct NodeLists {
         var replica: ReplicaID
     }
 
-    struct Life: Hashable {
+    struct BootEpoch: Hashable {
         var number: UInt64
         var boot: UInt64
         /// The sequence of its first batch, or of a later one if that is no longer known.
@@ -31,9 +31,9 @@ struct NodeLists {
 
     /// The newest boot record; nil for a new folder.
     var boot: BootRecord?
-    /// The newest boot epochs, ascending, with the random number of each. At most `lifeLimit`.
-    var lives: [Life] = []
-    static let lifeLimit = 4_096
+    /// The newest boot epochs, ascending, with the random number of each. At most `epochLimit`.
+    var epochs: [BootEpoch] = []
+    static let epochLimit = 4_096
     /// The newest entry of each node.
     var roster: [RosterEntry] = []
     var neighbours: [Neighbour] = []
@@ -58,19 +58,21 @@ struct NodeLists {
     mutating func note(_ boot: BootRecord) {
         self.boot = boot
         if boot.isEarly { format = max(format, .converted) }
-        note(Life(number: boot.lives, boot: boot.boot))
+        note(BootEpoch(number: boot.bootCount, boot: boot.boot))
     }
 
-    mutating func note(_ life: Life) {
-        let index = lives.lastIndex { $0.number <= life.number }
-        if let index, lives[index].number == life.number {
-            guard lives[index].boot != life.boot || lives[index].firstBatch > life.firstBatch
+    mutating func note(_ bootEpoch: BootEpoch) {
+        let index = epochs.lastIndex { $0.number <= bootEpoch.number }
+        if let index, epochs[index].number == bootEpoch.number {
+            guard
+                epochs[index].boot != bootEpoch.boot
+                    || epochs[index].firstBatch > bootEpoch.firstBatch
             else { return }
-            lives[index] = life
+            epochs[index] = bootEpoch
         } else {
-            lives.insert(life, at: index.map { $0 + 1 } ?? 0)
+            epochs.insert(bootEpoch, at: index.map { $0 + 1 } ?? 0)
         }
-        if lives.count > NodeLists.lifeLimit { lives.removeFirst() }
+        if epochs.count > NodeLists.epochLimit { epochs.removeFirst() }
     }
 
     mutating func note(_ entry: RosterEntry) {
@@ -104,7 +106,7 @@ struct NodeLists {
     mutating func add(_ part: NodeLists) {
         isForgetful = isForgetful || part.isForgetful
         format = max(format, part.format)
-        for life in part.lives { note(life) }
+        for bootEpoch in part.epochs { note(bootEpoch) }
         if let boot = part.boot { note(boot) }
         for entry in part.roster { note(entry) }
         for neighbour in part.neighbours { note(neighbour.identity, of: neighbour.node) }
@@ -131,8 +133,8 @@ struct NodeLists {
             part = NodeLists()
             count = 0
         }
-        for item in lives {
-            part.lives.append(item)
+        for item in epochs {
+            part.epochs.append(item)
             next()
         }
         for item in roster {
@@ -162,12 +164,12 @@ extension NodeLists: BinaryCodable {
     private static let batchesFlag: UInt8 = 16
 
     private var namesBatches: Bool {
-        lives.contains { $0.firstBatch != .max } || neighbours.contains { $0.identity.durable > 0 }
+        epochs.contains { $0.firstBatch != .max } || neighbours.contains { $0.identity.durable > 0 }
     }
 
     /// Leaves out what a program can't read that knows only the oldest format.
     mutating func forgetBatches() {
-        for index in lives.indices { lives[index].firstBatch = .max }
+        for index in epochs.indices { epochs[index].firstBatch = .max }
         for index in neighbours.indices { neighbours[index].identity.durable = 0 }
     }
 
@@ -179,10 +181,10 @@ extension NodeLists: BinaryCodable {
             UInt8(boot == nil ? 0 : 1) | UInt8(isForgetful ? 2 : 0) | formatFlag | batchesFlag)
         if formatFlag != 0 { writer.write(format.rawValue) }
         boot?.encode(into: &writer)
-        writer.write(UInt32(lives.count))
-        for life in lives {
-            writer.write(life.number)
-            writer.write(life.boot)
+        writer.write(UInt32(epochs.count))
+        for bootEpoch in epochs {
+            writer.write(bootEpoch.number)
+            writer.write(bootEpoch.boot)
         }
         writer.write(UInt32(roster.count))
         for entry in roster { entry.encode(into: &writer) }
@@ -202,7 +204,7 @@ extension NodeLists: BinaryCodable {
             writer.write(position: former.replica.added)
         }
         guard batchesFlag != 0 else { return }
-        for life in lives { writer.write(life.firstBatch) }
+        for bootEpoch in epochs { writer.write(bootEpoch.firstBatch) }
         for neighbour in neighbours { writer.write(neighbour.identity.durable) }
     }
 
@@ -218,7 +220,7 @@ extension NodeLists: BinaryCodable {
             boot = try BootRecord(from: &reader, isEarly: flags & NodeLists.earlyFlag != 0)
         }
         for _ in 0..<(try reader.read(UInt32.self)) {
-            lives.append(Life(number: try reader.read(), boot: try reader.read()))
+            epochs.append(BootEpoch(number: try reader.read(), boot: try reader.read()))
         }
         for _ in 0..<(try reader.read(UInt32.self)) {
             roster.append(try RosterEntry(from: &reader))
@@ -239,7 +241,7 @@ extension NodeLists: BinaryCodable {
                 Former(group: group, replica: ReplicaID(added: try reader.readPosition())))
         }
         guard flags & NodeLists.batchesFlag != 0 else { return }
-        for index in lives.indices { lives[index].firstBatch = try reader.read() }
+        for index in epochs.indices { epochs[index].firstBatch = try reader.read() }
         for index in neighbours.indices { neighbours[index].identity.durable = try reader.read() }
         guard namesBatches else { throw ByteReader.Malformed() }
     }

@@ -38,7 +38,7 @@ struct SharedLog {
     }
 
     private let identity: (node: NodeID, clusterID: String, store: UInt64)
-    private let life: NodeLists.Life
+    private let bootEpoch: NodeLists.BootEpoch
     private let limits: EngineConfiguration.LogLimits
     let blockSizeBytes: Int
 
@@ -91,11 +91,11 @@ struct SharedLog {
     private static let recyclableLimit = 2
 
     init(
-        recovered: RecoveredLog, node: NodeID, clusterID: String, life: NodeLists.Life,
+        recovered: RecoveredLog, node: NodeID, clusterID: String, bootEpoch: NodeLists.BootEpoch,
         limits: EngineConfiguration.LogLimits, seed: UInt64
     ) {
         identity = (node, clusterID, recovered.store)
-        self.life = life
+        self.bootEpoch = bootEpoch
         self.limits = limits
         blockSizeBytes = min(1 << 20, LogFormat.roundUp(limits.segmentSizeBytes / 8, to: 4_096))
         nonces = recovered.nonces
@@ -268,7 +268,7 @@ struct SharedLog {
         let header = BatchHeader(
             recordCount: batch.recordCount, byteCount: UInt64(batch.byteCount),
             sequence: batch.sequence, writeSequence: writeSequence, prepared: preparedUpTo,
-            life: life)
+            bootEpoch: bootEpoch)
         let base = batch.block.base + batch.blockOffset
         let nonce = nonce(of: batch.position.segment)
         header.encode(to: base, nonce: nonce, offset: batch.position.offset)

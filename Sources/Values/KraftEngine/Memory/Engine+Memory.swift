@@ -51,7 +51,7 @@ extension Engine {
 
     /// Whether a full node refuses a proposal.
     func addsData(_ payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: Int) -> Bool {
-        guard kind != .session, kind != .shape,
+        guard kind != .session, kind != .keyRange,
             // Without the directory and the tokens, nobody could help.
             !groups[slot].name.string.hasPrefix("kraft.")
         else { return false }

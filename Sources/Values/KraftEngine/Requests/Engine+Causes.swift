@@ -33,14 +33,14 @@ extension Engine {
     ///
     /// - `child`: the group that a split would make.
     package func errorBlockingRangeChange(_ slot: GroupSlot, into child: GroupName?) -> String? {
-        let (shape, membership) = (
-            groups[slot.rawValue].shape, groups[slot.rawValue].raft.membership
+        let (keyRange, membership) = (
+            groups[slot.rawValue].keyRange, groups[slot.rawValue].raft.membership
         )
         if let child, groups.slot(named: child) != nil { return "the name \(child) is in use" }
         if let child, QuorumRecovery.isDraft(child) { return "the name \(child) is reserved" }
         if groups[slot.rawValue].isClosed { return "a backup is being restored into the group" }
-        if shape?.child != nil { return "the group's last split isn't over" }
-        if shape?.descriptor.outgoing != nil { return "the group is giving keys to another one" }
+        if keyRange?.child != nil { return "the group's last split isn't over" }
+        if keyRange?.descriptor.outgoing != nil { return "the group is giving keys to another one" }
         guard child != nil else { return nil }
         if membership.goal != nil || membership.isJoint {
             return "the group's members are being changed"

@@ -42,18 +42,18 @@ extension Engine {
             groups[slot].raft.isLeader && !groups[slot].raft.isTransferring && !clock.isWaiting
             && !groups[slot].isPaused
         if isLeading {
-            if groups[slot].isClosed, kind != .shape, groups[slot].hasAppliedOwnTerm {
+            if groups[slot].isClosed, kind != .keyRange, groups[slot].hasAppliedOwnTerm {
                 return refuse(origin, .unavailable)
             }
             guard hasLogRoom, !disk.isReadOnly || !disk.isUnwritable else {
                 return refuse(origin, disk.isFull ? .diskFull : .overloaded)
             }
-            if groups[slot].machine != .onLoop, kind != .shape, kind != .session {
+            if groups[slot].machine != .onLoop, kind != .keyRange, kind != .session {
                 guard !hasFullBacklog(slot) else { return refuse(origin, .overloaded) }
                 confineIfDue(slot)
             }
             guard canDecode(command, kind, slot) else {
-                let rejection = kind == .shape ? rejection(toOrder: command, slot) : nil
+                let rejection = kind == .keyRange ? rejection(toOrder: command, slot) : nil
                 return refuse(origin, rejection ?? .malformed)
             }
             if isSomeDiskFull || disk.isReadOnly, lacksDiskSpace(for: command, kind, slot) {
@@ -92,8 +92,8 @@ extension Engine {
             let first = position
             var count = 0
             var size = stage.stampSize(of: proposals[Int(position)])
-            // A `shape` entry has no timestamp, so the next command must begin a run.
-            let runLimit = proposals[Int(position)].kind == .shape ? 0 : runLimit
+            // A `keyRange` entry has no timestamp, so the next command must begin a run.
+            let runLimit = proposals[Int(position)].kind == .keyRange ? 0 : runLimit
             while position >= 0 {
                 let entrySize = proposals[Int(position)].entrySize
                 if count > 0, size + entrySize > runLimit { break }

@@ -54,7 +54,7 @@ struct StagingBuffer {
     }
 
     /// Writes the first proposal of a run as an entry, which has a timestamp unless its kind is
-    /// `shape`. It takes `stampSize` more than `entrySize`. Returns where the next entry goes.
+    /// `keyRange`. It takes `stampSize` more than `entrySize`. Returns where the next entry goes.
     func writeFirst(
         _ proposal: Proposal, stamp: GroupTime, to target: UnsafeMutableRawPointer
     ) -> UnsafeMutableRawPointer {
@@ -73,7 +73,7 @@ struct StagingBuffer {
     func stampSize(of first: Proposal) -> Int { first.kind == .command ? EntryStamp.size : 0 }
 
     /// Writes a proposal as an entry and returns where the next one goes. `stamp` is used only for
-    /// session entries and some `shape` entries.
+    /// session entries and some `keyRange` entries.
     @inline(__always)
     func write(
         _ proposal: Proposal, stamp: GroupTime, to target: UnsafeMutableRawPointer
@@ -89,7 +89,7 @@ struct StagingBuffer {
         }
         index.copyMemory(from: bytes.base + proposal.offset, byteCount: proposal.count)
         if kind.isOfSession { EntryStamp.write(stamp, to: index) }
-        if kind == .shape { RangeOrder.stamp(index, count: proposal.count, stamp) }
+        if kind == .keyRange { RangeOrder.stamp(index, count: proposal.count, stamp) }
         return index + proposal.count
     }
 

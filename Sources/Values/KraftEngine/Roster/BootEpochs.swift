@@ -11,7 +11,7 @@ struct BootEpochs {
     /// node.
     let votesHeldUntil: Instant
     /// The known boot epochs, by their numbers.
-    private var known: [UInt64: NodeLists.Life] = [:]  // ordered: looked up only
+    private var known: [UInt64: NodeLists.BootEpoch] = [:]  // ordered: looked up only
     private let oldest: UInt64
 
     /// Begins a boot epoch.
@@ -25,21 +25,21 @@ struct BootEpochs {
     ) {
         let lists = recovered.lists
         // Also count boot epochs whose boot record was lost.
-        let lives = max(lists.boot?.lives ?? 0, lists.lives.last?.number ?? 0)
+        let bootCount = max(lists.boot?.bootCount ?? 0, lists.epochs.last?.number ?? 0)
         let promised = recovered.lists.boot?.holdMilliseconds ?? 0
-        let isBootLost = recovered.isEndLost || lives > (lists.boot?.lives ?? 0)
+        let isBootLost = recovered.isEndLost || bootCount > (lists.boot?.bootCount ?? 0)
         // Logs of format 2 have no founding. The members that a node is configured with may have
         // changed since, so a founding counts only if the program has stated one.
         let isStated = lists.boot?.isEarly == true && !founding.settings.isEmpty
         record = BootRecord(
-            store: store, lives: lives + 1 + BootEpochs.skipped(by: recovered),
+            store: store, bootCount: bootCount + 1 + BootEpochs.skipped(by: recovered),
             leaseMilliseconds: leaseMilliseconds,
             earlierLeaseMilliseconds: isBootLost ? max(promised, leaseMilliseconds) : promised,
             boot: boot, founding: isStated ? founding : lists.boot?.founding ?? founding)
-        for life in lists.lives { known[life.number] = life }
-        oldest = lists.lives.first?.number ?? 0
-        known[record.lives] = .init(
-            number: record.lives, boot: boot, firstBatch: recovered.nextSequence)
+        for bootEpoch in lists.epochs { known[bootEpoch.number] = bootEpoch }
+        oldest = lists.epochs.first?.number ?? 0
+        known[record.bootCount] = .init(
+            number: record.bootCount, boot: boot, firstBatch: recovered.nextSequence)
         let held = max(promised, isBootLost ? record.holdMilliseconds : 0)
         votesHeldUntil = now + .milliseconds(UInt64(held))
     }
@@ -55,24 +55,26 @@ struct BootEpochs {
 
     /// The random number of this boot epoch.
     var boot: UInt64 { record.boot }
-    var current: NodeLists.Life { .init(number: record.lives, boot: record.boot) }
+    var current: NodeLists.BootEpoch { .init(number: record.bootCount, boot: record.boot) }
 
     /// The newest boot epochs, ascending.
-    var newest: [NodeLists.Life] {
-        known.values.sorted { $0.number < $1.number }.suffix(NodeLists.lifeLimit)
+    var newest: [NodeLists.BootEpoch] {
+        known.values.sorted { $0.number < $1.number }.suffix(NodeLists.epochLimit)
     }
 
     /// Whether this node can be the one that another node remembers. If not, this node runs on an
     /// older copy of its folder: it doesn't know the boot epochs after the copy was made, has had
     /// different ones, or has continued a boot epoch's log before its end.
     func include(_ remembered: PeerIdentity) -> Bool {
-        guard remembered.store == record.store, remembered.lives >= max(1, oldest) else {
+        guard remembered.store == record.store, remembered.bootCount >= max(1, oldest) else {
             return true
         }
         // Earlier boot epochs that are missing were lost by damage.
-        guard let life = known[remembered.lives] else { return remembered.lives < record.lives }
-        let next = known[life.number + 1]?.firstBatch ?? .max
-        return life.boot == remembered.boot && remembered.durable < next
+        guard let bootEpoch = known[remembered.bootCount] else {
+            return remembered.bootCount < record.bootCount
+        }
+        let next = known[bootEpoch.number + 1]?.firstBatch ?? .max
+        return bootEpoch.boot == remembered.boot && remembered.durable < next
     }
 
     /// From now on, others know the folder by this id.

@@ -3,7 +3,7 @@ import RaftCore
 /// Written at the start of each boot epoch of a node.
 struct BootRecord: Hashable, BinaryCodable {
     var store: UInt64
-    var lives: UInt64
+    var bootCount: UInt64
     /// What this boot epoch promises with each beat. The next boot epoch waits until that promise
     /// has expired.
     var leaseMilliseconds: UInt32
@@ -20,7 +20,7 @@ struct BootRecord: Hashable, BinaryCodable {
 
     func encode(into writer: inout ByteWriter) {
         writer.write(store)
-        writer.write(lives)
+        writer.write(bootCount)
         writer.write(leaseMilliseconds)
         writer.write(earlierLeaseMilliseconds)
         writer.write(boot)
@@ -28,11 +28,12 @@ struct BootRecord: Hashable, BinaryCodable {
     }
 
     init(
-        store: UInt64, lives: UInt64, leaseMilliseconds: UInt32, earlierLeaseMilliseconds: UInt32,
+        store: UInt64, bootCount: UInt64, leaseMilliseconds: UInt32,
+        earlierLeaseMilliseconds: UInt32,
         boot: UInt64, founding: Founding = .unknown
     ) {
         self.store = store
-        self.lives = lives
+        self.bootCount = bootCount
         self.leaseMilliseconds = leaseMilliseconds
         self.earlierLeaseMilliseconds = earlierLeaseMilliseconds
         self.boot = boot
@@ -48,7 +49,7 @@ struct BootRecord: Hashable, BinaryCodable {
     init(from reader: inout ByteReader, isEarly: Bool) throws(ByteReader.Malformed) {
         self.isEarly = isEarly
         store = try reader.read()
-        lives = try reader.read()
+        bootCount = try reader.read()
         leaseMilliseconds = try reader.read()
         earlierLeaseMilliseconds = try reader.read()
         boot = try reader.read()

@@ -21,21 +21,21 @@ extension Engine {
         // Ignore a node that has left: after a recovery, it may remember a later state.
         let hasLeft = roster.position(of: hello.node).map { roster[$0].hasLeft } ?? false
         guard rejection == nil, !hasLeft else { return false }
-        guard hello.remembersAnother(than: lives.record.store) else {
-            return !lives.include(hello.known)
+        guard hello.remembersAnother(than: bootEpochs.record.store) else {
+            return !bootEpochs.include(hello.known)
         }
         // If this folder has met the sender before, the other folder is the later one.
-        return !roster.isSuccessor && roster.identity(of: hello.node).lives == 0
+        return !roster.isSuccessor && roster.identity(of: hello.node).bootCount == 0
     }
 
     /// The id that this folder takes if it is an older copy.
-    var nextStore: UInt64 { max(1, lives.boot) }
+    var nextStore: UInt64 { max(1, bootEpochs.boot) }
 
     /// Marks this node's replicas as damaged, after the sender of a reminder has completed the
     /// handshake. This can't wait for readmission: emptied nodes could bootstrap a second cluster
     /// before then.
     mutating func reminded(by hello: Hello, now: Instant) {
-        let isCopy = hello.known.store == lives.record.store
+        let isCopy = hello.known.store == bootEpochs.record.store
         let staysApart =
             !isCopy
             && groups.indices.contains {
@@ -51,9 +51,9 @@ extension Engine {
         doubtReplicas(now: now)
         _ = writeRecord(.identity, roster.succession.record, about: configuration.node)
         guard isCopy else { return }
-        lives.rename(to: nextStore)
+        bootEpochs.rename(to: nextStore)
         // Like a boot record, the id must be durable before others learn of it.
-        bootBatch = writeRecord(.boot, lives.record)
+        bootBatch = writeRecord(.boot, bootEpochs.record)
         effects.closes += handshakes.removeAll()
         for index in peers.indices where !peers[index].link.isDown { dropLink(index, now: now) }
     }
@@ -90,11 +90,11 @@ extension Engine {
     /// Logs how far a peer's log is durable, if that has changed.
     mutating func recordDurable(of index: Int, now: Instant) {
         guard formats.inUse >= .withDurableBatches, hasLogRoom, !disk.isBurdened,
-            let news = roster.recordDurableUpdate(at: index)
+            let update = roster.recordDurableUpdate(at: index)
         else { return }
         peers[index].nextDurableRecord = now + .seconds(1)
         var lists = NodeLists()
-        lists.neighbours = [news]
+        lists.neighbours = [update]
         _ = writeRecord(.nodeLists, lists)
     }
 
@@ -102,7 +102,7 @@ extension Engine {
     /// answered for ten election timeouts, all other peers are connected, and each group that this
     /// node shares with the peer has a leader and is undamaged here.
     mutating func considerCopy(_ hello: Hello, at index: Int, now: Instant) {
-        guard hello.copyOf != 0, !roster.isStranger(hello.copyOf, at: index) else { return }
+        guard hello.copyOf != 0, !roster.isUnknownFolder(hello.copyOf, at: index) else { return }
         peers[index].report.copySince = min(peers[index].report.copySince, now)
         let timeLimit = Nanoseconds(10 * configuration.timing.electionTimeout.rawValue)
         let others = peers.indices.filter { $0 != index && !roster[$0].hasLeft }
@@ -120,7 +120,7 @@ extension Engine {
 
     /// Whether this node remembers a later state of `other` than the folder of `other` holds.
     package func knowsMore(than other: borrowing Engine) -> Bool {
-        !other.lives.include(roster.identity(of: other.configuration.node))
+        !other.bootEpochs.include(roster.identity(of: other.configuration.node))
     }
 
     /// Whether the peer is a founder (an initial node), and a majority of the founders is away. If
@@ -133,7 +133,7 @@ extension Engine {
     }
 
     private func isFirst(_ node: NodeID) -> Bool {
-        let founding = lives.record.founding
+        let founding = bootEpochs.record.founding
         return founding.isKnown ? founding.members.contains(node) : roster.generation(of: node) == 0
     }
 
@@ -157,9 +157,10 @@ extension Engine {
     /// sender is such an unknown peer.
     mutating func noteUnknownPeer(_ hello: Hello, now: Instant) -> Bool {
         guard hello.clusterID == configuration.clusterID, roster.isMember(hello.node),
-            let index = peers.position(of: hello.node), roster.isStranger(hello.store, at: index)
+            let index = peers.position(of: hello.node),
+            roster.isUnknownFolder(hello.store, at: index)
         else { return false }
-        peers[index].report.stranger = UnknownPeer(store: hello.store, address: hello.address)
+        peers[index].report.unknownPeer = UnknownPeer(store: hello.store, address: hello.address)
         peers[index].report.unknownPeerRefusedAt = now
         return true
     }

@@ -92,9 +92,9 @@ extension Engine {
 
     /// Logs and applies an entry if it changes the roster. Returns its batch, or nil otherwise.
     mutating func learn(_ entry: RosterEntry, now: Instant) -> UInt64? {
-        guard let news = roster.news(in: entry) else { return nil }
+        guard let update = roster.update(in: entry) else { return nil }
         let wasSuccessor = roster.isSuccessor
-        take(news, now: now)
+        take(update, now: now)
         // The replicas here may have promised something in the old folder. That is logged before the
         // entry, so that no crash leaves them sound.
         if roster.isSuccessor, !wasSuccessor { doubtReplicas(now: now) }
@@ -113,7 +113,7 @@ extension Engine {
         case .details: return
         case .added: addPeer(entry.node, now: now)
         case .changed(let index, let isBack, let isMoved):
-            peers[index].report.stranger = nil
+            peers[index].report.unknownPeer = nil
             if isBack || isMoved, !isCall(index) { peers[index].link.postponeDial(until: now) }
         }
         effects.notices.append(.rosterChanged(entry.node, hasLeft: entry.hasLeft))
@@ -184,8 +184,10 @@ extension Engine {
 
     mutating func onRoster(_ entries: [RosterEntry], now: Instant) {
         // What is known now may say more than what was heard.
-        let news = entries.filter { learn($0, now: now) != nil }.map { roster.record(of: $0.node) }
-        if !news.isEmpty { broadcastRoster(news) }
+        let update = entries.filter { learn($0, now: now) != nil }.map {
+            roster.record(of: $0.node)
+        }
+        if !update.isEmpty { broadcastRoster(update) }
         for entry in entries where !entry.movedTo.isEmpty {
             guard let index = peers.position(of: entry.node), !peers[index].isReady else {
                 continue
@@ -200,16 +202,16 @@ extension Engine {
 
     /// Logs that the promises of earlier boot epochs have expired.
     mutating func forgetEarlierPromises(now: Instant) {
-        if lives.forgetEarlierPromises(now: now) { _ = writeRecord(.boot, lives.record) }
+        if bootEpochs.forgetEarlierPromises(now: now) { _ = writeRecord(.boot, bootEpochs.record) }
     }
 
     /// Everything that the log says about the node itself.
     var nodeLists: NodeLists {
         var lists = NodeLists()
-        lists.boot = lives.record
+        lists.boot = bootEpochs.record
         lists.isForgetful = isForgetful
         lists.format = formats.inUse
-        lists.lives = lives.newest
+        lists.epochs = bootEpochs.newest
         roster.add(to: &lists, configured: configuration.peers)
         groups.add(to: &lists)
         if formats.inUse < .withDurableBatches { lists.forgetBatches() }

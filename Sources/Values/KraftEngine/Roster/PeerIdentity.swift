@@ -6,7 +6,7 @@ import RaftCore
 struct PeerIdentity: Hashable, BinaryCodable {
     /// 0 if nothing is known, or no longer.
     var store: UInt64 = 0
-    var lives: UInt64 = 0
+    var bootCount: UInt64 = 0
     var boot: UInt64 = 0
     /// The node has said in that boot epoch that its log is durable up to this batch. Not part of
     /// the encoding, because format 3 lacks it.
@@ -16,7 +16,7 @@ struct PeerIdentity: Hashable, BinaryCodable {
     /// may be.
     func rejection(_ hello: Hello) -> String? {
         guard store != 0, hello.store == store else { return nil }
-        if hello.lives < lives || (hello.lives == lives && hello.boot != boot) {
+        if hello.bootCount < bootCount || (hello.bootCount == bootCount && hello.boot != boot) {
             return PeerIdentity.olderCopy(hello.node)
         }
         return nil
@@ -34,19 +34,19 @@ struct PeerIdentity: Hashable, BinaryCodable {
 
     func encode(into writer: inout ByteWriter) {
         writer.write(store)
-        writer.write(lives)
+        writer.write(bootCount)
         writer.write(boot)
     }
 
-    init(store: UInt64 = 0, lives: UInt64 = 0, boot: UInt64 = 0) {
+    init(store: UInt64 = 0, bootCount: UInt64 = 0, boot: UInt64 = 0) {
         self.store = store
-        self.lives = lives
+        self.bootCount = bootCount
         self.boot = boot
     }
 
     init(from reader: inout ByteReader) throws(ByteReader.Malformed) {
         store = try reader.read()
-        lives = try reader.read()
+        bootCount = try reader.read()
         boot = try reader.read()
     }
 }

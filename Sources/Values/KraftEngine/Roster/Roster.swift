@@ -164,7 +164,7 @@ struct Roster {
     }
 
     /// What is known about a node once `entry` has been heard; nil if the entry changes nothing.
-    func news(in entry: RosterEntry) -> RosterEntry? {
+    func update(in entry: RosterEntry) -> RosterEntry? {
         var entry = entry
         entry.movedTo = ""
         let index = position(of: entry.node)
@@ -174,15 +174,15 @@ struct Roster {
         // This node's own configuration applies until the cluster says something newer.
         guard entry.generation > 0 else { return nil }
         let known = index.map { members[$0].entry } ?? own
-        var news = known.merged(with: entry)
-        if let index, known.hasLeft, !news.hasLeft, !entry.folder.isNamed {
+        var update = known.merged(with: entry)
+        if let index, known.hasLeft, !update.hasLeft, !entry.folder.isNamed {
             // It was admitted by a node of an earlier version.
-            news.folder = members[index].lastFolder.awaitingNext
-        } else if let index, !known.folder.isNamed, news.folder.isNamed {
+            update.folder = members[index].lastFolder.awaitingNext
+        } else if let index, !known.folder.isNamed, update.folder.isNamed {
             // Groups here may still count on the folder that only this node remembers.
-            news.folder = news.folder.following(members[index].lastFolder)
+            update.folder = update.folder.following(members[index].lastFolder)
         }
-        return news == known ? nil : news
+        return update == known ? nil : update
     }
 
     /// - `isConnected`: whether the entry's node is connected, so that it is told at once.
@@ -385,7 +385,7 @@ struct Roster {
     }
 
     /// Whether a data folder isn't the one that a node has.
-    func isStranger(_ store: UInt64, at index: Int) -> Bool {
+    func isUnknownFolder(_ store: UInt64, at index: Int) -> Bool {
         store != 0 && !members[index].admits(store)
     }
 

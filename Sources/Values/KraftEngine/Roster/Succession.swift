@@ -16,10 +16,11 @@ extension Succession {
     /// The log has it as the identity of the node itself.
     init(of node: NodeID, in lists: NodeLists) {
         let record = lists.neighbours.first { $0.node == node }?.identity ?? PeerIdentity()
-        self.init(formerStore: record.store, newStore: record.boot, staysApart: record.lives != 0)
+        self.init(
+            formerStore: record.store, newStore: record.boot, staysApart: record.bootCount != 0)
     }
 
     var record: PeerIdentity {
-        PeerIdentity(store: formerStore, lives: staysApart ? 1 : 0, boot: newStore)
+        PeerIdentity(store: formerStore, bootCount: staysApart ? 1 : 0, boot: newStore)
     }
 }

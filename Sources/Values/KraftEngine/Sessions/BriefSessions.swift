@@ -6,7 +6,7 @@ import RaftCore
 /// Nobody opens, touches or closes a brief session. Its first command creates it. A full table
 /// never refuses a session, but evicts the oldest one.
 ///
-/// Each command's tag carries its session's start time (`birth` in the code).
+/// Each command's tag carries its session's start time (`startTime` in the code).
 /// Sessions end in order of start time, and `horizon` is the last session that ended. The group
 /// therefore knows every session born after `horizon` that has sent it a command, and it refuses
 /// the commands of all earlier sessions. An evicted session can't be mistaken for a new one. This
@@ -17,13 +17,13 @@ struct BriefSessions: Sendable {
     /// The maximum number of sessions. Above this number, the oldest session is evicted.
     static let limit = 32_768
     /// How long a session lives after its first command, unless it is evicted.
-    static let lifeMilliseconds: UInt64 = 60_000
+    static let timeToLiveMilliseconds: UInt64 = 60_000
 
     struct Key: Hashable, Comparable, Sendable {
-        var birth: UInt64
+        var startTime: UInt64
         var id: SessionID
 
-        static func < (a: Key, b: Key) -> Bool { (a.birth, a.id) < (b.birth, b.id) }
+        static func < (a: Key, b: Key) -> Bool { (a.startTime, a.id) < (b.startTime, b.id) }
     }
 
     /// A command's session, and the command's sequence number in that session.
@@ -33,14 +33,14 @@ struct BriefSessions: Sendable {
 
         /// Nil for a command of a session that was opened.
         init?(_ tag: SessionTag) {
-            guard let (birth, number) = tag.brief else { return nil }
-            key = Key(birth: birth.milliseconds, id: tag.session)
+            guard let (startTime, number) = tag.brief else { return nil }
+            key = Key(startTime: startTime.milliseconds, id: tag.session)
             self.number = number
         }
     }
 
     /// The highest key of a session that has ended. It never falls.
-    private var horizon = Key(birth: 0, id: SessionID(0))
+    private var horizon = Key(startTime: 0, id: SessionID(0))
     /// Strictly ascending by key, and all keys are above `horizon`. At most `limit` entries. A
     /// session's `lastUse` starts as the time of its first command, and later commands don't renew
     /// it.
@@ -62,9 +62,10 @@ struct BriefSessions: Sendable {
     mutating func record(_ command: Command, at index: LogIndex, clock: UInt64) {
         let position = lowerBound(command.key)
         if position == count || entries[position].key != command.key {
-            let life = BriefSessions.lifeMilliseconds
+            let timeToLive = BriefSessions.timeToLiveMilliseconds
             entries.insert(
-                (command.key, Session(openedAt: index, ttl: life, lastUse: clock)), at: position)
+                (command.key, Session(openedAt: index, ttl: timeToLive, lastUse: clock)),
+                at: position)
         }
         entries[position].session.insert(.init(sequence: command.number, index: index))
         makeRoom()
@@ -99,7 +100,7 @@ struct BriefSessions: Sendable {
     /// then.
     mutating func expire(at clock: UInt64) {
         while count > 0, entries[0].session.expiry < clock,
-            entries[0].key.birth + BriefSessions.lifeMilliseconds < clock
+            entries[0].key.startTime + BriefSessions.timeToLiveMilliseconds < clock
         {
             horizon = entries.removeFirst().key
         }
@@ -140,11 +141,11 @@ struct BriefSessions: Sendable {
 
 extension BriefSessions {
     func encode(into writer: inout ByteWriter) {
-        writer.write(horizon.birth)
+        writer.write(horizon.startTime)
         writer.write(horizon.id.rawValue)
         writer.write(UInt32(count))
         for (key, session) in entries {
-            writer.write(key.birth)
+            writer.write(key.startTime)
             writer.write(key.id.rawValue)
             session.encode(into: &writer)
         }
@@ -152,11 +153,11 @@ extension BriefSessions {
 
     /// - `clock`: the clock of the `SessionTable` that these sessions belong to.
     init(from reader: inout ByteReader, clock: UInt64) throws(ByteReader.Malformed) {
-        horizon = Key(birth: try reader.readNumber(), id: SessionID(try reader.read()))
+        horizon = Key(startTime: try reader.readNumber(), id: SessionID(try reader.read()))
         let count = try reader.read(UInt32.self)
         guard count <= BriefSessions.limit else { throw ByteReader.Malformed() }
         for _ in 0..<count {
-            let key = Key(birth: try reader.readNumber(), id: SessionID(try reader.read()))
+            let key = Key(startTime: try reader.readNumber(), id: SessionID(try reader.read()))
             let session = try Session(from: &reader)
             guard key > entries.last?.key ?? horizon, session.lastUse <= clock else {
                 throw ByteReader.Malformed()
@@ -175,9 +176,9 @@ extension FormatVersion {
 extension Engine {
     /// The start time for a brief session that begins now. Nil if brief sessions are unavailable,
     /// because the cluster's format is too old or this node doesn't know the time.
-    package func sessionBirth(now: Instant) -> GroupTime? {
+    package func sessionStartTime(now: Instant) -> GroupTime? {
         let time = clock.time(at: now)
-        return format >= .briefSessions && clock.isSettled && time < SessionTag.birthLimit
+        return format >= .briefSessions && clock.isSettled && time < SessionTag.startTimeLimit
             ? time : nil
     }
 }

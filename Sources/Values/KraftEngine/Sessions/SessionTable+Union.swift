@@ -58,10 +58,10 @@ extension SessionTable {
             brief?.unite(with: theirs)
         }
         let known = Set(ended)  // ordered: only for look-ups
-        let news = other.ended.filter { !known.contains($0) }
-        let over = known.union(news)  // ordered: only for look-ups
+        let update = other.ended.filter { !known.contains($0) }
+        let over = known.union(update)  // ordered: only for look-ups
         // Neither group's ended ids may push out all of the other group's.
-        ended.append(contentsOf: news.suffix(SessionTable.endedLimit / 2))
+        ended.append(contentsOf: update.suffix(SessionTable.endedLimit / 2))
         var united: [(id: SessionID, session: Session)] = []
         var (mine, theirs) = (0, 0)
         while mine < ids.count || theirs < other.ids.count {

@@ -132,7 +132,7 @@ extension Engine {
             group: groups[slot].id, position: EntryPosition(index: index, term: term),
             nonce: isStub ? SnapshotName.stubNonce(dice.next()) : dice.next())
         var state = appliedState(of: slot)
-        if isStub { (state.sessions, state.shape) = (nil, nil) }
+        if isStub { (state.sessions, state.keyRange) = (nil, nil) }
         var writer = ByteWriter()
         state.encode(into: &writer)
         groups[slot].captureBegan(name, now: turnTime)
@@ -149,7 +149,7 @@ extension Engine {
             name: groups[slot].name, incarnation: groups[slot].incarnation,
             epoch: groups[slot].epoch, time: groups[slot].time,
             configuration: groups[slot].raft.configuration(at: groups[slot].appliedIndex),
-            sessions: groups[slot].sessions?.table, shape: groups[slot].shape,
+            sessions: groups[slot].sessions?.table, keyRange: groups[slot].keyRange,
             rules: groups[slot].rules)
     }
 

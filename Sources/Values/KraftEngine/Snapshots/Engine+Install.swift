@@ -108,7 +108,7 @@ extension Engine {
     ) {
         let slot = slot.rawValue
         guard !isFenced else { return }
-        if let birth = pendingSplits.end(name) { return begin(birth, deadline: deadline, now: now) }
+        if let split = pendingSplits.end(name) { return begin(split, deadline: deadline, now: now) }
         guard groups.isLive(slot), groups[slot].restoring == name else { return }
         groups[slot].restoreEnded()
         // Another snapshot was installed in the meantime.

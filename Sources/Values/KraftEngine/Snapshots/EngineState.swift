@@ -20,12 +20,12 @@ struct EngineState {
     /// Nil before the group's first session.
     var sessions: SessionTable?
     /// Nil unless the group keeps track of the keys that it owns.
-    var shape: KeyRangeState?
+    var keyRange: KeyRangeState?
     var rules = GroupRules()
 
     /// Must not be called while the machine is working: see `SessionTable.encode`.
     func encode(into writer: inout ByteWriter) {
-        let child = shape?.isChildSafe == true ? shape?.child : nil
+        let child = keyRange?.isChildSafe == true ? keyRange?.child : nil
         let isPlain = child == nil && rules == GroupRules()
         writer.write(isPlain ? EngineState.plainVersion : EngineState.version)
         writer.writeString(name.string)
@@ -41,7 +41,7 @@ struct EngineState {
             writer.write(UInt8(child == nil ? 0 : 1))
             if let child { writer.write(child.rawValue) }
         }
-        shape?.encode(into: &writer)
+        keyRange?.encode(into: &writer)
     }
 
     /// Throws for anything that `encode` could not have written for a snapshot at `position`.
@@ -71,17 +71,17 @@ struct EngineState {
         }
         // Only groups that keep track of their keys have a descriptor, at the end.
         if reader.remaining > 0, !isEarly {
-            shape = try KeyRangeState(from: &reader)
-            guard shape?.descriptor.epoch == epoch else { throw ByteReader.Malformed() }
-            shape?.child = child
-            shape?.isChildSafe = child != nil
+            keyRange = try KeyRangeState(from: &reader)
+            guard keyRange?.descriptor.epoch == epoch else { throw ByteReader.Malformed() }
+            keyRange?.child = child
+            keyRange?.isChildSafe = child != nil
         }
-        guard reader.remaining == 0, child == shape?.child else { throw ByteReader.Malformed() }
+        guard reader.remaining == 0, child == keyRange?.child else { throw ByteReader.Malformed() }
     }
 
     init(
         name: GroupName, incarnation: UInt64, epoch: Epoch, time: GroupTime = .zero,
-        configuration: Raft.Configuration, sessions: SessionTable?, shape: KeyRangeState? = nil,
+        configuration: Raft.Configuration, sessions: SessionTable?, keyRange: KeyRangeState? = nil,
         rules: GroupRules = GroupRules()
     ) {
         self.name = name
@@ -90,7 +90,7 @@ struct EngineState {
         self.time = time
         self.configuration = configuration
         self.sessions = sessions
-        self.shape = shape
+        self.keyRange = keyRange
         self.rules = rules
     }
 

@@ -77,7 +77,7 @@ extension Engine {
     mutating func confineIfDue(_ slot: Int) {
         guard groups[slot].machine == .onDisk, groups[slot].rules.confinement == nil,
             format >= .withGroupRules, turnTime >= groups[slot].worker.nextConfinement,
-            let part = groups[slot].shape?.descriptor.owned ?? groups[slot].worker.firstPart
+            let part = groups[slot].keyRange?.descriptor.owned ?? groups[slot].worker.firstPart
         else { return }
         let deadline = turnTime + .seconds(1)
         groups[slot].postponeConfinement(until: deadline)
@@ -88,7 +88,7 @@ extension Engine {
     func ownership(of slot: Int) -> KeyOwnership? {
         guard groups[slot].machine == .onDisk else { return nil }
         let confinement = groups[slot].rules.confinement
-        return (groups[slot].shape?.descriptor.owned ?? confinement).map {
+        return (groups[slot].keyRange?.descriptor.owned ?? confinement).map {
             KeyOwnership(part: $0, isEnforced: confinement != nil)
         }
     }
@@ -202,7 +202,7 @@ extension Engine {
     package var areRemovalsDurable: Bool { !isFenced && lastRemovalBatch <= log.completed }
 
     /// What all parts of the data folder are marked with.
-    package var storeID: UInt64 { lives.record.store }
+    package var storeID: UInt64 { bootEpochs.record.store }
 
     /// Whether the log relies on the folder of a machine on disk.
     package var hasStubs: Bool {

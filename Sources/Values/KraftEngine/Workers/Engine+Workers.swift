@@ -65,7 +65,9 @@ extension Engine {
             work, ownership: ownership(of: slot), serial: groups[slot].serial, begun: turnTime)
         groups[slot].workBegan(upTo: work.lastIndex, isDividing: work.division != nil)
         // The part doesn't exist yet.
-        if let birth = detached.birth { effects.snapshotRestores.removeAll { $0.name == birth } }
+        if let childState = detached.childState {
+            effects.snapshotRestores.removeAll { $0.name == childState }
+        }
         effects.machineJobs.append(.apply(detached))
     }
 
@@ -80,20 +82,20 @@ extension Engine {
             groups[slot].workEnded(upTo: work.lastIndex, after: now - detached.begun)
             applied(work, replies: replies, deadline: deadline, now: now)
         }
-        guard let birth = detached.birth else { return false }
-        guard let child = groups.slot(of: birth.group) else {
-            _ = pendingSplits.end(birth)
+        guard let childState = detached.childState else { return false }
+        guard let child = groups.slot(of: childState.group) else {
+            _ = pendingSplits.end(childState)
             return false
         }
         effects.snapshotRestores.append(
-            SnapshotRestore(slot: GroupSlot(rawValue: child), name: birth, isOfPart: true))
+            SnapshotRestore(slot: GroupSlot(rawValue: child), name: childState, isOfPart: true))
         return true
     }
 
     /// A worker couldn't do this, because its machine has failed or is gone.
     package mutating func dropped(_ detached: DetachedWork) {
         if isAwaited(detached) { forgetWork(of: detached.work.slot.rawValue) }
-        if let birth = detached.birth { _ = pendingSplits.end(birth) }
+        if let childState = detached.childState { _ = pendingSplits.end(childState) }
     }
 
     private func isAwaited(_ detached: DetachedWork) -> Bool {

@@ -34,7 +34,7 @@ package final class DetachedWork: @unchecked Sendable {
     let serial: UInt64
     let begun: Instant
     /// The group that waits for the part that this work splits off.
-    let birth: SnapshotName?
+    let childState: SnapshotName?
     private let entries: UnsafeMutableBufferPointer<CommittedBatch.Entry>
     private let bytes: UnsafeMutableRawBufferPointer
 
@@ -53,7 +53,11 @@ package final class DetachedWork: @unchecked Sendable {
         }
         self.work = work.with(CommittedBatch(UnsafeBufferPointer(entries)))
         (self.serial, self.begun) = (serial, begun)
-        if case .split(let parting) = work.division { birth = parting.name } else { birth = nil }
+        if case .split(let parting) = work.division {
+            childState = parting.name
+        } else {
+            childState = nil
+        }
     }
 
     deinit {

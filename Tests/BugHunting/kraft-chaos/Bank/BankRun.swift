@@ -27,7 +27,7 @@ struct BankRun {
         let begin = ContinuousClock.now
         let end = begin + .seconds(seconds)
         let isWanted: @Sendable () -> Bool = { [operations] in
-            keys.trouble == nil && ContinuousClock.now < end && totals.acknowledged < operations
+            keys.failure == nil && ContinuousClock.now < end && totals.acknowledged < operations
         }
         func makeClient(_ number: Int) -> BankClient {
             BankClient(number: number, seed: seed, banks: banks, cluster: cluster, totals: totals)
@@ -48,14 +48,14 @@ struct BankRun {
         say("faults: \(nemesis.summary)")
         let perSecond = Int(Double(totals.acknowledged) / (took / .seconds(1)))
         say("transactions: \(perSecond)/s; \(totals.summary)")
-        if let trouble = keys.trouble { totals.report(trouble) }
+        if let failure = keys.failure { totals.report(failure) }
 
         try await cluster.heal()
         do {
             let existing = try await makeClient(clients).audit(&book)
             try await check.settle(existing: existing, totals)
-        } catch let trouble as HarnessError {
-            totals.report(trouble.description)
+        } catch let failure as HarnessError {
+            totals.report(failure.description)
         }
         let order = SerializabilityReport(book.committed)
         say("\(order)")

@@ -8,7 +8,7 @@ final class RosterOperator: Sendable {
     private struct State {
         var joins: [Duration] = []
         var leaves: [Duration] = []
-        var trouble: String?
+        var failure: String?
     }
 
     /// How long a node may take to give its replicas away while others are killed.
@@ -21,7 +21,7 @@ final class RosterOperator: Sendable {
     init(cluster: ChaosCluster, seed: UInt64) { (self.cluster, self.seed) = (cluster, seed) }
 
     /// Why the run has failed, whatever the counters say.
-    var trouble: String? { state.withLock { $0.trouble } }
+    var failure: String? { state.withLock { $0.failure } }
     var joinCount: Int { state.withLock { $0.joins.count } }
     var leaveCount: Int { state.withLock { $0.leaves.count } }
 
@@ -65,7 +65,7 @@ final class RosterOperator: Sendable {
                 }
             }
         } catch {
-            state.withLock { $0.trouble = "\(error)" }
+            state.withLock { $0.failure = "\(error)" }
         }
     }
 

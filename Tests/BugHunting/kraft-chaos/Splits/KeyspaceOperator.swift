@@ -10,7 +10,7 @@ final class KeyspaceOperator: Sendable {
         var declined: [String: Int] = [:]
         var repeated = 0
         var isDone = false
-        var trouble: String?
+        var failure: String?
     }
 
     /// A change that takes longer is stuck, since a majority of the nodes is always up. Where the cluster
@@ -33,7 +33,7 @@ final class KeyspaceOperator: Sendable {
 
     var isDone: Bool { state.withLock { $0.isDone } }
     /// Why the run has failed, whatever the counters say.
-    var trouble: String? { state.withLock { $0.trouble } }
+    var failure: String? { state.withLock { $0.failure } }
     func count(_ kind: KeyChange.Kind) -> Int { state.withLock { $0.ended[kind]?.count ?? 0 } }
 
     var summary: String {
@@ -77,7 +77,7 @@ final class KeyspaceOperator: Sendable {
                 let took = ContinuousClock.now - begin
                 state.withLock { $0.ended[change.kind, default: []].append(took) }
             }
-            guard trouble == nil else { return }
+            guard failure == nil else { return }
             if changes == nil {
                 // Members of groups can change only while their keys don't.
                 let pause = Int.random(in: 200...3_000, using: &random)
@@ -155,7 +155,7 @@ final class KeyspaceOperator: Sendable {
             node = node % cluster.count + 1
             try? await Task.sleep(for: .milliseconds(20))
         }
-        state.withLock { $0.trouble = "\(change) doesn't end: \(last)" }
+        state.withLock { $0.failure = "\(change) doesn't end: \(last)" }
         return false
     }
 

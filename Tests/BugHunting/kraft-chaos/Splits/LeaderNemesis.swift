@@ -9,7 +9,7 @@ final class LeaderNemesis: Nemesis {
 
     init(cluster: ChaosCluster, seed: UInt64) { (self.cluster, self.seed) = (cluster, seed) }
 
-    var trouble: String? { nil }
+    var failure: String? { nil }
     var total: Int { kills.withLock { $0 } }
     var summary: String { "\(total) nodes killed" }
 

@@ -33,7 +33,7 @@ struct SplitsRun {
         let begin = ContinuousClock.now
         let end = begin + .seconds(seconds)
         let isWanted: @Sendable () -> Bool = { [operations] in
-            !keys.isDone && roster?.trouble == nil && ContinuousClock.now < end
+            !keys.isDone && roster?.failure == nil && ContinuousClock.now < end
                 && totals.acknowledged < operations
         }
         async let counting: Void = load.write(while: isWanted)
@@ -62,8 +62,8 @@ struct SplitsRun {
         say("faults: \(nemesis.summary)")
         let perSecond = Int(Double(totals.acknowledged) / (took / .seconds(1)))
         say("writes: \(perSecond)/s; \(totals.summary)")
-        for trouble in [keys.trouble, roster?.trouble] {
-            if let trouble { totals.report(trouble) }
+        for failure in [keys.failure, roster?.failure] {
+            if let failure { totals.report(failure) }
         }
 
         try await cluster.heal()
@@ -89,8 +89,8 @@ struct SplitsRun {
         do {
             let existing = try await check.read(books, totals) + check.count(history.keys)
             try await check.settle(existing: existing, totals)
-        } catch let trouble as HarnessError {
-            totals.report(trouble.description)
+        } catch let failure as HarnessError {
+            totals.report(failure.description)
         }
     }
 

@@ -102,13 +102,13 @@ final class UpgradeOperator: Sendable {
     private func split(into name: String, through node: Int) async throws {
         let groups = await cluster.sharding(seenBy: node)?.groups
         guard let group = groups?.max(by: { $0.keys < $1.keys })?.name else {
-            throw await cluster.trouble(waitingFor: "node \(node) to list the groups")
+            throw await cluster.failure(waitingFor: "node \(node) to list the groups")
         }
         let keys = KeyspaceOperator(cluster: cluster, changes: 1, seed: 0)
         var asked = node
         guard await keys.perform(.split(group, into: name), through: &asked) else {
             throw HarnessError(
-                description: "\(group) wasn't split: \(keys.trouble ?? keys.declined.joined())")
+                description: "\(group) wasn't split: \(keys.failure ?? keys.declined.joined())")
         }
         say("\(group) is split, through node \(asked)")
         try await letClientsWork()
@@ -161,7 +161,7 @@ final class UpgradeOperator: Sendable {
 
     private func wait(for what: String, until isReached: () async throws -> Bool) async throws {
         while try await !isReached() {
-            guard .now < deadline else { throw await cluster.trouble(waitingFor: what) }
+            guard .now < deadline else { throw await cluster.failure(waitingFor: what) }
             try await Task.sleep(for: .milliseconds(20))
         }
     }

@@ -48,8 +48,9 @@ enum KeyRequest: Equatable {
     ) throws(HTTPFault) -> KeyValueStore.Expiry {
         guard let time = try parameters.unsigned("ttl_ms") else { return .never }
         guard time > 0 else { throw .badRequest("ttl_ms: must be at least 1") }
-        guard time <= KeyValueStore.lifeLimitMilliseconds else {
-            throw .badRequest("ttl_ms: must be at most \(KeyValueStore.lifeLimitMilliseconds)")
+        guard time <= KeyValueStore.timeToLiveLimitMilliseconds else {
+            throw .badRequest(
+                "ttl_ms: must be at most \(KeyValueStore.timeToLiveLimitMilliseconds)")
         }
         return .after(milliseconds: time)
     }

@@ -63,12 +63,12 @@ final class RedisPort: PortHandler {
     @exclusivity(unchecked) var traffic = (commands: 0, receivedBytes: 0, sentBytes: 0)
     private var refusedCount = 0
     /// A connection is at the index that its `place` names. The nil entries are exactly those in
-    /// `freePlaces`.
+    /// `freeIndexes`.
     ///
     /// Exclusivity is unchecked, as for `touched` and `turnRouter`: accesses can't overlap, and
     /// each request makes several.
     @exclusivity(unchecked) private var connections: [RedisConnection?] = []
-    private var freePlaces: [Int] = []
+    private var freeIndexes: [Int] = []
     /// The connections to flush at the end of this turn, each at most once.
     @exclusivity(unchecked) private var touched: [RedisConnection] = []
     /// The routing for this turn, if it was needed.
@@ -101,7 +101,7 @@ final class RedisPort: PortHandler {
     // MARK: Connections
 
     func accept(_ socket: PortSocket) -> any PortClient {
-        let index = freePlaces.popLast() ?? connections.count
+        let index = freeIndexes.popLast() ?? connections.count
         if index == connections.count { connections.append(nil) }
         acceptedCount += 1
         let connection = RedisConnection(self, socket, place: index, number: acceptedCount)
@@ -113,7 +113,7 @@ final class RedisPort: PortHandler {
         return connection
     }
 
-    private var connectionCount: Int { connections.count - freePlaces.count }
+    private var connectionCount: Int { connections.count - freeIndexes.count }
 
     /// While more received bytes of a client than this wait to be handled, reading pauses. With many
     /// clients, each has less.
@@ -124,7 +124,7 @@ final class RedisPort: PortHandler {
     func remove(_ connection: RedisConnection) {
         guard connections[connection.place] === connection else { return }
         connections[connection.place] = nil
-        freePlaces.append(connection.place)
+        freeIndexes.append(connection.place)
     }
 
     /// Disconnects a client that never sent a command. False if there is none.

@@ -19,32 +19,34 @@ final class RedisTokens: RedisAuthorizer {
     /// valid, so the client isn't told that its password is wrong.
     @exclusivity(unchecked) private var doubt: KraftError?
     /// Since when the client has lacked a valid token. Nil if it has one or needs none.
-    @exclusivity(unchecked) private var strangerSince: UInt64?
-    private var strangerBytes = 0
+    @exclusivity(unchecked) private var unauthenticatedSince: UInt64?
+    private var unauthenticatedBytes = 0
     /// Called when a token can be looked up again.
     var whenPauseEnds: () -> Void = {}
 
     init(_ gate: AccessGate, _ port: ServicePort, _ socket: PortSocket) {
         (self.gate, self.port, self.socket) = (gate, port, socket)
-        strangerSince = gate.isOptional ? nil : port.now
-        socket.setStranger(!gate.isOptional)
+        unauthenticatedSince = gate.isOptional ? nil : port.now
+        socket.setUnauthenticated(!gate.isOptional)
     }
 
     /// Counts received bytes. Returns false if an unauthenticated client has sent too many.
     func allows(byteCount: Int) -> Bool {
-        guard strangerSince != nil else { return true }
-        strangerBytes += byteCount
-        return strangerBytes <= AccessGate.strangerLimitBytes
+        guard unauthenticatedSince != nil else { return true }
+        unauthenticatedBytes += byteCount
+        return unauthenticatedBytes <= AccessGate.unauthenticatedLimitBytes
     }
 
     /// Whether the client has been unauthenticated for too long. Also notices that a token is no
     /// longer valid, so call this regularly.
     func isOverdue(now: UInt64) -> Bool {
-        if strangerSince == nil, !(identity?.isValid ?? gate.isOptional) {
-            (strangerSince, strangerBytes) = (now, 0)
-            socket.setStranger(true)
+        if unauthenticatedSince == nil, !(identity?.isValid ?? gate.isOptional) {
+            (unauthenticatedSince, unauthenticatedBytes) = (now, 0)
+            socket.setUnauthenticated(true)
         }
-        return strangerSince.map { now - min(now, $0) > AccessGate.strangerLimitNanoseconds }
+        return unauthenticatedSince.map {
+            now - min(now, $0) > AccessGate.unauthenticatedLimitNanoseconds
+        }
             ?? false
     }
 
@@ -56,8 +58,8 @@ final class RedisTokens: RedisAuthorizer {
         pausedSince = nil
         switch answer {
         case .accepted(let found):
-            (identity, strangerSince) = (found, nil)
-            socket.setStranger(false)
+            (identity, unauthenticatedSince) = (found, nil)
+            socket.setUnauthenticated(false)
             return true
         case .refused(let error):
             // The stream asks `refusal` next, unless the password is wrong.

@@ -24,7 +24,7 @@ final class LuaInterpreter: RedisInterpreter {
     // MARK: Keeping
 
     func keep(_ source: [UInt8]) -> String {
-        let name = Cryptography.scriptHash(source).hex
+        let name = Cryptography.sha1(source).hex
         keep(source, as: name)
         return name
     }
@@ -63,7 +63,7 @@ final class LuaInterpreter: RedisInterpreter {
             case .source: return source
             case .input: return input
             case .command: return call(text)
-            case .hash: return Array(Cryptography.scriptHash(text).hex.utf8)
+            case .hash: return Array(Cryptography.sha1(text).hex.utf8)
             case .answer:
                 answer = text
                 return nil

@@ -83,7 +83,9 @@ final class SessionKeeper: Sendable {
 
     private func brief(ttlMilliseconds: UInt64) async -> SessionToken? {
         guard ttlMilliseconds <= SessionToken.ttlDefaultMilliseconds else { return nil }
-        return await server.kraft.sessionBirth().map { SessionToken(brief: .random(), born: $0) }
+        return await server.kraft.sessionStartTime().map {
+            SessionToken(brief: .random(), born: $0)
+        }
     }
 
     /// Opens one session in all groups. If one group fails, the session can't be used.
@@ -148,7 +150,7 @@ final class SessionKeeper: Sendable {
         var fault = HTTPFault.inGroup(name, .unavailable, "no such group on this node")
         fault.forwardTarget = .anyHolder
         do throws(HTTPFault) {
-            let answer = try await server.passingOn(request) { [fault] in throw fault }
+            let answer = try await server.forwarding(request) { [fault] in throw fault }
             guard answer.status != 200 else { return }
             fault = HTTPFault(passedOn: answer)
         } catch {
@@ -178,7 +180,7 @@ final class SessionKeeper: Sendable {
 
     /// Records that a command of the session was executed in some group, and schedules a touch.
     func used(_ token: SessionToken) {
-        if token.birth == nil { schedule { $0.used(token, now: .now) } }
+        if token.startTime == nil { schedule { $0.used(token, now: .now) } }
     }
 
     /// Touches sessions until the task is cancelled.

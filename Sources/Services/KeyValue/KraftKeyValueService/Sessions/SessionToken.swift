@@ -11,18 +11,20 @@ struct SessionToken: Hashable, Sendable {
     var id: SessionID
     var ttlMilliseconds: UInt64
     /// When a brief session was created; nil for other sessions.
-    private(set) var birth: GroupTime?
+    private(set) var startTime: GroupTime?
 
     static let ttlDefaultMilliseconds: UInt64 = 60_000
     static let ttlRange: ClosedRange<UInt64> = 1_000...SessionChange.ttlLimitMilliseconds
 
-    var text: String { birth.map { "\(id)-b\($0.milliseconds)" } ?? "\(id)-\(ttlMilliseconds)" }
+    var text: String { startTime.map { "\(id)-b\($0.milliseconds)" } ?? "\(id)-\(ttlMilliseconds)" }
     var timeToLive: Duration { .milliseconds(Int64(ttlMilliseconds)) }
 
     /// The response body of `POST /v1/sessions`.
     var json: JSON {
         var info = SessionInfo()
-        (info.session, info.ttlMs, info.brief) = (text, ttlMilliseconds, birth == nil ? nil : true)
+        (info.session, info.ttlMs, info.brief) = (
+            text, ttlMilliseconds, startTime == nil ? nil : true
+        )
         return info.json
     }
 
@@ -31,9 +33,9 @@ struct SessionToken: Hashable, Sendable {
         self.ttlMilliseconds = ttlMilliseconds
     }
 
-    init(brief id: SessionID, born birth: GroupTime) {
+    init(brief id: SessionID, born startTime: GroupTime) {
         self.init(id: id, ttlMilliseconds: SessionToken.ttlDefaultMilliseconds)
-        self.birth = birth
+        self.startTime = startTime
     }
 
     /// Nil if the text isn't a token that a client can have received.
@@ -44,10 +46,10 @@ struct SessionToken: Hashable, Sendable {
         else { return nil }
         if let ttl = UInt64(parts[1]), SessionToken.ttlRange.contains(ttl) {
             self.init(id: SessionID(id), ttlMilliseconds: ttl)
-        } else if let birth = UInt64(parts[1].dropFirst()),
-            birth < SessionTag.birthLimit.milliseconds
+        } else if let startTime = UInt64(parts[1].dropFirst()),
+            startTime < SessionTag.startTimeLimit.milliseconds
         {
-            self.init(brief: SessionID(id), born: GroupTime(milliseconds: birth))
+            self.init(brief: SessionID(id), born: GroupTime(milliseconds: startTime))
         } else {
             return nil
         }
@@ -61,7 +63,7 @@ struct SessionUse: Hashable, Sendable {
     var sequence: UInt64
 
     var tag: SessionTag {
-        token.birth.map { SessionTag(brief: token.id, born: $0, number: sequence) }
+        token.startTime.map { SessionTag(brief: token.id, born: $0, number: sequence) }
             ?? SessionTag(session: token.id, sequence: sequence)
     }
 

@@ -49,7 +49,7 @@ struct SQSMessage {
         guard !isFIFO || delay ?? 0 == 0 else {
             throw SQSError.invalid("DelaySeconds: a FIFO queue has one delay for all")
         }
-        let key = given ?? (isFIFO ? Cryptography.hash(Array(body.utf8)).hex : nil)
+        let key = given ?? (isFIFO ? Cryptography.sha256(Array(body.utf8)).hex : nil)
         let notes = [
             ("group", group.map { Array($0.utf8) }), ("key", key.map { Array($0.utf8) }),
             ("trace", system.first?.value),
@@ -83,7 +83,7 @@ struct SQSMessage {
     func receipt(_ id: UInt64, in queue: String, isFIFO: Bool) -> JSON {
         .sparse([
             "MessageId": SQSMessage.id(id, in: queue),
-            "MD5OfMessageBody": .string(Cryptography.checksum(Array(body.utf8)).hex),
+            "MD5OfMessageBody": .string(Cryptography.md5(Array(body.utf8)).hex),
             "MD5OfMessageAttributes": attributes.checksum,
             "MD5OfMessageSystemAttributes": system.checksum,
             "SequenceNumber": isFIFO ? .string("\(id)") : nil,
@@ -127,7 +127,7 @@ struct SQSMessage {
                 "MessageId": SQSMessage.id(first.number, in: first.queue),
                 "ReceiptHandle": .string(
                     "\(call.queue):\(delivery.id):\(String(job.lease, radix: 16))"),
-                "MD5OfBody": .string(Cryptography.checksum(Array(body.utf8)).hex),
+                "MD5OfBody": .string(Cryptography.md5(Array(body.utf8)).hex),
                 "Body": .string(body),
                 "Attributes": .texts(shown), "MD5OfMessageAttributes": attributes.checksum,
                 "MessageAttributes": .object(attributes.map(\.member)),
@@ -218,7 +218,7 @@ extension [MessageAttribute] {
     var checksum: JSON? {
         isEmpty
             ? nil
-            : .string(Cryptography.checksum(sorted { $0.name < $1.name }.flatMap(\.summed)).hex)
+            : .string(Cryptography.md5(sorted { $0.name < $1.name }.flatMap(\.summed)).hex)
     }
 }
 

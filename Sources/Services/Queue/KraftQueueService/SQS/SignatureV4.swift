@@ -70,10 +70,10 @@ struct SignatureV4 {
         let canonical = SignatureV4.canonical(request, names)
         let text = [
             SignatureV4.algorithm, time, scope.joined(separator: "/"),
-            Cryptography.hash(Array(canonical.utf8)).hex,
+            Cryptography.sha256(Array(canonical.utf8)).hex,
         ]
         let expected = (scope + [text.joined(separator: "\n")]).reduce(key) { key, part in
-            Cryptography.signature(of: Array(part.utf8), key: key)
+            Cryptography.hmac(of: Array(part.utf8), key: key)
         }
         guard Cryptography.areEqual(Array(expected.hex.utf8), Array(signature.utf8)) else {
             throw refusal("the signature isn't that of the token's secret")
@@ -134,7 +134,7 @@ struct SignatureV4 {
         }
         return [
             request.method, canonicalPath(request.path), canonicalQuery(request.rawQuery),
-            headers.joined(), names.joined(separator: ";"), Cryptography.hash(request.body).hex,
+            headers.joined(), names.joined(separator: ";"), Cryptography.sha256(request.body).hex,
         ].joined(separator: "\n")
     }
 }

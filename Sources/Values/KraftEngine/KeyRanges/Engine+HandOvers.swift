@@ -40,13 +40,13 @@ extension Engine {
         _ slot: Int, _ index: LogIndex, _ part: KeyPart, of giver: GroupID, to receiver: GroupID,
         at receiverEpoch: Epoch, from epoch: Epoch
     ) throws(Descriptor.Rejection) -> PartExchange {
-        guard var shape = groups[slot].shape else { throw .notOwned }
-        guard shape.child == nil else { throw .busy }
-        try shape.descriptor.give(
+        guard var keyRange = groups[slot].keyRange else { throw .notOwned }
+        guard keyRange.child == nil else { throw .busy }
+        try keyRange.descriptor.give(
             part, by: giver, at: epoch, to: receiver, at: receiverEpoch,
             version: index.rawValue + groups[slot].versionBase)
-        shape.staged = []
-        groups[slot].reshaped(shape)
+        keyRange.staged = []
+        groups[slot].reshaped(keyRange)
         withdrawReads(slot)
         rare.partsGiven += 1
         handOvers.begin(
@@ -63,12 +63,13 @@ extension Engine {
     mutating func settle(
         _ slot: Int, _ id: HandOverID, _ settlement: Descriptor.Settlement
     ) -> PartExchange? {
-        guard var shape = groups[slot].shape, shape.descriptor.settle(id, settlement) else {
+        guard var keyRange = groups[slot].keyRange, keyRange.descriptor.settle(id, settlement)
+        else {
             return nil
         }
-        let parcel = shape.parcel
-        shape.parcel = []
-        groups[slot].reshaped(shape)
+        let parcel = keyRange.parcel
+        keyRange.parcel = []
+        groups[slot].reshaped(keyRange)
         withdrawReads(slot)
         guard settlement == .takeBack else { return nil }
         rare.partsTakenBack += 1
@@ -86,32 +87,32 @@ extension Engine {
         _ slot: Int, _ number: Int, _ bytes: [UInt8], of id: HandOverID, stream: Term,
         at epoch: Epoch
     ) throws(Descriptor.Rejection) -> Int {
-        guard var shape = groups[slot].shape else { throw .notOwned }
-        if try shape.descriptor.stage(number, of: id, stream: stream, at: epoch) {
-            if number == 0 { shape.staged = [] }
-            shape.staged.append(bytes)
-            guard shape.staged.reduce(0, { $0 + $1.count }) <= Parcel.sizeLimitBytes else {
+        guard var keyRange = groups[slot].keyRange else { throw .notOwned }
+        if try keyRange.descriptor.stage(number, of: id, stream: stream, at: epoch) {
+            if number == 0 { keyRange.staged = [] }
+            keyRange.staged.append(bytes)
+            guard keyRange.staged.reduce(0, { $0 + $1.count }) <= Parcel.sizeLimitBytes else {
                 throw .notOwned
             }
-            groups[slot].piecesStaged(in: shape)
+            groups[slot].piecesStaged(in: keyRange)
         }
-        let incoming = shape.descriptor.incoming
+        let incoming = keyRange.descriptor.incoming
         return incoming?.stream == stream ? incoming?.pieceCount ?? 0 : 0
     }
 
     mutating func absorb(
         _ slot: Int, _ index: LogIndex, _ order: RangeOrder.Absorption
     ) throws(Descriptor.Rejection) -> (Descriptor.Answer, PartExchange?) {
-        guard var shape = groups[slot].shape else { throw .notOwned }
-        let epoch = shape.descriptor.epoch
-        let answer = shape.descriptor.absorb(
+        guard var keyRange = groups[slot].keyRange else { throw .notOwned }
+        let epoch = keyRange.descriptor.epoch
+        let answer = keyRange.descriptor.absorb(
             order.part, order.id, stream: order.stream, pieceCount: order.pieceCount,
             version: order.version, index: index, at: order.epoch)
         guard let answer else { throw .busy }
-        guard shape.descriptor.epoch != epoch else { return (answer, nil) }
-        guard let parcel = Parcel(Array(shape.staged.joined())) else { throw .notOwned }
-        shape.staged = []
-        groups[slot].reshaped(shape)
+        guard keyRange.descriptor.epoch != epoch else { return (answer, nil) }
+        guard let parcel = Parcel(Array(keyRange.staged.joined())) else { throw .notOwned }
+        keyRange.staged = []
+        groups[slot].reshaped(keyRange)
         withdrawReads(slot)
         rare.partsTaken += 1
         if let clocks = order.clocks { return (answer, takeIn(parcel, by: clocks, slot)) }
@@ -146,10 +147,10 @@ extension Engine {
     mutating func decline(
         _ slot: Int, _ id: HandOverID, at epoch: Epoch
     ) throws(Descriptor.Rejection) -> Descriptor.Answer {
-        guard var shape = groups[slot].shape else { throw .notOwned }
-        let answer = shape.descriptor.decline(id, at: epoch)
-        if shape.descriptor.incoming == nil { shape.staged = [] }
-        groups[slot].reshaped(shape)
+        guard var keyRange = groups[slot].keyRange else { throw .notOwned }
+        let answer = keyRange.descriptor.decline(id, at: epoch)
+        if keyRange.descriptor.incoming == nil { keyRange.staged = [] }
+        groups[slot].reshaped(keyRange)
         return answer
     }
 
@@ -171,7 +172,7 @@ extension Engine {
 
     /// Continues the hand-over of a part that the group is giving away, if there is one.
     mutating func watchHandOver(_ slot: Int, now: Instant) {
-        guard groups[slot].shape?.descriptor.outgoing != nil else { return }
+        guard groups[slot].keyRange?.descriptor.outgoing != nil else { return }
         handOvers.watch(groups[slot].id, now: now)
         updateNodeDeadline()
     }
@@ -179,8 +180,8 @@ extension Engine {
     mutating func tickHandOvers(now: Instant) {
         guard handOvers.deadline <= now else { return }
         for giver in handOvers.all.map(\.giver) {
-            guard let slot = groups.slot(of: giver), let shape = groups[slot].shape,
-                let outgoing = shape.descriptor.outgoing
+            guard let slot = groups.slot(of: giver), let keyRange = groups[slot].keyRange,
+                let outgoing = keyRange.descriptor.outgoing
             else {
                 handOvers.forget(giver)
                 continue
@@ -192,7 +193,7 @@ extension Engine {
                 continue
             }
             let next = handOvers.next(
-                giver, stream: groups[slot].raft.term, byteCount: shape.parcel.count,
+                giver, stream: groups[slot].raft.term, byteCount: keyRange.parcel.count,
                 limitBytes: format.partLimitBytes, timeout: handOverTimeout, now: now)
             guard let next else { continue }
             if case .settle(let settlement) = next.step {
@@ -200,7 +201,7 @@ extension Engine {
                     .settle(outgoing.id, settlement), GroupSlot(rawValue: slot), .engine,
                     deadline: now + handOverTimeout)
             } else {
-                send(next, about: outgoing, shape.parcel, from: slot, now: now)
+                send(next, about: outgoing, keyRange.parcel, from: slot, now: now)
             }
         }
         handOvers.updateDeadline()
@@ -262,7 +263,7 @@ extension Engine {
         let slot = groups.slot(of: receiver)
         if let slot, groups[slot].raft.isLeader {
             return take(
-                slot, .shape, order, route: 0, origin: .giver(request: next.request),
+                slot, .keyRange, order, route: 0, origin: .giver(request: next.request),
                 deadline: now + handOverTimeout)
         }
         var node = next.target
@@ -278,7 +279,7 @@ extension Engine {
         write(
             .init(
                 request: next.request, group: receiver, timeout: handOverTimeout, route: 0,
-                kind: .shape, commandCount: UInt32(order.count)),
+                kind: .keyRange, commandCount: UInt32(order.count)),
             order, to: index)
     }
 

@@ -22,21 +22,21 @@ import Testing
     @Test func `a cut at another epoch, of foreign keys or during a hand-over changes nothing`() {
         var group = Descriptor(owned: DescriptorTests.keys(from: 5), epoch: .first)
         let before = group
-        func obstacle(_ part: KeyPart, _ epoch: Epoch) -> Descriptor.Rejection? {
+        func rejection(_ part: KeyPart, _ epoch: Epoch) -> Descriptor.Rejection? {
             do throws(Descriptor.Rejection) {
                 _ = try group.split(off: part, at: epoch)
                 return nil
             } catch { return error }
         }
-        #expect(obstacle(DescriptorTests.keys(from: 6), Epoch(2)) == .stale)
-        #expect(obstacle(DescriptorTests.keys(from: 4, to: 7), .first) == .notOwned)
-        #expect(obstacle(KeyPart(noneOf: .key), .first) == .notOwned)
-        #expect(obstacle(KeyPart(allOf: .hash), .first) == .notOwned)
+        #expect(rejection(DescriptorTests.keys(from: 6), Epoch(2)) == .stale)
+        #expect(rejection(DescriptorTests.keys(from: 4, to: 7), .first) == .notOwned)
+        #expect(rejection(KeyPart(noneOf: .key), .first) == .notOwned)
+        #expect(rejection(KeyPart(allOf: .hash), .first) == .notOwned)
         #expect(group == before)
         _ = try? group.give(
             DescriptorTests.keys(from: 8), by: GroupID(1), at: .first, to: GroupID(2), at: .first,
             version: 0)
-        #expect(obstacle(DescriptorTests.keys(from: 6, to: 7), Epoch(2)) == .busy)
+        #expect(rejection(DescriptorTests.keys(from: 6, to: 7), Epoch(2)) == .busy)
     }
 
     @Test func `versions rise when keys come from a group with a longer log`() throws {

@@ -63,7 +63,7 @@ extension Engine {
         var writer = ByteWriter()
         order.encode(into: &writer)
         writer.bytes.withUnsafeBytes {
-            take(slot.rawValue, .shape, $0, route: 0, origin: origin, deadline: deadline)
+            take(slot.rawValue, .keyRange, $0, route: 0, origin: origin, deadline: deadline)
         }
     }
 
@@ -79,7 +79,7 @@ extension Engine {
         }
         do throws(Descriptor.Rejection) {
             var reply: [UInt8] = []
-            let before = groups[slot].shape
+            let before = groups[slot].keyRange
             let refusal = handOvers.refusal(of: groups[slot].id)
             let work = try perform(order, slot, index, reply: &reply)
             if let origin = takePending(slot, at: index) {
@@ -119,9 +119,9 @@ extension Engine {
         case .own(let part, let epoch): try own(slot, part, at: epoch)
         case .raise(let part, let epoch, let later):
             try own(slot, part, at: epoch)
-            guard var shape = groups[slot].shape else { throw .notOwned }
-            try shape.descriptor.raise(to: later)
-            groups[slot].reshaped(shape)
+            guard var keyRange = groups[slot].keyRange else { throw .notOwned }
+            try keyRange.descriptor.raise(to: later)
+            groups[slot].reshaped(keyRange)
         case .split(let part, let parent, let name, let incarnation, let epoch):
             return .split(
                 try split(slot, index, part, of: parent, into: (name, incarnation), at: epoch))
@@ -129,7 +129,7 @@ extension Engine {
             let split = pendingSplits.splits.first {
                 $0.parent == groups[slot].id && $0.here == child
             }
-            if groups[slot].shape?.child == split?.child ?? child {
+            if groups[slot].keyRange?.child == split?.child ?? child {
                 groups[slot].forgetChild()
             }
         case .give(let part, let giver, let receiver, let receiverEpoch, let epoch):
@@ -156,8 +156,8 @@ extension Engine {
         _ slot: Int, _ part: KeyPart, at epoch: Epoch
     ) throws(Descriptor.Rejection) {
         guard groups[slot].epoch == epoch else { throw .stale }
-        if let shape = groups[slot].shape {
-            guard shape.descriptor.owned == part else { throw .notOwned }
+        if let keyRange = groups[slot].keyRange {
+            guard keyRange.descriptor.owned == part else { throw .notOwned }
         } else {
             groups[slot].reshaped(KeyRangeState(descriptor: Descriptor(owned: part, epoch: epoch)))
         }
@@ -167,20 +167,20 @@ extension Engine {
         _ slot: Int, _ index: LogIndex, _ part: KeyPart, of parent: GroupID,
         into new: (name: GroupName, incarnation: UInt64), at epoch: Epoch
     ) throws(Descriptor.Rejection) -> ApplyWork.Parting {
-        guard var shape = groups[slot].shape, shape.descriptor.owned != part else {
+        guard var keyRange = groups[slot].keyRange, keyRange.descriptor.owned != part else {
             throw .notOwned
         }
         let membership = groups[slot].raft.configuration(at: index).membership
-        guard shape.child == nil, let members = membership.forChild else { throw .busy }
-        let descriptor = try shape.descriptor.split(off: part, at: epoch)
+        guard keyRange.child == nil, let members = membership.forChild else { throw .busy }
+        let descriptor = try keyRange.descriptor.split(off: part, at: epoch)
         let record = GroupRecord(
             name: new.name, incarnation: new.incarnation, replica: .initial, base: members,
             origin: GroupOrigin(parent: parent, index: index))
         let id = Engine.groupID(record)
         let child = knownChild(record) ?? id
-        (shape.child, shape.isChildSafe) = (id, false)
-        shape.staged = []
-        groups[slot].reshaped(shape)
+        (keyRange.child, keyRange.isChildSafe) = (id, false)
+        keyRange.staged = []
+        groups[slot].reshaped(keyRange)
         withdrawReads(slot)
         rare.splits += 1
         pendingSplits.watch(
@@ -192,12 +192,12 @@ extension Engine {
         {
             var first = KeyRangeState(descriptor: descriptor)
             // A repeated restore must see that these keys were already loaded from the backup.
-            first.restoration = shape.restoration
+            first.restoration = keyRange.restoration
             let state = EngineState(
                 name: record.name, incarnation: record.incarnation, epoch: descriptor.epoch,
                 time: groups[slot].time,
                 configuration: .init(index: .zero, membership: firstMembers(of: child) ?? members),
-                sessions: groups[slot].sessions?.table, shape: first,
+                sessions: groups[slot].sessions?.table, keyRange: first,
                 rules: groups[slot].rules)
             name = beginPendingSplit(child, index, state, slot)
         }
@@ -259,25 +259,25 @@ extension Engine {
 
     /// The child's state machine has its first state, and the child serves from now on. Until a
     /// snapshot is durable, a restart must rebuild that state.
-    mutating func begin(_ birth: PendingSplits.PendingSplit, deadline: GroupTime?, now: Instant) {
+    mutating func begin(_ split: PendingSplits.PendingSplit, deadline: GroupTime?, now: Instant) {
         // The child may have been removed meanwhile.
-        guard let slot = groups.slot(of: birth.name.group), groups[slot].isOpened,
+        guard let slot = groups.slot(of: split.name.group), groups[slot].isOpened,
             !groups[slot].isLeaving, !groups[slot].isDamaged
         else { return }
-        let position = birth.name.position
+        let position = split.name.position
         if groups[slot].isUnborn {
-            rare.births += 1
+            rare.splitsBegun += 1
             groups[slot].raft.begin(now: now)
             let result = groups[slot].raft.install(
-                position, birth.state.configuration, now: now, effects: &raftEffects)
+                position, split.state.configuration, now: now, effects: &raftEffects)
             precondition(result == .reset, "a group has entries without its first state")
             restartLog(slot, after: position)
             absorb(slot, now: now)
         } else {
-            rare.birthsRepeated += 1
+            rare.splitsRepeated += 1
         }
         groups[slot].requireFreshSnapshot()
-        resume(slot, birth.state, deadline: deadline, at: position.index, now: now)
+        resume(slot, split.state, deadline: deadline, at: position.index, now: now)
     }
 
     /// Whether this replica's log is the only local source of a child's state, because the child
@@ -319,7 +319,7 @@ extension Engine {
     /// Resumes tracking a group's unfinished split, if it has one, after its state was restored
     /// from a snapshot.
     mutating func watchSplit(_ slot: Int, now: Instant) {
-        guard let child = groups[slot].shape?.child else { return }
+        guard let child = groups[slot].keyRange?.child else { return }
         pendingSplits.watch(
             .init(parent: groups[slot].id, child: child, here: child, index: .zero), now: now)
         updateNodeDeadline()
@@ -336,12 +336,12 @@ extension Engine {
         }
         for split in pendingSplits.splits {
             guard let parent = groups.slot(of: split.parent),
-                groups[parent].shape?.child == split.child
+                groups[parent].keyRange?.child == split.child
             else {
                 pendingSplits.forget(split)
                 continue
             }
-            let isKnown = groups[parent].shape?.isChildSafe == true
+            let isKnown = groups[parent].keyRange?.isChildSafe == true
             guard split.nextCheck <= now, isKnown || isSafe(split) else { continue }
             if !isKnown, format >= .withGroupRules {
                 groups[parent].markChildSafe()
@@ -373,21 +373,21 @@ extension Engine {
     ///   can never learn how they end.
     package func mayRemove(_ slot: GroupSlot, isReplaced: Bool) -> Bool {
         guard !keepsForChild(slot.rawValue) else { return false }
-        guard let shape = groups[slot.rawValue].shape, !isReplaced else { return true }
+        guard let keyRange = groups[slot.rawValue].keyRange, !isReplaced else { return true }
         let id = groups[slot.rawValue].id
         for handOver in handOvers.all {
             guard let giver = groups.slot(of: handOver.giver),
-                let outgoing = groups[giver].shape?.descriptor.outgoing
+                let outgoing = groups[giver].keyRange?.descriptor.outgoing
             else { continue }
             if receiver(of: outgoing, from: handOver.giver) == id { return false }
         }
-        return shape.child == nil && shape.descriptor.outgoing == nil
-            && shape.descriptor.incoming == nil
+        return keyRange.child == nil && keyRange.descriptor.outgoing == nil
+            && keyRange.descriptor.incoming == nil
     }
 
     /// The keys that the group owns, and its epoch. Nil if it doesn't keep track of them.
     public func owned(_ slot: GroupSlot) -> (part: KeyPart, epoch: Epoch)? {
-        groups[slot.rawValue].shape.map { ($0.descriptor.owned, $0.descriptor.epoch) }
+        groups[slot.rawValue].keyRange.map { ($0.descriptor.owned, $0.descriptor.epoch) }
     }
 
     /// Whether the group serves requests that a router sent to it at this epoch; nil for requests

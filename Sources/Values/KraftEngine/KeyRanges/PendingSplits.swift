@@ -47,7 +47,7 @@ struct PendingSplits {
 
     func isUnderWay(_ id: GroupID) -> Bool { pendingSplits.contains { $0.name.group == id } }
 
-    mutating func begin(_ birth: PendingSplit) { pendingSplits.append(birth) }
+    mutating func begin(_ split: PendingSplit) { pendingSplits.append(split) }
 
     /// Removes and returns the first state with this name. Nil if there is none, as for the name of
     /// an ordinary snapshot.

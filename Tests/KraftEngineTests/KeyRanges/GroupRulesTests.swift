@@ -60,18 +60,18 @@ struct GroupRulesTests {
             let bytes = SnapshotSample.bytes(of: state)
             let found = try #require(decode(state: bytes))
             #expect(bytes.first == 3)
-            #expect(found.rules == state.rules && found.shape?.child == state.shape?.child)
-            #expect(found.shape?.isChildSafe == state.shape?.isChildSafe)
-            #expect(found.shape?.descriptor == state.shape?.descriptor)
+            #expect(found.rules == state.rules && found.keyRange?.child == state.keyRange?.child)
+            #expect(found.keyRange?.isChildSafe == state.keyRange?.isChildSafe)
+            #expect(found.keyRange?.descriptor == state.keyRange?.descriptor)
         }
     }
 
     @Test func `any other state has the version that released nodes read`() throws {
         var state = try #require(SnapshotSample.statesOfFormat5.last)
         state.rules = GroupRules()
-        state.shape?.isChildSafe = false
+        state.keyRange?.isChildSafe = false
         let bytes = SnapshotSample.bytes(of: state)
-        state.shape?.child = nil
+        state.keyRange?.child = nil
         #expect(bytes.first == 2 && bytes == SnapshotSample.bytes(of: state))
     }
 

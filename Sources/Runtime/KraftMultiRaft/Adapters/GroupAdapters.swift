@@ -5,7 +5,7 @@ import Synchronization
 ///
 /// Written on the loops: each adapter claims and releases names as its engine adds and removes
 /// groups.
-final class GroupPlaces: Sendable {
+final class GroupAdapters: Sendable {
     private struct Names {
         /// The adapter that owns each name.
         var owners: [GroupName: Int] = [:]

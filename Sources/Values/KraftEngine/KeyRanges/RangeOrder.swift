@@ -1,7 +1,7 @@
 import KraftRouting
 import RaftCore
 
-/// The payload of a `shape` entry: changes which keys a group owns.
+/// The payload of a `keyRange` entry: changes which keys a group owns.
 ///
 /// `split` and `give` contain the group's id at that time. A group that is recovered from one
 /// replica gets a new id but applies the same log, and must come to the same children and

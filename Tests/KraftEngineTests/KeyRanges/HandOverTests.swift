@@ -54,7 +54,7 @@ import Testing
     }
 
     private func outgoing(on node: TestNode) -> Descriptor.Outgoing? {
-        node.engine.groups[node.slots[0].rawValue].shape?.descriptor.outgoing
+        node.engine.groups[node.slots[0].rawValue].keyRange?.descriptor.outgoing
     }
 
     private func child(on node: TestNode) -> GroupID? {
@@ -62,7 +62,7 @@ import Testing
     }
 
     private func incoming(on node: TestNode) -> Descriptor.Incoming? {
-        node.engine.groups[node.slots[1].rawValue].shape?.descriptor.incoming
+        node.engine.groups[node.slots[1].rawValue].keyRange?.descriptor.incoming
     }
 
     /// Which of the two groups may be removed.
@@ -212,11 +212,11 @@ import Testing
         let outgoing = try #require(self.outgoing(on: node))
         try node.withEngine { engine in
             let receiver = node.slots[1].rawValue
-            guard var shape = engine.groups[receiver].shape else { return }
+            guard var shape = engine.groups[receiver].keyRange else { return }
             _ = try shape.descriptor.stage(
                 0, of: outgoing.id, stream: Term(1_000), at: outgoing.receiverEpoch)
             shape.staged = [[1]]
-            engine.groups[receiver].shape = shape
+            engine.groups[receiver].keyRange = shape
             engine.startGroup(node.slots[1], now: node.now)
         }
         let last = node.last(1)
@@ -262,10 +262,10 @@ import Testing
         policy.entryLimit = 1
         let isDue = try node.withEngine { engine in
             let slot = node.slots[0].rawValue
-            let shape = engine.groups[slot].shape
-            defer { engine.groups[slot].shape = shape }
+            let shape = engine.groups[slot].keyRange
+            defer { engine.groups[slot].keyRange = shape }
             return [Parcel.sizeLimitBytes, Parcel.sizeLimitBytes + 1].map { size in
-                engine.groups[slot].shape?.parcel = Array(unsafeUninitializedCapacity: size) {
+                engine.groups[slot].keyRange?.parcel = Array(unsafeUninitializedCapacity: size) {
                     $1 = size
                 }
                 return engine.groups[slot].isCaptureDue(policy, now: node.now)

@@ -37,7 +37,7 @@ enum UnknownPeerStep {
 extension Simulation {
     /// An unknown peer connects to a node and misbehaves. This must cost nothing but that peer's
     /// own connection.
-    public func meetStranger(_ conduct: UnknownPeerConduct, at node: NodeID) {
+    public func connectUnknownPeer(_ conduct: UnknownPeerConduct, at node: NodeID) {
         let target = nodes[position(of: node)]
         guard target.isUp else { return }
         pastCoverage.count(.strangers)
@@ -51,12 +51,13 @@ extension Simulation {
     ) {
         let id = ConnectionID(rawValue: target.nextInboundID)
         target.nextInboundID += 2
-        target.strangers.append(id)
+        target.unknownPeers.append(id)
         var time: UInt64 = 0
         func plan(_ step: UnknownPeerStep, _ delay: ClosedRange<UInt64> = 100_000...20_000_000) {
             time += networkRandom.number(in: delay)
             schedule(
-                .node(.stranger(step, id), node: target.position, life: target.life), after: time)
+                .node(.unknownPeer(step, id), node: target.position, bootEpoch: target.bootEpoch),
+                after: time)
         }
         plan(.dial)
         for bytes in portions { plan(.send(bytes)) }
@@ -161,7 +162,7 @@ extension Simulation {
         _ step: UnknownPeerStep, _ id: ConnectionID, _ node: SimulatedNode<Machine>,
         _ box: EngineBox
     ) -> Bool {
-        guard node.strangers.contains(id) else { return false }
+        guard node.unknownPeers.contains(id) else { return false }
         let now = instant(node)
         switch step {
         case .dial: box.engine.step(.accepted(id), now: now)
@@ -169,7 +170,7 @@ extension Simulation {
             badStreams += 1
             bytes.withUnsafeBytes { box.engine.step(.received(id, $0), now: now) }
         case .hangUp:
-            node.strangers.removeAll { $0 == id }
+            node.unknownPeers.removeAll { $0 == id }
             node.closedInTurn.append(id)
             box.engine.step(.closed(id), now: now)
         }

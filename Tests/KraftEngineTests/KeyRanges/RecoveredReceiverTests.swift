@@ -46,7 +46,7 @@ import Testing
                 $0.own(part, $1, at: .first, token: 2, deadline: $2 + .seconds(1), now: $2)
             }
         }
-        let old = try #require(net.glance(receiver, on: 2)).id
+        let old = try #require(net.summary(receiver, on: 2)).id
         for node: NodeID in [2, 3] { net.stop(node) }
         try order(giver, on: 1, net) {
             $0.give(
@@ -75,7 +75,7 @@ import Testing
             }
             try open(receiver, on: 4, net)
             net.run(for: .seconds(3))
-            #expect(net.glance(receiver, on: 2) == nil)
+            #expect(net.summary(receiver, on: 2) == nil)
         }
 
         try start(1, net)

@@ -148,21 +148,22 @@ extension Simulation {
     /// Nodes that hold a group although they aren't members of it.
     public func strays(of group: String) -> [NodeID] {
         let (index, members) = (position(of: group), members(of: group))
-        return nodes.filter { !members.contains($0.id) && glance(index, $0) != nil }.map(\.id)
+        return nodes.filter { !members.contains($0.id) && summary(index, $0) != nil }.map(\.id)
     }
 
-    private func glance(_ group: Int, _ node: SimulatedNode<Machine>) -> Engine.GroupSummary? {
+    private func summary(_ group: Int, _ node: SimulatedNode<Machine>) -> Engine.GroupSummary? {
         guard let box = node.box, let slot = box.engine.slot(of: groupNames[group]) else {
             return nil
         }
-        return box.engine.glance(at: slot)
+        return box.engine.summary(at: slot)
     }
 
     /// Requests that haven't ended a second after their deadline.
     public var overdueRequests: Int {
         requests.count { request in
             !request.isEnded && request.due < .max && request.due + 1_000_000_000 < time
-                && nodes[request.node].life == request.life && !nodes[request.node].isPaused
+                && nodes[request.node].bootEpoch == request.bootEpoch
+                && !nodes[request.node].isPaused
         }
     }
 }

@@ -6,26 +6,26 @@ extension Group {
     /// Stores the outgoing keys' data, together with the group's sessions and its time.
     mutating func packParcel(_ content: UnsafeRawBufferPointer) {
         let parcel = Parcel.pack(content, sessions?.table, time)
-        shape?.parcel = parcel
+        keyRange?.parcel = parcel
     }
 
-    /// Stores `shape`, in which the receiver has staged another piece of an incoming parcel.
-    mutating func piecesStaged(in shape: KeyRangeState) { self.shape = shape }
+    /// Stores `keyRange`, in which the receiver has staged another piece of an incoming parcel.
+    mutating func piecesStaged(in keyRange: KeyRangeState) { self.keyRange = keyRange }
 
     /// Commands may write only the group's own keys, which are `part` until it has a descriptor.
     mutating func confine(to part: KeyPart) { rules.confinement = part }
 
     /// A majority has the first state of the group that was split off, though no entry says so yet.
-    mutating func markChildSafe() { shape?.isChildSafe = true }
+    mutating func markChildSafe() { keyRange?.isChildSafe = true }
 
     /// The log says that the group that was split off is safe, so the split is over.
-    mutating func forgetChild() { shape?.child = nil }
+    mutating func forgetChild() { keyRange?.child = nil }
 
     /// A backup is fully loaded, and the group opens for requests.
     mutating func openRestoration(digest: UInt64) {
-        shape?.restoration?.phase = .open(digest: digest)
+        keyRange?.restoration?.phase = .open(digest: digest)
     }
 
     /// The restore from a backup is cancelled before it has loaded anything.
-    mutating func cancelRestoration() { shape?.restoration = nil }
+    mutating func cancelRestoration() { keyRange?.restoration = nil }
 }

@@ -11,7 +11,7 @@ extension Directory {
     /// side's update is missing, and the table stays as it is.
     ///
     /// - `keepsPins`: false while some nodes may not know `DirectoryCommand.publishKeepingPins`.
-    public func news(in reports: Reports, keepsPins: Bool = true) -> [DirectoryCommand] {
+    public func updates(in reports: Reports, keepsPins: Bool = true) -> [DirectoryCommand] {
         var changes: [Change] = []
         var commands = renewals(in: reports) + foundings(in: reports)
         for report in reports.groups {
@@ -124,14 +124,15 @@ extension Directory {
     }
 
     private func publication(of changes: [Change], keepsPins: Bool) -> DirectoryCommand {
-        let shapes = changes.map { change in
+        let descriptors = changes.map { change in
             GroupDescriptor(
                 change.report.name, id: change.report.id, incarnation: change.report.incarnation,
                 epoch: change.report.epoch, part: change.new)
         }
         let isPinned = !isAutomatic(changes)
         return keepsPins
-            ? .publishKeepingPins(shapes, isPinned: isPinned) : .publish(shapes, isPinned: isPinned)
+            ? .publishKeepingPins(descriptors, isPinned: isPinned)
+            : .publish(descriptors, isPinned: isPinned)
     }
 
     /// Whether the new borders arose without an operator choosing them. Either a plan let the group
