@@ -75,8 +75,8 @@ struct ComparisonTests {
     func pace() {
         var comparisons = Comparisons(pause: .seconds(1), now: .zero)
         #expect(comparisons.nextBegin == .zero + .seconds(1))
-        for slot in 0..<100 {
-            let now = Instant.zero + .seconds(UInt64(slot))
+        for slot in (0..<100).map(GroupSlot.init(rawValue:)) {
+            let now = Instant.zero + .seconds(UInt64(slot.rawValue))
             comparisons.begin(
                 Comparison(
                     slot: slot, serial: 1, index: LogIndex(5), replicaCount: 3, begun: now))

@@ -11,7 +11,7 @@ struct GroupMemoryTests {
         let node = try TestNode(groups: 3, limits: .init())
         var members: Set<UnsafeRawPointer?> = []
         var configurations: Set<UnsafeRawPointer?> = []
-        for slot in node.slots.map(\.rawValue) {
+        for slot in node.slots {
             #expect(node.engine.groups[slot].raft.isLeader)
             #expect(node.engine.groups[slot].appliedIndex > .zero)
             #expect(node.engine.groups[slot].cold.state == nil)
@@ -47,7 +47,7 @@ struct GroupMemoryTests {
         let all = Mirror(reflecting: ColdState()).children.map(\.label)
         #expect(Set(all) == Set(fields.map(\.name)), "a test for each")
         let node = try TestNode(groups: fields.count, limits: .init())
-        let slots = node.slots.map(\.rawValue)
+        let slots = node.slots
         try node.withEngine { engine in
             for (number, field) in fields.enumerated() {
                 let slot = slots[number]
@@ -74,7 +74,7 @@ struct GroupMemoryTests {
         let node = try TestNode(groups: count, limits: .init())
         func memory(_ number: Int) -> UnsafeRawPointer {
             // The first of its fields is the queue of proposals in the log.
-            var proposals = node.engine.groups[node.slots[number].rawValue].proposals
+            var proposals = node.engine.groups[node.slots[number]].proposals
             return withUnsafeBytes(of: &proposals) { $0.load(as: UnsafeRawPointer.self) }
         }
         let none = memory(0)

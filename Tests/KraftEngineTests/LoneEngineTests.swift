@@ -27,7 +27,7 @@ extension TestNode {
         try letDiskWrite()
     }
 
-    fileprivate var slot: Int { slots[0].rawValue }
+    fileprivate var slot: GroupSlot { slots[0] }
     fileprivate var raft: Raft { engine.groups[slot].raft }
 
     /// The write that is under way ends; what waited behind it begins.
@@ -57,7 +57,7 @@ extension TestNode {
     /// Makes it the leader by the vote of node 2.
     fileprivate func lead() throws {
         for place in engine.peers.indices { _ = engine.peers[place].liveness.heard(now: now) }
-        _ = engine.forceElection(GroupSlot(rawValue: slot), now: now)
+        _ = engine.forceElection(slot, now: now)
         try endTurn()
         try hear(vote(raft.term.next, isPreVote: true), from: 2, now)
         try letDiskWrite()
@@ -72,7 +72,7 @@ extension TestNode {
 
 extension Engine {
     fileprivate mutating func hear(
-        _ message: Message, from node: NodeID, entries: UnsafeRawBufferPointer, slot: Int,
+        _ message: Message, from node: NodeID, entries: UnsafeRawBufferPointer, slot: GroupSlot,
         now: Instant
     ) {
         groups[slot].raft.step(
@@ -188,7 +188,7 @@ struct LoneEngineTests {
     func unbornAfterRestart() throws {
         let first = try TestNode(at: start)
         let name = try #require(GroupName("child"))
-        let parent = GroupSlot(rawValue: first.slot)
+        let parent = first.slot
         let record = GroupRecord(
             name: name, incarnation: 1, replica: .initial,
             base: first.engine.groups[first.slot].base,
@@ -199,7 +199,7 @@ struct LoneEngineTests {
 
         let second = try TestNode(memory: first.memory, at: start)
         let known = second.engine.slot(of: name)
-        let slot = try #require(known).rawValue
+        let slot = try #require(known)
         let deadline = second.engine.schedule.deadline(of: slot)
         #expect(deadline < .never)
     }
@@ -220,10 +220,9 @@ struct LoneEngineTests {
     @Test("no group gets the slot of one that the driver may still hold there")
     func slotOfRemovedGroup() throws {
         let lone = try TestNode(at: start)
-        func open(_ name: String, _ token: RequestToken) throws -> Int {
+        func open(_ name: String, _ token: RequestToken) throws -> GroupSlot {
             let name = try #require(GroupName(name))
             return try lone.engine.openGroup(name, voters: [1, 2, 3], token: token, now: start)
-                .rawValue
         }
         _ = lone.engine.discard(lone.slot, isFormerMember: true, now: start)
         #expect(try open("same-turn", 2) != lone.slot)

@@ -25,7 +25,7 @@ struct ManyCampaignsTests {
         while campaigning < groupCount {
             try node.step(.tick)
             var now = 0
-            for slot in node.engine.groups.indices
+            for slot in node.engine.groups.slots
             where node.engine.groups[slot].raft.role != .follower {
                 now += 1
             }

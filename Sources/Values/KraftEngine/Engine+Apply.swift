@@ -6,7 +6,7 @@ extension Engine {
     /// The most commands in one `ApplyWork`.
     static let applyLimit = 4_096
 
-    mutating func queueApply(_ slot: Int) {
+    mutating func queueApply(_ slot: GroupSlot) {
         guard groups[slot].appliedIndex < groups[slot].raft.commitIndex else { return }
         guard groups[slot].machine == .onLoop else { return schedule.queueForWorker(slot) }
         schedule.queueApply(slot)
@@ -24,7 +24,7 @@ extension Engine {
     }
 
     @inline(__always)
-    func mayApply(_ slot: Int) -> Bool {
+    func mayApply(_ slot: GroupSlot) -> Bool {
         guard groups.isLive(slot), groups[slot].isRunning, !groups[slot].isApplying,
             !groups[slot].isWitness, !groups[slot].isRestoring, !isFenced, !groups[slot].isDamaged
         else { return false }
@@ -32,7 +32,7 @@ extension Engine {
     }
 
     /// Collects the commands of one run. Entries that concern only the engine are handled here.
-    mutating func prepareApply(_ slot: Int) -> ApplyWork? {
+    mutating func prepareApply(_ slot: GroupSlot) -> ApplyWork? {
         let first = groups[slot].appliedIndex.next
         var commit = groups[slot].raft.commitIndex
         if groups[slot].machine != .onLoop {
@@ -102,13 +102,13 @@ extension Engine {
             }
         }
         return ApplyWork(
-            slot: GroupSlot(rawValue: slot), lastIndex: index.previous, advance: advance,
+            slot: slot, lastIndex: index.previous, advance: advance,
             batch: CommittedBatch(applyScratch.entries), isCompared: isCompared,
             versionBase: versionBase, isEarly: applyScratch.isEarly)
     }
 
     private mutating func prepareRangeOrder(
-        _ slot: Int, _ index: LogIndex, _ payload: UnsafeRawBufferPointer, isCompared: Bool
+        _ slot: GroupSlot, _ index: LogIndex, _ payload: UnsafeRawBufferPointer, isCompared: Bool
     ) -> ApplyWork? {
         let division = applyRangeOrder(slot, index, payload)
         if isCompared { comparisons.reached(slot) }
@@ -119,26 +119,26 @@ extension Engine {
         stampsApplied(slot, now: turnTime)
         groups[slot].applyBegins()
         return ApplyWork(
-            slot: GroupSlot(rawValue: slot), lastIndex: index, advance: nil,
+            slot: slot, lastIndex: index, advance: nil,
             batch: CommittedBatch(applyScratch.entries), isCompared: isCompared,
             division: division)
     }
 
     @inline(__always)
-    mutating func takeStamp(_ slot: Int, _ payload: UnsafeRawBufferPointer) {
+    mutating func takeStamp(_ slot: GroupSlot, _ payload: UnsafeRawBufferPointer) {
         groups[slot].clockAdvanced(to: EntryStamp.read(payload))
     }
 
     /// Adds a command to the piece of work that is being collected.
     @inline(__always)
-    mutating func collect(_ slot: Int, _ index: LogIndex, _ command: UnsafeRawBufferPointer) {
+    mutating func collect(_ slot: GroupSlot, _ index: LogIndex, _ command: UnsafeRawBufferPointer) {
         let context = ApplyContext(index: index, time: groups[slot].time)
         applyScratch.append(.init(context: context, bytes: command))
     }
 
     @inline(__always)
     private mutating func takeEntry(
-        _ slot: Int, _ index: LogIndex, _ kind: EntryKind?, _ bytes: UnsafeRawBufferPointer,
+        _ slot: GroupSlot, _ index: LogIndex, _ kind: EntryKind?, _ bytes: UnsafeRawBufferPointer,
         hasKeyRange: Bool
     ) {
         switch kind {
@@ -163,7 +163,7 @@ extension Engine {
     /// All entries of a run have the same term, so either all of its commands are early or none.
     @inline(never)
     private mutating func takeEarly(
-        _ slot: Int, _ index: LogIndex, _ kind: EntryKind?, _ bytes: UnsafeRawBufferPointer
+        _ slot: GroupSlot, _ index: LogIndex, _ kind: EntryKind?, _ bytes: UnsafeRawBufferPointer
     ) {
         applyScratch.isEarly = true
         switch kind {
@@ -177,14 +177,14 @@ extension Engine {
     /// about.
     @inline(__always)
     private mutating func takeCommand(
-        _ slot: Int, _ index: LogIndex, _ command: UnsafeRawBufferPointer, hasKeyRange: Bool
+        _ slot: GroupSlot, _ index: LogIndex, _ command: UnsafeRawBufferPointer, hasKeyRange: Bool
     ) {
         if hasKeyRange { return refuseStale(slot, at: index) }
         collect(slot, index, command)
     }
 
     private mutating func takeRouted(
-        _ slot: Int, _ index: LogIndex, _ bytes: UnsafeRawBufferPointer
+        _ slot: GroupSlot, _ index: LogIndex, _ bytes: UnsafeRawBufferPointer
     ) {
         let epoch = UInt64(littleEndian: bytes.loadUnaligned(as: UInt64.self))
         guard Epoch(epoch) == groups[slot].epoch else { return refuseStale(slot, at: index) }
@@ -192,21 +192,21 @@ extension Engine {
         collect(slot, index, UnsafeRawBufferPointer(rebasing: bytes[8...]))
     }
 
-    private mutating func refuseStale(_ slot: Int, at index: LogIndex) {
+    private mutating func refuseStale(_ slot: GroupSlot, at index: LogIndex) {
         rare.staleRoutes += 1
         refusePending(slot, at: index, .staleRoute)
     }
 
     /// Refuses the proposal whose entry was committed but isn't for the state machine.
     mutating func refusePending(
-        _ slot: Int, at index: LogIndex, _ refusal: Completion.Refusal
+        _ slot: GroupSlot, at index: LogIndex, _ refusal: Completion.Refusal
     ) {
         guard let origin = takePending(slot, at: index) else { return }
         refuse(origin, refusal, leader: groups[slot].raft.leader)
     }
 
     /// Removes and returns whoever is waiting on this node for the entry committed at `index`.
-    mutating func takePending(_ slot: Int, at index: LogIndex) -> Origin? {
+    mutating func takePending(_ slot: GroupSlot, at index: LogIndex) -> Origin? {
         let term = groups[slot].raft.log.term(at: index)
         guard let origin = groups[slot].proposals.end(at: index, term) else { return nil }
         requests.settle()
@@ -218,7 +218,7 @@ extension Engine {
     mutating func applied(
         _ work: ApplyWork, replies: borrowing ReplyBuffer, deadline: GroupTime?, now: Instant
     ) {
-        let slot = work.slot.rawValue
+        let slot = work.slot
         guard groups.isLive(slot), groups[slot].isApplying else { return }
         // From here on the entries have the indexes of the log again.
         if work.versionBase > 0 { work.batch.raise(by: 0 &- work.versionBase) }
@@ -248,7 +248,7 @@ extension Engine {
     private mutating func answer(
         _ work: ApplyWork, _ replies: borrowing ReplyBuffer, now: Instant
     ) {
-        let slot = work.slot.rawValue
+        let slot = work.slot
         let base = effects.replyBytes.count
         var isCopied = false
         let term = groups[slot].raft.log.term(at: work.lastIndex)
@@ -284,7 +284,7 @@ extension Engine {
 
     /// Another leader's entry was committed in place of the proposal, so the proposal never took
     /// effect and never will.
-    private mutating func dropOverwritten(_ proposal: LoggedProposal, of slot: Int) {
+    private mutating func dropOverwritten(_ proposal: LoggedProposal, of slot: GroupSlot) {
         guard !proposal.origin.isGone else { return }
         rare.proposalsOverwritten += 1
         settle(proposal.origin, .unavailable, leader: groups[slot].raft.leader)
@@ -292,12 +292,12 @@ extension Engine {
 
     /// Entries from `first` on were overwritten. Their proposals wait until it is known which
     /// entries are committed there.
-    mutating func orphanProposals(of slot: Int, from first: LogIndex) {
+    mutating func orphanProposals(of slot: GroupSlot, from first: LogIndex) {
         let overwritten = groups[slot].proposals.takeLogged(from: first)
         if !overwritten.isEmpty { groups[slot].orphans.add(overwritten) }
     }
 
-    private mutating func settleOrphans(_ slot: Int, upTo last: LogIndex) {
+    private mutating func settleOrphans(_ slot: GroupSlot, upTo last: LogIndex) {
         for orphan in groups[slot].orphans.take(upTo: last) {
             if groups[slot].raft.log.term(at: orphan.index) == orphan.term {
                 // Another leader replicated it, so it took effect, but its reply isn't known.
@@ -309,7 +309,7 @@ extension Engine {
         }
     }
 
-    private mutating func finishApply(_ slot: Int, upTo last: LogIndex) {
+    private mutating func finishApply(_ slot: GroupSlot, upTo last: LogIndex) {
         if groups[slot].hasOrphans { settleOrphans(slot, upTo: last) }
         while let proposal = groups[slot].proposals.popFirst(upTo: last) {
             dropOverwritten(proposal, of: slot)

@@ -6,12 +6,12 @@ extension Engine {
     /// nothing prevents it.
     public func blockingReason(of slot: GroupSlot) -> String? {
         if isOutvoted, let conflict = foundingConflict { return conflict.description }
-        if groups[slot.rawValue].isClosed, wantOfVoters(slot.rawValue) == nil {
+        if groups[slot].isClosed, wantOfVoters(in: slot) == nil {
             return "a backup is being restored. If that was interrupted, run the restore again"
         }
-        if roster.isShutOut, groups[slot.rawValue].isDamaged { return Engine.shutOutReason }
-        return groups[slot.rawValue].division ?? wantOfVoters(slot.rawValue)
-            ?? groups[slot.rawValue].halt?.description
+        if roster.isShutOut, groups[slot].isDamaged { return Engine.shutOutReason }
+        return groups[slot].division ?? wantOfVoters(in: slot)
+            ?? groups[slot].halt?.description
     }
 
     package static let shutOutReason =
@@ -22,17 +22,15 @@ extension Engine {
         + "and join with a new folder; "
         + "otherwise see 'kraft-node recover'"
 
-    /// Which voters a group lacks for a majority; nil if it has one.
-    package func wantOfVoters(in slot: GroupSlot) -> String? { wantOfVoters(slot.rawValue) }
-
     /// Whether a reason is one of `wantOfVoters`.
     package static func namesVoters(_ reason: String) -> Bool {
         reason.split(separator: " ").dropFirst(3).first == "voters"
     }
 
-    private func wantOfVoters(_ index: Int) -> String? {
-        let membership = groups[index].raft.membership
-        let missing = groups[index].missingOn
+    /// Which voters a group lacks for a majority; nil if it has one.
+    package func wantOfVoters(in slot: GroupSlot) -> String? {
+        let membership = groups[slot].raft.membership
+        let missing = groups[slot].missingOn
         var present = MemberSet()
         var without: [NodeID] = []
         var away: [NodeID] = []
@@ -72,20 +70,20 @@ extension Engine {
     /// What a membership change waits for, as far as this node knows: new voters that are catching
     /// up, or a majority. Nil if it isn't the one in progress.
     public func awaited(by change: EntryPosition, in slot: GroupSlot) -> String? {
-        let membership = groups[slot.rawValue].raft.membership
+        let membership = groups[slot].raft.membership
         guard change == membership.goal?.change ?? membership.finished?.change else { return nil }
-        return awaitedByChange(of: slot.rawValue)
+        return awaitedByChange(of: slot)
     }
 
-    private func awaitedByChange(of index: Int) -> String? {
-        let raft = groups[index].raft
+    private func awaitedByChange(of slot: GroupSlot) -> String? {
+        let raft = groups[slot].raft
         let membership = raft.membership
         guard membership.goal != nil || !raft.isMembershipCommitted else { return nil }
         let late = membership.members.indices.filter { membership.awaited.contains($0) }
             .map { membership.members[$0].node }
         guard raft.isMembershipCommitted, !late.isEmpty else {
             let voters = membership.isJoint ? "the old and of the new voters" : "the voters"
-            let want = wantOfVoters(index).map { ": \($0)" } ?? ""
+            let want = wantOfVoters(in: slot).map { ": \($0)" } ?? ""
             return "a majority of \(voters)" + want
         }
         let away = late.filter { $0 != configuration.node && !peers.isAlive($0) }
@@ -96,8 +94,8 @@ extension Engine {
     /// Why a membership change of a group can't begin now, as far as this node knows.
     public func reasonBlockingChange(of slot: GroupSlot) -> String? {
         if let blockingReason = blockingReason(of: slot) { return blockingReason }
-        if let awaited = awaitedByChange(of: slot.rawValue) { return "it waits for \(awaited)" }
-        let damaged = groups[slot.rawValue].damagedMembers.map(\.node)
+        if let awaited = awaitedByChange(of: slot) { return "it waits for \(awaited)" }
+        let damaged = groups[slot].damagedMembers.map(\.node)
         guard !damaged.isEmpty else { return nil }
         return "damaged replicas must be replaced first, on \(names(damaged))"
     }

@@ -28,10 +28,10 @@ package struct InvariantCache {
         }
     }
 
-    fileprivate mutating func update(_ slot: Int, to tally: Tally) {
-        total.waiting += tally.waiting - tallies[slot].waiting
-        total.led += tally.led - tallies[slot].led
-        tallies[slot] = tally
+    fileprivate mutating func update(_ slot: GroupSlot, to tally: Tally) {
+        total.waiting += tally.waiting - tallies[slot.rawValue].waiting
+        total.led += tally.led - tallies[slot.rawValue].led
+        tallies[slot.rawValue] = tally
     }
 }
 
@@ -52,16 +52,17 @@ extension Engine {
         var due: SlotMask = changed
         due.formUnion(cache.dependent)
         cache.dependent = SlotMask()
-        cache.makeRoom(slotCount: groups.indices.count)
+        cache.makeRoom(slotCount: groups.slots.count)
         let forwarded: Int = countForwarded(into: &cache)
         due.formUnion(cache.dependent)
-        var slot: Int = due.first(from: 0)
-        while slot < groups.indices.count {
+        var index: Int = due.first(from: 0)
+        while index < groups.slots.count {
+            let slot: GroupSlot = groups.slots[index]
             if let broken: String = check(slot, &cache) {
                 cache = InvariantCache()
                 return "group \(groups[slot].name): \(broken)"
             }
-            slot = due.first(from: slot + 1)
+            index = due.first(from: index + 1)
         }
         let waiting: Int = durability.waitingSnapshotAnswers + forwarded + cache.total.waiting
         if waiting != requests.waiting, !isFenced {
@@ -78,32 +79,32 @@ extension Engine {
             peers[index].forwarded.forEachWaiting { slot, serial, byteCount in
                 count += 1
                 guard groups.holds(slot, serial) else { return }
-                cache.forwardedBytes[slot] += byteCount
-                cache.dependent.insert(slot)
+                cache.forwardedBytes[slot.rawValue] += byteCount
+                cache.dependent.insert(slot.rawValue)
             }
         }
         return count
     }
 
     /// Checks one slot and updates what the cache knows about it.
-    private func check(_ slot: Int, _ cache: inout InvariantCache) -> String? {
+    private func check(_ slot: GroupSlot, _ cache: inout InvariantCache) -> String? {
         guard groups.isLive(slot) else {
             cache.update(slot, to: InvariantCache.Tally())
             return nil
         }
-        let forwardedBytes: Int = cache.forwardedBytes[slot]
-        if forwardedBytes > 0 { cache.forwardedBytes[slot] = 0 }
+        let forwardedBytes: Int = cache.forwardedBytes[slot.rawValue]
+        if forwardedBytes > 0 { cache.forwardedBytes[slot.rawValue] = 0 }
         // Most groups are idle after most turns, and quickly looked at.
         let isIdle: Bool = forwardedBytes == 0 && !groups[slot].mayBeWaitedFor
         let tally: InvariantCache.Tally = .init(
             waiting: isIdle ? 0 : groups[slot].waitingRequests,
             led: groups[slot].isCountedAsLeader ? 1 : 0)
         cache.update(slot, to: tally)
-        if groups[slot].dependsOnOthers { cache.dependent.insert(slot) }
+        if groups[slot].dependsOnOthers { cache.dependent.insert(slot.rawValue) }
         return brokenInvariant(of: slot, isIdle: isIdle, forwardedBytes: forwardedBytes)
     }
 
-    private func brokenInvariant(of slot: Int, isIdle: Bool, forwardedBytes: Int) -> String? {
+    private func brokenInvariant(of slot: GroupSlot, isIdle: Bool, forwardedBytes: Int) -> String? {
         guard groups.slot(of: groups[slot].id) == slot else { return "isn't found by its id" }
         guard groups[slot].isLeaderCounted else { return "its change of role wasn't noticed" }
         guard groups[slot].appliedIndex <= groups[slot].raft.commitIndex else {
@@ -126,7 +127,7 @@ extension Engine {
 
 extension Engine {
     /// A state that isn't in a snapshot must be in the log of the group that it was split off.
-    private func brokenPromise(to slot: Int) -> String? {
+    private func brokenPromise(to slot: GroupSlot) -> String? {
         guard let origin = groups[slot].beginning.origin, groups[slot].isUnsaved,
             !groups[slot].isDamaged
         else { return nil }

@@ -33,7 +33,7 @@ extension Engine {
         case .transfer(let transfer):
             guard let slot = groups.slot(of: transfer.group) else { return }
             if transfer.target.isNone {
-                return stepDown(GroupSlot(rawValue: slot), now: now)
+                return stepDown(slot, now: now)
             }
             startTransfer(slot, to: transfer.target, now: now)
         case .unknownReplica(let unknown): onUnknownReplica(index, unknown)
@@ -151,7 +151,8 @@ extension Engine {
     /// The log has no room for an append's entries now; messages without entries are still handled.
     /// Once there is room, each group's leader is told about the first append that the group
     /// declined.
-    private mutating func decline(_ slot: Int, _ append: Message.Append, from sender: Replica) {
+    private mutating func decline(_ slot: GroupSlot, _ append: Message.Append, from sender: Replica)
+    {
         rare.appendsDeclined += 1
         declined.add(.init(slot: slot, serial: groups[slot].serial, from: sender, append: append))
     }
@@ -171,7 +172,8 @@ extension Engine {
     /// Executes a group's `raftEffects`. Writes the records first, so that each message knows
     /// which batch it must wait for.
     mutating func absorb(
-        _ slot: Int, entries: UnsafeRawBufferPointer = .init(start: nil, count: 0), now: Instant
+        _ slot: GroupSlot, entries: UnsafeRawBufferPointer = .init(start: nil, count: 0),
+        now: Instant
     ) {
         touch(slot)
         if raftEffects.isHardStateChanged { writeHardState(of: slot) }
@@ -199,19 +201,19 @@ extension Engine {
     }
 
     @inline(never)
-    private mutating func contradicted(_ slot: Int, now: Instant) {
-        effects.notices.append(.contradicted(slot: GroupSlot(rawValue: slot)))
+    private mutating func contradicted(_ slot: GroupSlot, now: Instant) {
+        effects.notices.append(.contradicted(slot: slot))
         guard let forgetful = raftEffects.forgetful else { return }
         // `absorb` has taken over everything else.
         raftEffects.removeAll()
         noteDamaged(forgetful, in: slot, now: now)
     }
 
-    private mutating func roleChanged(_ slot: Int, now: Instant) {
+    private mutating func roleChanged(_ slot: GroupSlot, now: Instant) {
         let leader = groups[slot].raft.leader
         effects.notices.append(
             .leaderChanged(
-                slot: GroupSlot(rawValue: slot), leader: leader, term: groups[slot].raft.term))
+                slot: slot, leader: leader, term: groups[slot].raft.term))
         if groups[slot].raft.isLeader != groups[slot].isCountedAsLeader {
             groups[slot].toggleCountedAsLeader()
             groupsLed += groups[slot].isCountedAsLeader ? 1 : -1
@@ -237,7 +239,7 @@ extension Engine {
     }
 
     /// Tells a leader's core which members have no connection to this node.
-    mutating func noteUnreachable(_ slot: Int) {
+    mutating func noteUnreachable(_ slot: GroupSlot) {
         for member in groups[slot].raft.membership.members
         where member.node != configuration.node && !peers.isReady(member.node) {
             groups[slot].raft.peerDisconnected(member.node)
@@ -249,7 +251,7 @@ extension Engine {
     /// The durability rule. A message that states durable facts is sent only when the group's
     /// newest term and vote are durable, and mentions only durable entries. All other messages are
     /// sent at once.
-    private mutating func send(_ message: Message, to replica: Replica, from slot: Int) {
+    private mutating func send(_ message: Message, to replica: Replica, from slot: GroupSlot) {
         let batch = groups[slot].hardStateBatch
         if message.mustWaitForDurability, batch > log.completed {
             durability.wait(
@@ -267,7 +269,7 @@ extension Engine {
         }
     }
 
-    private mutating func transmit(_ message: Message, to replica: Replica, from slot: Int) {
+    private mutating func transmit(_ message: Message, to replica: Replica, from slot: GroupSlot) {
         guard let index = peers.readyPosition(of: replica.node) else { return }
         var envelope = RaftEnvelope(
             group: groups[slot].id, from: groups[slot].raft.replica.id, to: replica.id)
@@ -310,7 +312,7 @@ extension Engine {
 
     /// Sends entries to a witness: without their data, except for membership entries.
     private mutating func transmitWithheld(
-        _ append: Message.Append, _ envelope: RaftEnvelope, to index: Int, from slot: Int
+        _ append: Message.Append, _ envelope: RaftEnvelope, to index: Int, from slot: GroupSlot
     ) {
         let first = append.previous.index.next
         let (_, byteCount) = available(slot, from: first, most: append.count, limitBytes: .max)
@@ -350,7 +352,7 @@ extension Engine {
 
     /// Sends each follower the entries it wants, as far as its queue has room and the entries are
     /// in memory. Other entries are requested from the disk.
-    mutating func sendEntries(of slot: Int) {
+    mutating func sendEntries(of slot: GroupSlot) {
         let members = groups[slot].raft.membership.members
         for position in members.indices {
             guard groups[slot].raft.wantedEntries(by: position) != nil,
@@ -375,7 +377,7 @@ extension Engine {
 
     /// How many entries from `first` on are in memory, within the limits, and their size.
     private func available(
-        _ slot: Int, from first: LogIndex, most: Int, limitBytes: Int
+        _ slot: GroupSlot, from first: LogIndex, most: Int, limitBytes: Int
     ) -> (count: Int, byteCount: Int) {
         guard var index = groups[slot].index.position(of: first) else { return (0, 0) }
         var count = 0
@@ -406,7 +408,7 @@ extension Engine {
     }
 
     private func copyEntries(
-        _ slot: Int, from first: LogIndex, count: Int, to target: UnsafeMutableRawPointer
+        _ slot: GroupSlot, from first: LogIndex, count: Int, to target: UnsafeMutableRawPointer
     ) {
         guard var index = groups[slot].index.position(of: first) else { return }
         var target = target

@@ -66,7 +66,7 @@ extension Engine {
     private mutating func avoidCutLinks(_ reach: [NodeID], now: Instant) {
         let cut = peers.indices.filter { isLinkCut(to: $0, now: now) }.map { peers[$0].node }
         guard !cut.isEmpty else { return }
-        for slot in groups.indices where groups.isLive(slot) && groups[slot].raft.isLeader {
+        for slot in groups.slots where groups.isLive(slot) && groups[slot].raft.isLeader {
             // All nodes talk to the leaders of Kraft's own groups.
             let isOwn = groups[slot].name.string.hasPrefix("kraft.")
             let members = isOwn ? reach + cut : groups[slot].raft.membership.members.map(\.node)
@@ -92,7 +92,7 @@ extension Engine {
             lastHeard = max(lastHeard, peers[position].liveness.lastHeard ?? .zero)
         }
         let since = lastHeard + configuration.timing.electionTimeout
-        for slot in groups.indices where groups.isLive(slot) && groups[slot].raft.isLeader {
+        for slot in groups.slots where groups.isLive(slot) && groups[slot].raft.isLeader {
             guard !groups[slot].canCommit(configuration.node, hearing: reach) else { continue }
             shed(slot, now: now) { engine, index in
                 let (peer, report) = (engine.peers[index].node, engine.peers[index].report)
@@ -103,7 +103,9 @@ extension Engine {
     }
 
     /// Hands a group to a member with a healthy disk, if there is one that `isBetter` accepts.
-    mutating func shed(_ slot: Int, now: Instant, to isBetter: (borrowing Engine, Int) -> Bool) {
+    mutating func shed(
+        _ slot: GroupSlot, now: Instant, to isBetter: (borrowing Engine, Int) -> Bool
+    ) {
         let successor = successor(of: slot, now: now) { isFitToLead($0) && isBetter(self, $0) }
         guard let successor else { return }
         rare.leadersShed += 1

@@ -4,7 +4,7 @@ import RaftCore
 /// What the engine reports about itself. Changes nothing.
 extension Engine {
     public func status(of slot: GroupSlot) -> GroupStatus {
-        status(of: groups[slot.rawValue], in: slot)
+        status(of: groups[slot], in: slot)
     }
 
     private func status(of group: borrowing Group, in slot: GroupSlot) -> GroupStatus {
@@ -65,26 +65,25 @@ extension Engine {
         }
     }
 
-    public func id(of slot: GroupSlot) -> GroupID { groups[slot.rawValue].id }
-    public func name(of slot: GroupSlot) -> GroupName { groups[slot.rawValue].name }
+    public func id(of slot: GroupSlot) -> GroupID { groups[slot].id }
+    public func name(of slot: GroupSlot) -> GroupName { groups[slot].name }
 
     /// The group's leader as far as this replica knows, and its term.
     package func leader(of slot: GroupSlot) -> (node: NodeID, term: Term) {
-        (groups[slot.rawValue].raft.leader, groups[slot.rawValue].raft.term)
+        (groups[slot].raft.leader, groups[slot].raft.term)
     }
 
     public func appliedIndex(of slot: GroupSlot) -> LogIndex {
-        groups[slot.rawValue].appliedIndex
+        groups[slot].appliedIndex
     }
 
     public func metrics(of slot: GroupSlot) -> GroupMetrics {
-        let index = slot.rawValue
         var metrics = GroupMetrics()
-        metrics.commandsApplied = groups[index].commandsApplied
-        metrics.bytesApplied = groups[index].bytesApplied
-        metrics.elections = groups[index].elections
+        metrics.commandsApplied = groups[slot].commandsApplied
+        metrics.bytesApplied = groups[slot].bytesApplied
+        metrics.elections = groups[slot].elections
         metrics.sessions = sessionCount(of: slot)
-        if let latency = groups[index].cold.knownLatency { metrics.commitLatency = latency }
+        if let latency = groups[slot].cold.knownLatency { metrics.commitLatency = latency }
         return metrics
     }
 
@@ -128,7 +127,7 @@ extension Engine {
     package func forEachWait(
         _ visit: (GroupID, NodeID, _ match: LogIndex, _ last: LogIndex) -> Void
     ) {
-        for slot in groups.indices where groups.isLive(slot) {
+        for slot in groups.slots where groups.isLive(slot) {
             if groups[slot].raft.leader.isNone { visit(groups[slot].id, .none, .zero, .zero) }
             guard groups[slot].raft.isLeader else { continue }
             let last = groups[slot].raft.log.lastIndex
@@ -195,44 +194,43 @@ extension Engine {
         }
     }
 
-    package func mark(of slot: GroupSlot) -> GroupMark { GroupMark(groups[slot.rawValue]) }
+    package func mark(of slot: GroupSlot) -> GroupMark { GroupMark(groups[slot]) }
 
     package func summary(at slot: GroupSlot, now: Instant = .never) -> GroupSummary {
-        let index = slot.rawValue
         var holdsLease = false
-        if groups[index].raft.isLeader, configuration.timing.leaseDuration > .zero, now != .never {
-            var raft = groups[index].raft
+        if groups[slot].raft.isLeader, configuration.timing.leaseDuration > .zero, now != .never {
+            var raft = groups[slot].raft
             holdsLease = raft.holdsLease(by: peers, now: now)
         }
         return GroupSummary(
-            id: groups[index].id, role: groups[index].role, state: groups[index].state,
-            term: groups[index].raft.term,
-            vote: groups[index].raft.hardState.vote, leader: groups[index].raft.leader,
-            commitIndex: groups[index].raft.commitIndex,
-            appliedIndex: groups[index].appliedIndex, replica: groups[index].raft.replica,
-            configurations: groups[index].raft.configurations,
+            id: groups[slot].id, role: groups[slot].role, state: groups[slot].state,
+            term: groups[slot].raft.term,
+            vote: groups[slot].raft.hardState.vote, leader: groups[slot].raft.leader,
+            commitIndex: groups[slot].raft.commitIndex,
+            appliedIndex: groups[slot].appliedIndex, replica: groups[slot].raft.replica,
+            configurations: groups[slot].raft.configurations,
             holdsLease: holdsLease,
-            lastIndex: groups[index].raft.log.lastIndex, base: groups[index].raft.log.base,
-            isRestoring: groups[index].isRestoring,
-            durableIndex: groups[index].raft.durableIndex)
+            lastIndex: groups[slot].raft.log.lastIndex, base: groups[slot].raft.log.base,
+            isRestoring: groups[slot].isRestoring,
+            durableIndex: groups[slot].raft.durableIndex)
     }
 
-    package func incarnation(of slot: GroupSlot) -> UInt64 { groups[slot.rawValue].incarnation }
+    package func incarnation(of slot: GroupSlot) -> UInt64 { groups[slot].incarnation }
 
     /// The indexes and terms of a group's log, durable or not.
-    package func logTerms(of slot: GroupSlot) -> LogTerms { groups[slot.rawValue].raft.log }
+    package func logTerms(of slot: GroupSlot) -> LogTerms { groups[slot].raft.log }
 
     /// The term of an entry in this node's log, durable or not; nil if the log doesn't hold the
     /// entry.
     package func termOfEntry(at index: LogIndex, in slot: GroupSlot) -> Term? {
-        groups[slot.rawValue].raft.log.term(at: index)
+        groups[slot].raft.log.term(at: index)
     }
 
     package var rareBranches: RareBranches { rare }
 
     /// Whether somebody is still waiting for a membership change of the group to begin here.
     package func isChangeWanted(_ slot: GroupSlot) -> Bool {
-        !groups[slot.rawValue].changes.isEmpty
+        !groups[slot].changes.isEmpty
     }
 }
 

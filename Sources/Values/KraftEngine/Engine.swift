@@ -290,7 +290,7 @@ public struct Engine: ~Copyable {
     mutating func fence(_ reason: String, now: Instant) {
         guard !isFenced else { return }
         isFenced = true
-        for slot in groups.indices where groups.isLive(slot) { dropWaiting(of: slot, .nodeStopped) }
+        for slot in groups.slots where groups.isLive(slot) { dropWaiting(of: slot, .nodeStopped) }
         for token in durability.removeAll() { complete(.local(token), .unknown) }
         for index in peers.indices where !peers[index].link.isDown {
             effects.closes.append(peers[index].connection)

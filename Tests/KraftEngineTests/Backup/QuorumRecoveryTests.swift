@@ -220,7 +220,7 @@ struct QuorumRecoveryTests {
         #expect(restarted.tickets == recovered.tickets)
         // A snapshot, and so a backup, knows how far the versions have come.
         let index = recovered.node.last(0)
-        let state = recovered.node.engine.appliedState(of: recovered.node.slots[0].rawValue)
+        let state = recovered.node.engine.appliedState(of: recovered.node.slots[0])
         #expect(state.lastVersion(at: EntryPosition(index: index, term: Term(1))) == later.version)
     }
 

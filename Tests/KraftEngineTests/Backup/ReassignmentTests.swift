@@ -131,7 +131,7 @@ struct ReassignmentTests {
         let (slot, token, deadline) = (node.slots[0], node.token(), node.now + .seconds(9))
         try node.withEngine { $0.order(change, slot, token: token, deadline: deadline, time: time) }
         let owned = node.engine.owned(slot)?.part
-        let version = node.engine.groups[slot.rawValue].versionBase + node.last(0).rawValue
+        let version = node.engine.groups[slot].versionBase + node.last(0).rawValue
         #expect(node.isDone(token) && owned == KeyPart(allOf: .key))
         #expect(version >= time.firstUnusedVersion)
     }

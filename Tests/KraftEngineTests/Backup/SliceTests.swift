@@ -149,7 +149,7 @@ struct SliceTests {
             RestorePiece(attempt: 1, number: 1, ends: .nothing, bytes: [1]))
         let (slot, token, deadline) = (node.slots[0], node.token(), node.now + .seconds(1))
         try node.withEngine { engine in
-            engine.groups[slot.rawValue].reshaped(shape)
+            engine.groups[slot].reshaped(shape)
             engine.order(order, slot, token: token, deadline: deadline)
         }
         if format == .newest {

@@ -119,9 +119,9 @@ final class CrashProof {
                 continue
             }
             try check(
-                node.engine.groups[place.rawValue], on: after.disks[CrashableCluster.victim],
-                against: dead.engine.groups[slot.rawValue])
-            try checkPromises(of: node.engine.groups[place.rawValue], life)
+                node.engine.groups[place], on: after.disks[CrashableCluster.victim],
+                against: dead.engine.groups[slot])
+            try checkPromises(of: node.engine.groups[place], life)
         }
     }
 
@@ -164,7 +164,7 @@ final class CrashProof {
         for place in 1..<life.nodes.count {
             let peer = life.nodes[place]
             guard let slot = peer.engine.slot(of: group.id) else { continue }
-            let raft = peer.engine.groups[slot.rawValue].raft
+            let raft = peer.engine.groups[slot].raft
             guard raft.isLeader, let own = raft.membership.position(of: 1) else { continue }
             let match = raft.progress[own].match
             let voters = raft.membership.members.count
@@ -187,7 +187,7 @@ final class CrashProof {
     private func isCurrent(_ term: Term, _ group: GroupID, _ life: CrashableCluster) -> Bool {
         let dead = life.nodes[CrashableCluster.victim]
         guard let slot = dead.engine.slot(of: group) else { return false }
-        return dead.engine.groups[slot.rawValue].raft.term == term
+        return dead.engine.groups[slot].raft.term == term
     }
 
     // MARK: Afterwards
@@ -259,11 +259,11 @@ final class CrashProof {
             throw LifeFinding("\(name) has \(sessions) sessions")
         }
         let isEqual = try cluster.run(atMost: 10_000) {
-            let membership = node.engine.groups[slot.rawValue].raft.membership
+            let membership = node.engine.groups[slot].raft.membership
             return membership.members.allSatisfy { member in
                 let place = Int(member.node.rawValue) - 1
                 guard let slot = cluster.slot(name, place) else { return false }
-                let raft = cluster.nodes[place].engine.groups[slot.rawValue].raft
+                let raft = cluster.nodes[place].engine.groups[slot].raft
                 return raft.membership == membership && cluster.nodes[place].ids(slot) == ids
             }
         }

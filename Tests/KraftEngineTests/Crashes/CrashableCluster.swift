@@ -238,7 +238,7 @@ final class CrashableCluster {
         var best: (term: Term, place: Int)?
         for place in nodes.indices {
             guard let slot = slot(name, place) else { continue }
-            let raft = nodes[place].engine.groups[slot.rawValue].raft
+            let raft = nodes[place].engine.groups[slot].raft
             guard raft.isLeader, raft.canRead else { continue }
             if best.map({ raft.term > $0.term }) ?? true { best = (raft.term, place) }
         }

@@ -63,7 +63,7 @@ extension TestNode {
 
     /// As a snapshot would: the log up to what is applied is given up.
     func compact(_ number: Int) throws {
-        let slot = slots[number].rawValue
+        let slot = slots[number]
         let index = engine.groups[slot].appliedIndex
         guard index > engine.groups[slot].raft.log.base.index,
             let term = engine.groups[slot].raft.log.term(at: index)
@@ -88,10 +88,10 @@ extension TestNode {
         if case .refused(let refusal, _)? = outcomes[token] { refusal } else { nil }
     }
 
-    func isWanted(_ number: Int) -> Bool { engine.groups[slots[number].rawValue].isSnapshotWanted }
+    func isWanted(_ number: Int) -> Bool { engine.groups[slots[number]].isSnapshotWanted }
     var rare: RareBranches { engine.rare }
     func ids(_ number: Int) -> [UInt64] { ids(slots[number]) }
     func last(_ number: Int) -> LogIndex {
-        engine.groups[slots[number].rawValue].raft.log.lastIndex
+        engine.groups[slots[number]].raft.log.lastIndex
     }
 }

@@ -54,7 +54,7 @@ import Testing
     }
 
     private func outgoing(on node: TestNode) -> Descriptor.Outgoing? {
-        node.engine.groups[node.slots[0].rawValue].keyRange?.descriptor.outgoing
+        node.engine.groups[node.slots[0]].keyRange?.descriptor.outgoing
     }
 
     private func child(on node: TestNode) -> GroupID? {
@@ -62,7 +62,7 @@ import Testing
     }
 
     private func incoming(on node: TestNode) -> Descriptor.Incoming? {
-        node.engine.groups[node.slots[1].rawValue].keyRange?.descriptor.incoming
+        node.engine.groups[node.slots[1]].keyRange?.descriptor.incoming
     }
 
     /// Which of the two groups may be removed.
@@ -188,9 +188,9 @@ import Testing
         let later = node.now + .seconds(1)
         let reply = HandOvers.Answer.reply(.staged, pieceCount: 1 << 61)
         try node.withEngine { engine in
-            let group = engine.groups[node.slots[0].rawValue].id
+            let group = engine.groups[node.slots[0]].id
             let order = engine.handOvers.next(
-                group, stream: engine.groups[node.slots[0].rawValue].raft.term, byteCount: 0,
+                group, stream: engine.groups[node.slots[0]].raft.term, byteCount: 0,
                 now: later)
             let answer = reply.withUnsafeBytes { HandOvers.Answer(reply: $0) }
             engine.handOvers.answered(order?.request ?? 0, answer, now: node.now)
@@ -211,7 +211,7 @@ import Testing
         try give(HandOverTests.some, on: node)
         let outgoing = try #require(self.outgoing(on: node))
         try node.withEngine { engine in
-            let receiver = node.slots[1].rawValue
+            let receiver = node.slots[1]
             guard var shape = engine.groups[receiver].keyRange else { return }
             _ = try shape.descriptor.stage(
                 0, of: outgoing.id, stream: Term(1_000), at: outgoing.receiverEpoch)
@@ -261,7 +261,7 @@ import Testing
         var policy = SnapshotPolicy()
         policy.entryLimit = 1
         let isDue = try node.withEngine { engine in
-            let slot = node.slots[0].rawValue
+            let slot = node.slots[0]
             let shape = engine.groups[slot].keyRange
             defer { engine.groups[slot].keyRange = shape }
             return [Parcel.sizeLimitBytes, Parcel.sizeLimitBytes + 1].map { size in

@@ -49,7 +49,7 @@ struct ReclaimTests {
         // Nothing that counts is gone: the idle groups come back whole.
         let again = try TestNode(
             groups: 60, memory: node.memory, limits: ReclaimTests.limits, life: 2)
-        for number in 3..<60 where node.engine.groups[number].raft.log.base == .start {
+        for number in 3..<60 where node.engine.groups[node.slots[number]].raft.log.base == .start {
             #expect(again.ids(number) == Array(1...UInt64(number % 5) + 1))
         }
         for number in 0..<60 { #expect(again.last(number) >= node.last(number)) }
@@ -126,7 +126,7 @@ struct ReclaimTests {
             #expect(log.groups.count == 30)
             for group in log.groups where !hot.contains(group.name.string) {
                 let known = node.engine.slot(of: group.id)
-                let slot = try #require(known).rawValue
+                let slot = try #require(known)
                 let base = node.engine.groups[slot].raft.log.base.index
                 #expect(group.terms.base.index <= base)
                 #expect(group.terms.lastIndex == node.engine.groups[slot].raft.log.lastIndex)
@@ -163,13 +163,13 @@ struct ReclaimTests {
         while node.engine.log.usedSegments < 3 { try node.writeCheckpoint(of: 0) }
         try node.compact(1)
         try node.settle()
-        #expect(node.engine.groups[node.slots[1].rawValue].oldestSegment > 1)
+        #expect(node.engine.groups[node.slots[1]].oldestSegment > 1)
         var memory = node.memory
         memory.segments[1] = Array((memory.segments[1] ?? []).prefix(20_000))
 
         let damaged = try TestNode(
             groups: 3, memory: memory, limits: ReclaimTests.limits, life: 2)
-        #expect(damaged.slots.allSatisfy { damaged.engine.groups[$0.rawValue].isDamaged })
+        #expect(damaged.slots.allSatisfy { damaged.engine.groups[$0].isDamaged })
         for _ in 0..<1_000 where damaged.memory.segments[1] != nil {
             try damaged.writeCheckpoint(of: 0)
         }
@@ -177,7 +177,7 @@ struct ReclaimTests {
 
         let again = try TestNode(
             groups: 3, memory: damaged.memory, limits: ReclaimTests.limits, life: 3)
-        #expect(again.slots.allSatisfy { again.engine.groups[$0.rawValue].isDamaged })
+        #expect(again.slots.allSatisfy { again.engine.groups[$0].isDamaged })
         let isForgetful = again.engine.isForgetful
         #expect(isForgetful)
     }
@@ -186,7 +186,7 @@ struct ReclaimTests {
 extension TestNode {
     /// Something to fill the log with.
     func writeCheckpoint(of number: Int) throws {
-        let slot = slots[number].rawValue
+        let slot = slots[number]
         try withEngine { _ = $0.writeCheckpoint(of: slot, isReset: false) }
     }
 

@@ -9,14 +9,14 @@ struct GroupScheduleTests {
 
     private func drain(_ queue: inout GroupQueue) -> [Int] {
         var slots: [Int] = []
-        while let slot = queue.next() { slots.append(slot) }
+        while let slot = queue.next() { slots.append(slot.rawValue) }
         return slots
     }
 
     @Test("a group waits once, however often it is added, and in the order in which it came")
     func once() {
         var queue = GroupQueue()
-        for slot in [3, 1, 3, 2, 1] { queue.add(slot) }
+        for slot in [3, 1, 3, 2, 1].map(GroupSlot.init(rawValue:)) { queue.add(slot) }
         #expect(drain(&queue) == [3, 1, 2])
         let isEmpty = queue.isEmpty
         #expect(isEmpty)
@@ -27,7 +27,7 @@ struct GroupScheduleTests {
     @Test("a removed group waits for nothing")
     func removed() {
         var queue = GroupQueue()
-        for slot in 0..<5 { queue.add(slot) }
+        for slot in (0..<5).map(GroupSlot.init(rawValue:)) { queue.add(slot) }
         _ = queue.next()
         queue.remove(2)
         #expect(drain(&queue) == [1, 3, 4])
@@ -40,7 +40,7 @@ struct GroupScheduleTests {
         var queue = GroupQueue()
         queue.add(0)
         for number in 1..<100_000 {
-            queue.add(number % 7)
+            queue.add(GroupSlot(rawValue: number % 7))
             _ = queue.next()
         }
         #expect(drain(&queue).count <= 7)
@@ -62,14 +62,14 @@ struct GroupScheduleTests {
     private func due(_ schedule: inout Schedule, _ now: Instant) -> [Int] {
         var slots: [Int] = []
         schedule.beginCheck()
-        while let slot = schedule.nextDue(now: now) { slots.append(slot) }
+        while let slot = schedule.nextDue(now: now) { slots.append(slot.rawValue) }
         return slots
     }
 
     @Test("groups are due at their deadlines, and those without one cost nothing")
     func deadlines() {
         var schedule = Schedule()
-        for slot in 0..<4 { schedule.add(slot) }
+        for slot in (0..<4).map(GroupSlot.init(rawValue:)) { schedule.add(slot) }
         schedule.setDeadline(now + .seconds(2), of: 1)
         schedule.setDeadline(now + .seconds(1), of: 3)
         schedule.setDeadline(.never, of: 2)

@@ -112,16 +112,16 @@ struct SnapshotPieceTests {
         let reference = SnapshotReference(name: name, byteCount: 1_000)
         var fetches = SnapshotFetches()
         var begun: [Int] = []
-        func begin(_ slot: Int) -> SnapshotFetch {
-            begun.append(slot)
+        func begin(_ slot: GroupSlot) -> SnapshotFetch {
+            begun.append(slot.rawValue)
             return SnapshotFetch(
                 slot: slot, serial: 1, SnapshotOffer(reference: reference, source: 2),
                 partSizeBytes: 256, now: now)
         }
-        for slot in 1...3 { fetches.add(slot, isVoter: false) }
+        for slot in (1...3).map(GroupSlot.init(rawValue:)) { fetches.add(slot, isVoter: false) }
         while let slot = fetches.next(limit: 2) { _ = fetches.begin(begin(slot)) }
         #expect(begun == [1, 2])
-        for slot in 4...6 { fetches.add(slot, isVoter: true) }
+        for slot in (4...6).map(GroupSlot.init(rawValue:)) { fetches.add(slot, isVoter: true) }
         while let slot = fetches.next(limit: 2) { _ = fetches.begin(begin(slot)) }
         #expect(begun == [1, 2, 4, 5])
     }

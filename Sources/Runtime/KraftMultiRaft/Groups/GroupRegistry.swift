@@ -30,7 +30,7 @@ final class GroupRegistry: Sendable {
             byID.slot(hash: id.hashValue) { items[$0]?.id == id }
         }
 
-        func item(at slot: Int) -> Item? { slot < items.count ? items[slot] : nil }
+        func item(at index: Int) -> Item? { index < items.count ? items[index] : nil }
 
         func entry(_ slot: Int?) -> Entry? {
             guard let slot, let item = item(at: slot) else { return nil }

@@ -35,7 +35,6 @@ extension Engine {
     public mutating func adoption(
         of slot: GroupSlot, after index: LogIndex
     ) throws(KraftError) -> Adoption {
-        let slot = slot.rawValue
         try checkAdopter(slot)
         guard index.rawValue < Engine.adoptionLimit else {
             throw KraftError(
@@ -54,7 +53,7 @@ extension Engine {
                 configuration: raft.configuration(at: raft.commitIndex)))
     }
 
-    private func checkAdopter(_ slot: Int) throws(KraftError) {
+    private func checkAdopter(_ slot: GroupSlot) throws(KraftError) {
         guard !isFenced, groups.isValid(slot), groups[slot].isRunning,
             !groups[slot].isDamaged
         else { throw KraftError(.unavailable, "the group doesn't run here") }
@@ -86,7 +85,6 @@ extension Engine {
     public mutating func adopt(
         _ slot: GroupSlot, _ adoption: Adoption, byteCount: UInt64, now: Instant
     ) throws(KraftError) {
-        let slot = slot.rawValue
         try checkAdopter(slot)
         // An entry that isn't applied yet may be a write that is about to be acknowledged.
         guard groups[slot].isAsFound(by: adoption), groups[slot].isAtRest else {

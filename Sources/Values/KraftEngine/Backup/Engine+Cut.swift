@@ -15,7 +15,6 @@ extension Engine {
     ///
     /// - `firstPart`: what the group owns if it doesn't keep track of its keys.
     package func backupMark(of slot: GroupSlot, firstPart: KeyPart?) -> BackupMark? {
-        let slot = slot.rawValue
         guard !isFenced, groups.isValid(slot), groups[slot].canBeMarked else { return nil }
         let keyRange = groups[slot].keyRange
         let first = firstPart.map { Descriptor(owned: $0, epoch: groups[slot].epoch) }
@@ -30,30 +29,30 @@ extension Engine {
 
     /// Lets a group's new proposals wait on this node, at most until `end`. Reads go on.
     package mutating func pause(_ slot: GroupSlot, until end: Instant) {
-        groups[slot.rawValue].pause(until: end)
-        noteDeadline(end, slot.rawValue)
-        touch(slot.rawValue)
+        groups[slot].pause(until: end)
+        noteDeadline(end, slot)
+        touch(slot)
     }
 
     package mutating func endPause(_ slot: GroupSlot, now: Instant) {
-        guard groups[slot.rawValue].isPaused else { return }
-        groups[slot.rawValue].endPause()
+        guard groups[slot].isPaused else { return }
+        groups[slot].endPause()
         // At once, so that later proposals don't overtake those that have waited.
-        unpark(slot.rawValue, now: now)
-        touch(slot.rawValue)
+        unpark(slot, now: now)
+        touch(slot)
     }
 
     /// Ends a pause that has lasted long enough. Returns when it must be looked at again.
-    mutating func expirePause(of slot: Int, now: Instant) -> Instant {
+    mutating func expirePause(of slot: GroupSlot, now: Instant) -> Instant {
         guard groups[slot].isPaused else { return .never }
         guard groups[slot].pausedUntil <= now else { return groups[slot].pausedUntil }
-        endPause(GroupSlot(rawValue: slot), now: now)
+        endPause(slot, now: now)
         return .never
     }
 
     /// Whether all proposals that this node has accepted as the group's leader are applied.
     package func isAtRest(_ slot: GroupSlot) -> Bool {
-        !groups[slot.rawValue].proposals.hasStaged && !groups[slot.rawValue].proposals.hasLogged
+        !groups[slot].proposals.hasStaged && !groups[slot].proposals.hasLogged
     }
 
     /// The group's file in a backup. Nil if the group has changed since `mark`.
@@ -64,10 +63,9 @@ extension Engine {
         _ slot: GroupSlot, since mark: BackupMark, cut: UInt64, snapshot: () -> any StateSnapshot
     ) -> FrozenGroup? {
         guard let now = backupMark(of: slot, firstPart: mark.owned), now.isUnchanged(since: mark),
-            !now.isClosed, !groups[slot.rawValue].isApplying, mayPersist(slot.rawValue),
-            let term = groups[slot.rawValue].raft.log.term(at: now.appliedIndex)
+            !now.isClosed, !groups[slot].isApplying, mayPersist(slot),
+            let term = groups[slot].raft.log.term(at: now.appliedIndex)
         else { return nil }
-        let slot = slot.rawValue
         // Each file says which keys it has, so a reader can tell whether one is missing.
         var state = appliedState(of: slot)
         state.keyRange = state.keyRange ?? KeyRangeState(descriptor: now.descriptor)

@@ -13,7 +13,7 @@ extension Engine {
     ) {
         guard format >= .restores else { return refuse(.local(token), .badChange) }
         if case .load(let piece) = order,
-            let staged = groups[slot.rawValue].keyRange?.restoration?.staged,
+            let staged = groups[slot].keyRange?.restoration?.staged,
             staged.reduce(piece.bytes.count, { $0 + $1.count }) > format.partLimitBytes
         {
             return refuse(.local(token), .tooLarge)
@@ -24,14 +24,14 @@ extension Engine {
     /// Whether a piece that ends a slice is the next one. Otherwise its slice can't be tried.
     package func awaits(_ piece: RestorePiece, _ slot: GroupSlot) -> Bool {
         piece.ends == .nothing
-            || groups[slot.rawValue].keyRange?.restoration?.phase
+            || groups[slot].keyRange?.restoration?.phase
                 == .loading(attempt: piece.attempt, pieceCount: piece.number)
     }
 
     /// What the state machine would unpack if this piece were applied now; nil if nothing. The
     /// leader tries it first, because replicas halt at what they can't unpack.
     package func content(completedBy piece: RestorePiece, _ slot: GroupSlot) -> [UInt8]? {
-        guard piece.ends != .nothing, let restoration = groups[slot.rawValue].keyRange?.restoration,
+        guard piece.ends != .nothing, let restoration = groups[slot].keyRange?.restoration,
             restoration.phase == .loading(attempt: piece.attempt, pieceCount: piece.number)
         else { return nil }
         return RestoreSlice(restoration.staged + [piece.bytes])?.content
@@ -41,7 +41,7 @@ extension Engine {
 
     /// Returns what the state machine has to do, if anything.
     mutating func applyRestore(
-        _ order: RestoreOrder, _ slot: Int, _ index: LogIndex
+        _ order: RestoreOrder, _ slot: GroupSlot, _ index: LogIndex
     ) throws(Descriptor.Rejection) -> PartExchange? {
         switch order {
         case .close(let backup, let attempt, let owned, let previous):
@@ -63,7 +63,7 @@ extension Engine {
     }
 
     private mutating func close(
-        _ slot: Int, owning owned: KeyPart, backup: UInt64, attempt: UInt64
+        _ slot: GroupSlot, owning owned: KeyPart, backup: UInt64, attempt: UInt64
     ) throws(Descriptor.Rejection) {
         var keyRange =
             groups[slot].keyRange
@@ -80,7 +80,7 @@ extension Engine {
     }
 
     private mutating func load(
-        _ piece: RestorePiece, _ slot: Int, _ index: LogIndex
+        _ piece: RestorePiece, _ slot: GroupSlot, _ index: LogIndex
     ) throws(Descriptor.Rejection) -> PartExchange? {
         guard var keyRange = groups[slot].keyRange, var restoration = keyRange.restoration,
             case .loading(piece.attempt, let count) = restoration.phase, piece.number <= count
@@ -106,7 +106,7 @@ extension Engine {
         return exchange
     }
 
-    private mutating func takeSessions(_ table: SessionTable, _ slot: Int) {
+    private mutating func takeSessions(_ table: SessionTable, _ slot: GroupSlot) {
         let own = sessions(of: slot)
         if own.table.isEmpty {
             own.table = table

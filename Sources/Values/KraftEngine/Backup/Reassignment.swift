@@ -145,7 +145,7 @@ extension Engine {
     ) {
         guard format >= .withGroupRules else { return refuse(.local(token), .conflict) }
         if let time { order(.skip(upTo: time), slot, .engine, deadline: deadline) }
-        if !groups[slot.rawValue].hasKeyRange {
+        if !groups[slot].hasKeyRange {
             order(.own(change.before, at: change.epoch), slot, .engine, deadline: deadline)
         }
         var epoch = change.epoch
@@ -159,7 +159,7 @@ extension Engine {
     }
 
     mutating func reassign(
-        _ slot: Int, _ part: KeyPart, at epoch: Epoch, to later: Epoch
+        _ slot: GroupSlot, _ part: KeyPart, at epoch: Epoch, to later: Epoch
     ) throws(Descriptor.Rejection) -> PartExchange? {
         guard var keyRange = groups[slot].keyRange else { throw .notOwned }
         guard keyRange.child == nil else { throw .busy }

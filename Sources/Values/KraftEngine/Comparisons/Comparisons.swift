@@ -16,7 +16,7 @@ public struct Divergence: Hashable, Sendable, CustomStringConvertible {
 
 /// The states that a leader has received from its replicas for one index.
 struct Comparison {
-    let slot: Int
+    let slot: GroupSlot
     let serial: UInt64
     let index: LogIndex
     /// The number of replicas that may answer.
@@ -24,7 +24,7 @@ struct Comparison {
     let begun: Instant
     private var digests: [(node: NodeID, digest: UInt64)] = []
 
-    init(slot: Int, serial: UInt64, index: LogIndex, replicaCount: Int, begun: Instant) {
+    init(slot: GroupSlot, serial: UInt64, index: LogIndex, replicaCount: Int, begun: Instant) {
         (self.slot, self.serial, self.index) = (slot, serial, index)
         (self.replicaCount, self.begun) = (replicaCount, begun)
     }
@@ -57,7 +57,7 @@ struct Comparison {
 /// The comparisons in progress. Only a few run at a time, to limit their cost.
 struct Comparisons {
     private struct Mark {
-        var slot: Int
+        var slot: GroupSlot
         var serial: UInt64
         var index: LogIndex
     }
@@ -81,7 +81,7 @@ struct Comparisons {
     }
 
     /// Whether the group was compared recently.
-    func isRecent(_ slot: Int, _ serial: UInt64, now: Instant) -> Bool {
+    func isRecent(_ slot: GroupSlot, _ serial: UInt64, now: Instant) -> Bool {
         let span = Nanoseconds(pause.rawValue * Comparisons.groupPauses)
         return begun.contains {
             $0.slot == slot && $0.serial == serial && now < $0.begun + span
@@ -103,7 +103,7 @@ struct Comparisons {
     }
 
     /// The replica's state will be needed when it has applied this entry.
-    mutating func mark(_ slot: Int, _ serial: UInt64, at index: LogIndex) {
+    mutating func mark(_ slot: GroupSlot, _ serial: UInt64, at index: LogIndex) {
         marks.removeAll { $0.slot == slot }
         if marks.count == Comparisons.limit { marks.removeFirst() }
         marks.append(Mark(slot: slot, serial: serial, index: index))
@@ -113,13 +113,13 @@ struct Comparisons {
 
     /// The next index at which the replica's state is needed, if it is about to apply the entries
     /// from `first` on.
-    mutating func mark(of slot: Int, _ serial: UInt64, from first: LogIndex) -> LogIndex? {
+    mutating func mark(of slot: GroupSlot, _ serial: UInt64, from first: LogIndex) -> LogIndex? {
         marks.removeAll { $0.slot == slot && ($0.serial != serial || $0.index < first) }
         return marks.first { $0.slot == slot }?.index
     }
 
     /// The driver was asked for the replica's state.
-    mutating func reached(_ slot: Int) { marks.removeAll { $0.slot == slot } }
+    mutating func reached(_ slot: GroupSlot) { marks.removeAll { $0.slot == slot } }
 
     /// The group that was written to has no replicas to compare.
     mutating func postpone(_ now: Instant) { nextBegin = now + pause }
@@ -127,7 +127,7 @@ struct Comparisons {
     /// A replica has reported its state. Returns the comparison so far; nil if nobody has asked for
     /// it.
     mutating func note(
-        _ digest: UInt64, of node: NodeID, _ slot: Int, _ serial: UInt64, at index: LogIndex
+        _ digest: UInt64, of node: NodeID, _ slot: GroupSlot, _ serial: UInt64, at index: LogIndex
     ) -> Comparison? {
         let position = begun.firstIndex {
             $0.slot == slot && $0.serial == serial && $0.index == index

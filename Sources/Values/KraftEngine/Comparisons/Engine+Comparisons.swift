@@ -7,7 +7,7 @@ import RaftCore
 /// repeated.
 extension Engine {
     /// Starts a comparison of the group's replicas at its newest entry, if one is due.
-    mutating func compareReplicas(of slot: Int, now: Instant) {
+    mutating func compareReplicas(of slot: GroupSlot, now: Instant) {
         let index = groups[slot].raft.log.lastIndex
         guard index > groups[slot].raft.commitIndex, !groups[slot].isRestoring,
             !comparisons.isRecent(slot, groups[slot].serial, now: now)
@@ -68,7 +68,7 @@ extension Engine {
     }
 
     private mutating func compare(
-        _ slot: Int, _ node: NodeID, _ index: LogIndex, _ digest: UInt64
+        _ slot: GroupSlot, _ node: NodeID, _ index: LogIndex, _ digest: UInt64
     ) {
         let serial = groups[slot].serial
         guard let known = comparisons.note(digest, of: node, slot, serial, at: index) else {
@@ -82,9 +82,9 @@ extension Engine {
         }
     }
 
-    private mutating func report(_ divergence: Divergence, _ slot: Int) {
+    private mutating func report(_ divergence: Divergence, _ slot: GroupSlot) {
         guard groups[slot].noteDivergence(divergence) else { return }
         counters.divergences += 1
-        effects.notices.append(.diverged(slot: GroupSlot(rawValue: slot), divergence))
+        effects.notices.append(.diverged(slot: slot, divergence))
     }
 }

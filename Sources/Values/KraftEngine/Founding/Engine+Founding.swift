@@ -85,7 +85,7 @@ extension Engine {
     /// Nil if this loop has no groups of users.
     package var holdingOfGroups: Holding? {
         var found: Holding?
-        for slot in groups.indices
+        for slot in groups.slots
         where groups.isLive(slot) && !groups[slot].name.string.hasPrefix("kraft.") {
             if hasData(slot) { return .data }
             // Each term begins with an entry that holds nothing.
@@ -97,7 +97,7 @@ extension Engine {
     }
 
     /// Keys also arrive without commands: from a backup, a split or another group.
-    private func hasData(_ slot: Int) -> Bool {
+    private func hasData(_ slot: GroupSlot) -> Bool {
         if groups[slot].commandsApplied > 0 || groups[slot].hasDataInSnapshot { return true }
         return groups[slot].keyRange.map { $0.restoration != nil || $0.descriptor.epoch > .first }
             ?? false
@@ -131,7 +131,7 @@ extension Engine {
     /// now on neither serves requests; otherwise each would hold a different half of the data. This
     /// ends when the group is started again or removed, or when the node restarts. It begins again
     /// if the other group still exists.
-    mutating func divide(_ slot: Int, from other: GroupRecord, at index: Int) {
+    mutating func divide(_ slot: GroupSlot, from other: GroupRecord, at index: Int) {
         divide(
             slot,
             "conflict: it began with nodes \(Engine.list(groups[slot].base)) here, "
@@ -139,18 +139,18 @@ extension Engine {
     }
 
     /// The replica here serves no requests from now on.
-    mutating func divide(_ slot: Int, _ reason: String, at index: Int) {
+    mutating func divide(_ slot: GroupSlot, _ reason: String, at index: Int) {
         guard !groups[slot].isDivided else { return }
         groups[slot].divided(reason: reason)
         rare.groupsDivided += 1
         effects.notices.append(
             .groupDivided(
-                slot: GroupSlot(rawValue: slot), node: peers[index].node, reason: reason))
+                slot: slot, node: peers[index].node, reason: reason))
     }
 
     /// Answers an invitation to a different group with the same name, so that the leader there
     /// learns of this one.
-    mutating func tellOfGroup(_ slot: Int, to index: Int) {
+    mutating func tellOfGroup(_ slot: GroupSlot, to index: Int) {
         // A group without entries has never served anybody, so the other one can continue.
         guard groups[slot].raft.log.lastIndex > .zero else { return }
         var writer = ByteWriter()

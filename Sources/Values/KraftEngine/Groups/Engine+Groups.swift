@@ -39,7 +39,7 @@ extension Engine {
             restore(slot)
             queueApply(slot)
             touch(slot)
-            return GroupSlot(rawValue: slot)
+            return slot
         }
         guard !QuorumRecovery.isDraft(name) else {
             throw KraftError(.badRequest, "group names that begin so are reserved", group: name)
@@ -65,11 +65,11 @@ extension Engine {
         restore(slot)
         durability.wait(token, for: groups[slot].hardStateBatch)
         touch(slot)
-        return GroupSlot(rawValue: slot)
+        return slot
     }
 
     /// Creates an empty replica. Nothing may be sent on its behalf before its creation is durable.
-    mutating func create(_ id: GroupID, _ record: GroupRecord, now: Instant) -> Int {
+    mutating func create(_ id: GroupID, _ record: GroupRecord, now: Instant) -> GroupSlot {
         let slot = insert(
             RecoveredGroup(
                 id: id, name: record.name, incarnation: record.incarnation,
@@ -80,7 +80,7 @@ extension Engine {
         let (position, batch) = writeGroup(.groupCreated, record, id)
         groups[slot].metadataRecorded(at: position, in: batch)
         effects.notices.append(
-            .groupCreated(slot: GroupSlot(rawValue: slot), name: record.name))
+            .groupCreated(slot: slot, name: record.name))
         return slot
     }
 
@@ -135,7 +135,7 @@ extension Engine {
 
     /// Adds a group. It votes and stores entries at once, but leads and applies only once it has
     /// been opened.
-    mutating func insert(_ recovered: RecoveredGroup, now: Instant) -> Int {
+    mutating func insert(_ recovered: RecoveredGroup, now: Instant) -> GroupSlot {
         // In a damaged log, the snapshot's last entry may be missing.
         let position = recovered.snapshot?.name.position
         let isHeld = position.map { recovered.terms.term(at: $0.index) == $0.term } ?? false
@@ -156,11 +156,11 @@ extension Engine {
     }
 
     public func slot(of name: GroupName) -> GroupSlot? {
-        groups.slot(named: name).map { GroupSlot(rawValue: $0) }
+        groups.slot(named: name)
     }
 
     public func slot(of id: GroupID) -> GroupSlot? {
-        groups.slot(of: id).map { GroupSlot(rawValue: $0) }
+        groups.slot(of: id)
     }
 
     /// Whether a group of this name was removed from this node for good, or recovered here. Opening
@@ -169,7 +169,7 @@ extension Engine {
 
     /// All groups of the node, ascending.
     public var slots: [GroupSlot] {
-        groups.indices.filter { groups.isLive($0) }.map { GroupSlot(rawValue: $0) }
+        groups.slots.filter { groups.isLive($0) }
     }
 
     package var groupCount: Int { groups.liveCount }
@@ -179,7 +179,6 @@ extension Engine {
     /// Stops a group on this node: it doesn't lead, vote, store or apply until it is started again.
     /// Waiting requests are refused, or end with an unknown outcome.
     public mutating func stopGroup(_ slot: GroupSlot, now: Instant) {
-        let slot = slot.rawValue
         guard groups.isLive(slot), !groups[slot].isStopped else { return }
         groups[slot].raft.stepDown(now: now, effects: &raftEffects)
         absorb(slot, now: now)
@@ -190,7 +189,6 @@ extension Engine {
     /// Starts a stopped group. A group that was divided serves requests again, unless the other
     /// group still exists. A group whose state machine has trapped applies the same command again.
     public mutating func startGroup(_ slot: GroupSlot, now: Instant) {
-        let slot = slot.rawValue
         guard groups.isLive(slot) else { return }
         groups[slot].forgetDivision()
         resumeTrapped(slot)
@@ -217,10 +215,9 @@ extension Engine {
     package mutating func removeGroup(
         _ slot: GroupSlot, isReplaced: Bool, token: RequestToken, now: Instant
     ) {
-        let slot = slot.rawValue
         precondition(groups.isLive(slot), "removes a group that doesn't exist")
         guard !isFenced else { return refuse(.local(token), .nodeStopped) }
-        guard mayRemove(GroupSlot(rawValue: slot), isReplaced: isReplaced) else {
+        guard mayRemove(slot, isReplaced: isReplaced) else {
             return refuse(.local(token), .conflict)
         }
         groups.noteRemoval(of: groups[slot].name, incarnation: groups[slot].incarnation)
@@ -231,8 +228,8 @@ extension Engine {
     }
 
     /// Removes a replica for good; returns the batch that records it.
-    mutating func discard(_ slot: Int, isFormerMember: Bool, now: Instant) -> UInt64 {
-        stopGroup(GroupSlot(rawValue: slot), now: now)
+    mutating func discard(_ slot: GroupSlot, isFormerMember: Bool, now: Instant) -> UInt64 {
+        stopGroup(slot, now: now)
         dropWaiting(of: slot, .groupStopped)
         var record = groups[slot].record
         record.isFormerMember = isFormerMember
@@ -248,7 +245,7 @@ extension Engine {
         reclaim.groupReleased()
         effects.notices.append(
             .groupRemoved(
-                slot: GroupSlot(rawValue: slot), name: record.name, id: groups[slot].id,
+                slot: slot, name: record.name, id: groups[slot].id,
                 isFormerMember: isFormerMember))
         return batch
     }

@@ -7,7 +7,7 @@ extension Engine {
     // MARK: Changed
 
     /// The membership in this replica's log has changed.
-    mutating func membershipChanged(_ slot: Int, now: Instant) {
+    mutating func membershipChanged(_ slot: GroupSlot, now: Instant) {
         rare.membershipsChanged += 1
         if groups[slot].raft.isLeader {
             groups[slot].noteVouchers { node in
@@ -19,17 +19,17 @@ extension Engine {
                 alive: aliveMembers(of: slot), now: now, effects: &raftEffects)
             if !groups[slot].raft.isLeader { absorb(slot, now: now) }
         }
-        effects.notices.append(.membersChanged(slot: GroupSlot(rawValue: slot)))
+        effects.notices.append(.membersChanged(slot: slot))
         touch(slot)
     }
 
     /// A configuration was committed, which may have ended a change.
-    mutating func membershipApplied(_ slot: Int, _ payload: UnsafeRawBufferPointer) {
-        effects.notices.append(.membersChanged(slot: GroupSlot(rawValue: slot)))
+    mutating func membershipApplied(_ slot: GroupSlot, _ payload: UnsafeRawBufferPointer) {
+        effects.notices.append(.membersChanged(slot: slot))
         if let finished = try? Membership.decode(payload).finished { noteFinished(finished, slot) }
     }
 
-    mutating func noteFinished(_ finished: Membership.FinishedChange, _ slot: Int) {
+    mutating func noteFinished(_ finished: Membership.FinishedChange, _ slot: GroupSlot) {
         guard groups[slot].finishedChanges.last != finished else { return }
         groups[slot].finishedChanges.append(finished)
         if groups[slot].finishedChanges.count > Group.finishedLimit {
@@ -39,7 +39,6 @@ extension Engine {
 
     /// The state of a membership change, as far as this replica knows.
     public func state(of change: EntryPosition, in slot: GroupSlot) -> ChangeState {
-        let slot = slot.rawValue
         if let end = ChangeState(of: change, in: groups[slot].endedChanges) { return end }
         let isHeld = groups[slot].raft.configurations.contains {
             $0.membership.goal?.change == change || $0.membership.finished?.change == change
@@ -106,7 +105,7 @@ extension Engine {
 
     /// Whether the committed configuration still has another replica on that node. That replica
     /// must stay until the group can do without it for good.
-    private func isHeldBack(_ replica: Replica, _ slot: Int) -> Bool {
+    private func isHeldBack(_ replica: Replica, _ slot: GroupSlot) -> Bool {
         groups[slot].raft.configurations.contains { configuration in
             configuration.membership.members.contains {
                 $0.node == replica.node && $0.id != replica.id
@@ -208,13 +207,13 @@ extension Engine {
             touch(slot)
         } else if groups[slot].raft.role == .preCandidate, groups[slot].beginning.origin != nil {
             // It didn't hear the first leader of this child ask for its vote.
-            _ = forceElection(GroupSlot(rawValue: slot), now: now)
+            _ = forceElection(slot, now: now)
         }
     }
 
     /// Asks one node, or all connected ones, about a replica that can't find its leader or no
     /// longer follows it. The leader answers, or a node that knows that the replica was removed.
-    mutating func inquire(_ slot: Int, at node: NodeID?) {
+    mutating func inquire(_ slot: GroupSlot, at node: NodeID?) {
         for index in peers.indices
         where peers[index].isReady && (node == nil || peers[index].node == node) {
             var out = FieldWriter(

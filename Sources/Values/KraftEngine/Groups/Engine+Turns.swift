@@ -10,15 +10,15 @@ extension Engine {
 
     /// Makes `endTurn` look at the group.
     @inline(__always)
-    mutating func touch(_ slot: Int) { schedule.touch(slot) }
+    mutating func touch(_ slot: GroupSlot) { schedule.touch(slot) }
 
     mutating func touchAll() {
-        for slot in groups.indices where groups.isLive(slot) { touch(slot) }
+        for slot in groups.slots where groups.isLive(slot) { touch(slot) }
     }
 
     /// Whether the group's Raft timers run. They don't without a state machine, and a node that is
     /// shutting down or can't store its vote doesn't campaign.
-    func isTicking(_ slot: Int) -> Bool {
+    func isTicking(_ slot: GroupSlot) -> Bool {
         groups[slot].isTicking(mayCampaign: !isHandingLeadersOver && disk.takesVotes)
     }
 
@@ -43,7 +43,7 @@ extension Engine {
     }
 
     /// Ends the turn of a group in which something happened.
-    mutating func endTurn(of slot: Int, now: Instant) {
+    mutating func endTurn(of slot: GroupSlot, now: Instant) {
         guard groups.isLive(slot) else { return }
         if groups[slot].proposals.hasStaged, !isHolding(slot) { takeStaged(of: slot, now: now) }
         if groups[slot].proposals.hasParked { unpark(slot, now: now) }
@@ -74,7 +74,7 @@ extension Engine {
     }
 
     /// When the group must be looked at again.
-    private func deadline(of slot: Int, now: Instant) -> Instant {
+    private func deadline(of slot: GroupSlot, now: Instant) -> Instant {
         let raftDeadline = isTicking(slot) ? groups[slot].raft.nextDeadline : .never
         let deadline = min(
             min(raftDeadline, groups[slot].requestDeadline),

@@ -1,7 +1,7 @@
 /// Groups that wait for something, each at most once, in order of arrival.
 struct GroupQueue: ~Copyable {
     /// Slots. Those before `head` have already been taken out.
-    private var slots: [Int] = []
+    private var slots: [GroupSlot] = []
     private var head = 0
     private var isWaiting = Slab<Bool>()
 
@@ -9,23 +9,23 @@ struct GroupQueue: ~Copyable {
 
     var isEmpty: Bool { head == slots.count }
 
-    func contains(_ slot: Int) -> Bool { slot < isWaiting.count && isWaiting[slot] }
+    func contains(_ slot: GroupSlot) -> Bool { slot.rawValue < isWaiting.count && isWaiting[slot] }
 
     /// Does nothing if the group is already waiting.
     @inline(__always)
-    mutating func add(_ slot: Int) {
-        if slot >= isWaiting.count { makeRoom(for: slot) }
+    mutating func add(_ slot: GroupSlot) {
+        if slot.rawValue >= isWaiting.count { makeRoom(for: slot) }
         guard !isWaiting[slot] else { return }
         isWaiting[slot] = true
         slots.append(slot)
     }
 
-    private mutating func makeRoom(for slot: Int) {
-        while isWaiting.count <= slot { isWaiting.append(false) }
+    private mutating func makeRoom(for slot: GroupSlot) {
+        while isWaiting.count <= slot.rawValue { isWaiting.append(false) }
     }
 
     /// Removes and returns the group that has waited longest.
-    mutating func next() -> Int? {
+    mutating func next() -> GroupSlot? {
         guard head < slots.count else {
             if head > 0 { slots.removeAll(keepingCapacity: true) }
             head = 0
@@ -44,14 +44,14 @@ struct GroupQueue: ~Copyable {
 
     /// Undoes the latest `add` if it was for this group. Otherwise the group keeps its position and
     /// may be added again.
-    mutating func takeBack(_ slot: Int) {
+    mutating func takeBack(_ slot: GroupSlot) {
         isWaiting[slot] = false
         if head < slots.count, slots[slots.count - 1] == slot { slots.removeLast() }
     }
 
     /// The group is gone.
-    mutating func remove(_ slot: Int) {
-        guard slot < isWaiting.count, !isEmpty else { return }
+    mutating func remove(_ slot: GroupSlot) {
+        guard slot.rawValue < isWaiting.count, !isEmpty else { return }
         isWaiting[slot] = false
         slots.removeFirst(head)
         head = 0

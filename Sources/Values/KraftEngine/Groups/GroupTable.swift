@@ -10,9 +10,9 @@ import RaftCore
 struct GroupTable: ~Copyable {
     private var groups = Slab<Group>()
     private var liveSlots = Slab<Bool>()
-    private var freeSlots: [Int] = []
+    private var freeSlots: [GroupSlot] = []
     /// Slots of groups that were removed lately. The driver has heard of the first `announcedCount`.
-    private var vacatedSlots: [Int] = []
+    private var vacatedSlots: [GroupSlot] = []
     private var announcedCount = 0
     private var ids = SlotTable()
     private var names = SlotTable()
@@ -40,17 +40,17 @@ struct GroupTable: ~Copyable {
     init(seed: UInt64) { self.seed = seed }
 
     /// All slots, including those of removed groups.
-    var indices: Range<Int> { groups.indices }
+    var slots: SlotRange { SlotRange(indices: groups.indices) }
     /// How many groups there are.
     var liveCount: Int { groups.count - freeSlots.count - vacatedSlots.count }
 
-    subscript(slot: Int) -> Group {
+    subscript(slot: GroupSlot) -> Group {
         @inline(__always)
-        unsafeAddress { UnsafePointer(groups.pointer(to: slot)) }
+        unsafeAddress { UnsafePointer(groups.pointer(to: slot.rawValue)) }
         @inline(__always)
         unsafeMutableAddress {
-            changed.insert(slot)
-            return groups.pointer(to: slot)
+            changed.insert(slot.rawValue)
+            return groups.pointer(to: slot.rawValue)
         }
     }
 
@@ -62,14 +62,16 @@ struct GroupTable: ~Copyable {
 
     /// Whether there is a group in the slot.
     @inline(__always)
-    func isLive(_ slot: Int) -> Bool { liveSlots[slot] }
+    func isLive(_ slot: GroupSlot) -> Bool { liveSlots[slot] }
 
     /// Like `isLive`, for a slot that comes from outside.
-    func isValid(_ slot: Int) -> Bool { groups.indices.contains(slot) && liveSlots[slot] }
+    func isValid(_ slot: GroupSlot) -> Bool {
+        groups.indices.contains(slot.rawValue) && liveSlots[slot]
+    }
 
     /// Whether the slot still holds the group with this serial.
     @inline(__always)
-    func holds(_ slot: Int, _ serial: UInt64) -> Bool {
+    func holds(_ slot: GroupSlot, _ serial: UInt64) -> Bool {
         liveSlots[slot] && groups[slot].serial == serial
     }
 
@@ -89,12 +91,12 @@ struct GroupTable: ~Copyable {
 
     /// Called for every message.
     @inline(__always)
-    func slot(of id: GroupID) -> Int? {
-        ids.slot(hash: GroupTable.hash(id)) { groups[$0].id == id }
+    func slot(of id: GroupID) -> GroupSlot? {
+        ids.slot(hash: GroupTable.hash(id)) { groups[$0].id == id }.map(GroupSlot.init)
     }
 
-    func slot(named name: GroupName) -> Int? {
-        names.slot(hash: hash(name)) { groups[$0].name == name }
+    func slot(named name: GroupName) -> GroupSlot? {
+        names.slot(hash: hash(name)) { groups[$0].name == name }.map(GroupSlot.init)
     }
 
     // MARK: Adding and removing
@@ -111,39 +113,39 @@ struct GroupTable: ~Copyable {
     }
 
     /// Adds a group and returns its slot. If another group has the same name, lookups find this one.
-    mutating func insert(_ group: consuming Group) -> Int {
+    mutating func insert(_ group: consuming Group) -> GroupSlot {
         let (id, name) = (group.id, group.name)
         precondition(slot(of: id) == nil, "duplicate group id")
         // The table of ids changes, which concerns every group.
         changed = .all
-        let slot: Int
+        let slot: GroupSlot
         if let free = freeSlots.popLast() {
             slot = free
             groups[slot] = group
             liveSlots[slot] = true
         } else {
-            slot = groups.count
+            slot = GroupSlot(rawValue: groups.count)
             groups.append(group)
             liveSlots.append(true)
         }
         GroupTable.insert(slot, into: &ids, of: groups) { GroupTable.hash($0.id) }
-        if let other = self.slot(named: name) { names.remove(other, hash: hash(name)) }
+        if let other = self.slot(named: name) { names.remove(other.rawValue, hash: hash(name)) }
         let seed = seed
         GroupTable.insert(slot, into: &names, of: groups) { GroupTable.hash($0.name, seed: seed) }
         return slot
     }
 
     private static func insert(
-        _ slot: Int, into table: inout SlotTable, of groups: borrowing Slab<Group>,
+        _ slot: GroupSlot, into table: inout SlotTable, of groups: borrowing Slab<Group>,
         hash: (borrowing Group) -> Int
     ) {
-        table.insert(slot, hash: hash(groups[slot])) { hash(groups[$0]) }
+        table.insert(slot.rawValue, hash: hash(groups[slot])) { hash(groups[$0]) }
     }
 
-    mutating func remove(_ slot: Int) {
+    mutating func remove(_ slot: GroupSlot) {
         changed = .all
-        ids.remove(slot, hash: GroupTable.hash(groups[slot].id))
-        names.remove(slot, hash: hash(groups[slot].name))
+        ids.remove(slot.rawValue, hash: GroupTable.hash(groups[slot].id))
+        names.remove(slot.rawValue, hash: hash(groups[slot].name))
         liveSlots[slot] = false
         vacatedSlots.append(slot)
     }

@@ -10,12 +10,12 @@ struct Schedule: ~Copyable {
     /// Those of them whose machines are off the loop.
     private var forWorkers = GroupQueue()
     /// Groups whose replica on this node must be removed.
-    private var leaving: [Int] = []
+    private var leaving: [GroupSlot] = []
 
     /// The next deadline of each group, by slot.
     private var deadlines = Slab<Instant>()
     /// The groups that have one.
-    private var awake: [Int] = []
+    private var awake: [GroupSlot] = []
     private var isAwake = Slab<Bool>()
     /// The first of these deadlines.
     private(set) var nextDeadline: Instant = .never
@@ -24,8 +24,8 @@ struct Schedule: ~Copyable {
     private var kept = 0
 
     /// A group has taken this slot.
-    mutating func add(_ slot: Int) {
-        while deadlines.count <= slot {
+    mutating func add(_ slot: GroupSlot) {
+        while deadlines.count <= slot.rawValue {
             deadlines.append(.never)
             isAwake.append(false)
         }
@@ -33,7 +33,7 @@ struct Schedule: ~Copyable {
     }
 
     /// The group in this slot is gone.
-    mutating func remove(_ slot: Int) {
+    mutating func remove(_ slot: GroupSlot) {
         touched.remove(slot)
         toApply.remove(slot)
         forWorkers.remove(slot)
@@ -48,26 +48,26 @@ struct Schedule: ~Copyable {
     var hasTouched: Bool { !touched.isEmpty }
 
     @inline(__always)
-    mutating func touch(_ slot: Int) { touched.add(slot) }
+    mutating func touch(_ slot: GroupSlot) { touched.add(slot) }
 
-    mutating func nextTouched() -> Int? { touched.next() }
+    mutating func nextTouched() -> GroupSlot? { touched.next() }
 
     /// The changes that the group's own turn has just made need no further look.
-    mutating func turnEnded(_ slot: Int) { touched.takeBack(slot) }
+    mutating func turnEnded(_ slot: GroupSlot) { touched.takeBack(slot) }
 
     // MARK: Workers
 
     var hasWorkForWorkers: Bool { !forWorkers.isEmpty }
 
-    mutating func queueForWorker(_ slot: Int) { forWorkers.add(slot) }
+    mutating func queueForWorker(_ slot: GroupSlot) { forWorkers.add(slot) }
 
-    mutating func nextForWorker() -> Int? { forWorkers.next() }
+    mutating func nextForWorker() -> GroupSlot? { forWorkers.next() }
 
     // MARK: Deadlines
 
-    func deadline(of slot: Int) -> Instant { deadlines[slot] }
+    func deadline(of slot: GroupSlot) -> Instant { deadlines[slot] }
 
-    mutating func setDeadline(_ deadline: Instant, of slot: Int) {
+    mutating func setDeadline(_ deadline: Instant, of slot: GroupSlot) {
         deadlines[slot] = deadline
         guard deadline != .never else { return }
         nextDeadline = min(nextDeadline, deadline)
@@ -84,7 +84,7 @@ struct Schedule: ~Copyable {
     }
 
     /// The next group whose deadline has passed.
-    mutating func nextDue(now: Instant) -> Int? {
+    mutating func nextDue(now: Instant) -> GroupSlot? {
         while looked < awake.count {
             let slot = awake[looked]
             looked += 1
@@ -107,16 +107,18 @@ struct Schedule: ~Copyable {
 
     // MARK: Applying
 
-    mutating func queueApply(_ slot: Int) { toApply.add(slot) }
-    mutating func nextToApply() -> Int? { toApply.next() }
+    mutating func queueApply(_ slot: GroupSlot) { toApply.add(slot) }
+    mutating func nextToApply() -> GroupSlot? { toApply.next() }
 
     // MARK: Leaving
 
     var hasLeaving: Bool { !leaving.isEmpty }
-    mutating func addLeaving(_ slot: Int) { if !leaving.contains(slot) { leaving.append(slot) } }
+    mutating func addLeaving(_ slot: GroupSlot) {
+        if !leaving.contains(slot) { leaving.append(slot) }
+    }
 
     /// Removes and returns all of them. Groups that can't leave yet must be added again.
-    mutating func takeLeaving() -> [Int] {
+    mutating func takeLeaving() -> [GroupSlot] {
         defer { leaving = [] }
         return leaving
     }

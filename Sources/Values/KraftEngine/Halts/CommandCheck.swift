@@ -67,41 +67,41 @@ struct CommandChecks {
     /// An index into `checks`, by slot; -1 for none.
     private var places: [Int16] = []
 
-    mutating func set(_ check: CommandCheck, of slot: Int) {
-        while places.count <= slot { places.append(-1) }
+    mutating func set(_ check: CommandCheck, of slot: GroupSlot) {
+        while places.count <= slot.rawValue { places.append(-1) }
         if let known = checks.firstIndex(where: { $0.machine == check.machine }) {
-            places[slot] = Int16(known)
+            places[slot.rawValue] = Int16(known)
         } else if checks.count < Int(Int16.max) {
-            places[slot] = Int16(checks.count)
+            places[slot.rawValue] = Int16(checks.count)
             checks.append(check)
         } else {
-            places[slot] = -1
+            places[slot.rawValue] = -1
         }
     }
 
-    private func check(of slot: Int) -> CommandCheck? {
-        guard slot < places.count, places[slot] >= 0 else { return nil }
-        return checks[Int(places[slot])]
+    private func check(of slot: GroupSlot) -> CommandCheck? {
+        guard slot.rawValue < places.count, places[slot.rawValue] >= 0 else { return nil }
+        return checks[Int(places[slot.rawValue])]
     }
 
     @inline(__always)
-    func allows(_ command: UnsafeRawBufferPointer, _ slot: Int) -> Bool {
-        guard slot < places.count, places[slot] >= 0 else { return true }
-        return checks[Int(places[slot])].canDecode(command)
+    func allows(_ command: UnsafeRawBufferPointer, _ slot: GroupSlot) -> Bool {
+        guard slot.rawValue < places.count, places[slot.rawValue] >= 0 else { return true }
+        return checks[Int(places[slot.rawValue])].canDecode(command)
     }
 
-    func addsData(_ command: UnsafeRawBufferPointer, _ slot: Int) -> Bool {
+    func addsData(_ command: UnsafeRawBufferPointer, _ slot: GroupSlot) -> Bool {
         check(of: slot)?.addsData(command) ?? true
     }
 
-    func name(_ slot: Int) -> String { check(of: slot)?.name ?? "command" }
+    func name(_ slot: GroupSlot) -> String { check(of: slot)?.name ?? "command" }
 
     /// The name of the state machine's type; empty if it isn't known.
-    func machine(_ slot: Int) -> String { check(of: slot)?.machineName ?? "" }
+    func machine(_ slot: GroupSlot) -> String { check(of: slot)?.machineName ?? "" }
 
-    func isPostponable(_ slot: Int) -> Bool { check(of: slot)?.isPostponable ?? false }
+    func isPostponable(_ slot: GroupSlot) -> Bool { check(of: slot)?.isPostponable ?? false }
 
-    func describe(_ command: UnsafeRawBufferPointer, _ slot: Int) -> String {
+    func describe(_ command: UnsafeRawBufferPointer, _ slot: GroupSlot) -> String {
         check(of: slot)?.describe(command) ?? name(slot)
     }
 }
@@ -110,12 +110,13 @@ extension Engine {
     /// From now on, this node refuses commands that the group's state machine can't decode when it
     /// leads the group.
     public mutating func checkCommands(of slot: GroupSlot, by check: CommandCheck) {
-        checks.set(check, of: slot.rawValue)
+        checks.set(check, of: slot)
     }
 
     /// Whether the group's state machine can decode what a client proposes.
     @inline(__always)
-    func canDecode(_ payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: Int) -> Bool {
+    func canDecode(_ payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: GroupSlot) -> Bool
+    {
         guard kind != .session, kind != .keyRange else {
             return kind == .session || rejection(toOrder: payload, slot) == nil
         }

@@ -34,7 +34,7 @@ extension Engine {
     ///
     /// The engine's own state of the group may already be ahead. The replica can therefore only
     /// continue after its state was restored, by a new process or from another replica's snapshot.
-    mutating func stopApplying(_ slot: Int, at index: LogIndex, now: Instant) {
+    mutating func stopApplying(_ slot: GroupSlot, at index: LogIndex, now: Instant) {
         rare.commandsUndecodable += 1
         halt(
             slot,
@@ -47,7 +47,6 @@ extension Engine {
     /// doesn't apply the group until `startGroup`, so that the node can serve the others. Call this
     /// right after `openGroup`.
     public mutating func haltTrapped(_ slot: GroupSlot, at index: LogIndex, now: Instant) {
-        let slot = slot.rawValue
         // Another replica has applied the command, and this one has its state.
         if let snapshot = groups[slot].snapshot, snapshot.name.position.index >= index { return }
         let halt = Halt(cause: .trapped, index: index, command: checks.name(slot))
@@ -57,7 +56,7 @@ extension Engine {
 
     /// Determines the command at which the machine trapped. It may have to be read from the log
     /// first.
-    mutating func nameHalt(_ slot: Int, now: Instant) {
+    mutating func nameHalt(_ slot: GroupSlot, now: Instant) {
         guard var halt = groups[slot].halt else {
             groups[slot].haltLookupEnded()
             return
@@ -77,7 +76,7 @@ extension Engine {
     }
 
     /// Applies the command at which the machine trapped again.
-    mutating func resumeTrapped(_ slot: Int) {
+    mutating func resumeTrapped(_ slot: GroupSlot) {
         guard groups[slot].halt?.cause == .trapped else { return }
         groups[slot].clearHalt()
         queueApply(slot)
@@ -85,13 +84,13 @@ extension Engine {
     }
 
     /// Makes another replica lead and serve the group.
-    private mutating func halt(_ slot: Int, _ halt: Halt, now: Instant) {
+    private mutating func halt(_ slot: GroupSlot, _ halt: Halt, now: Instant) {
         groups[slot].halted(halt)
         counters.groupsHalted += 1
-        effects.notices.append(.halted(slot: GroupSlot(rawValue: slot), halt))
+        effects.notices.append(.halted(slot: slot, halt))
         dropReads(of: slot, .unavailable)
         dropSnapshotWaiters(of: slot, .unavailable)
-        stepDown(GroupSlot(rawValue: slot), now: now)
+        stepDown(slot, now: now)
         touch(slot)
     }
 }

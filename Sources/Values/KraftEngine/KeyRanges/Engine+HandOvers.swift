@@ -24,12 +24,12 @@ extension Engine {
         _ part: KeyPart, of slot: GroupSlot, to receiver: GroupID, at receiverEpoch: Epoch,
         from epoch: Epoch, token: RequestToken, deadline: Instant, now: Instant
     ) {
-        guard groups.isValid(slot.rawValue), groups[slot.rawValue].id != receiver else {
+        guard groups.isValid(slot), groups[slot].id != receiver else {
             return refuse(.local(token), .badChange)
         }
         order(
             .give(
-                part, of: groups[slot.rawValue].id, to: receiver, receiverEpoch: receiverEpoch,
+                part, of: groups[slot].id, to: receiver, receiverEpoch: receiverEpoch,
                 at: epoch),
             slot, .local(token), deadline: deadline)
     }
@@ -37,7 +37,8 @@ extension Engine {
     // MARK: The giver
 
     mutating func give(
-        _ slot: Int, _ index: LogIndex, _ part: KeyPart, of giver: GroupID, to receiver: GroupID,
+        _ slot: GroupSlot, _ index: LogIndex, _ part: KeyPart, of giver: GroupID,
+        to receiver: GroupID,
         at receiverEpoch: Epoch, from epoch: Epoch
     ) throws(Descriptor.Rejection) -> PartExchange {
         guard var keyRange = groups[slot].keyRange else { throw .notOwned }
@@ -56,12 +57,12 @@ extension Engine {
     }
 
     /// The state machine has packed the part.
-    mutating func packed(_ slot: Int, _ content: UnsafeRawBufferPointer) {
+    mutating func packed(_ slot: GroupSlot, _ content: UnsafeRawBufferPointer) {
         groups[slot].packParcel(content)
     }
 
     mutating func settle(
-        _ slot: Int, _ id: HandOverID, _ settlement: Descriptor.Settlement
+        _ slot: GroupSlot, _ id: HandOverID, _ settlement: Descriptor.Settlement
     ) -> PartExchange? {
         guard var keyRange = groups[slot].keyRange, keyRange.descriptor.settle(id, settlement)
         else {
@@ -84,7 +85,7 @@ extension Engine {
     /// Stages one piece of an incoming part. Returns how many pieces are staged from the giver's
     /// leader of term `stream`.
     mutating func stagePiece(
-        _ slot: Int, _ number: Int, _ bytes: [UInt8], of id: HandOverID, stream: Term,
+        _ slot: GroupSlot, _ number: Int, _ bytes: [UInt8], of id: HandOverID, stream: Term,
         at epoch: Epoch
     ) throws(Descriptor.Rejection) -> Int {
         guard var keyRange = groups[slot].keyRange else { throw .notOwned }
@@ -101,7 +102,7 @@ extension Engine {
     }
 
     mutating func absorb(
-        _ slot: Int, _ index: LogIndex, _ order: RangeOrder.Absorption
+        _ slot: GroupSlot, _ index: LogIndex, _ order: RangeOrder.Absorption
     ) throws(Descriptor.Rejection) -> (Descriptor.Answer, PartExchange?) {
         guard var keyRange = groups[slot].keyRange else { throw .notOwned }
         let epoch = keyRange.descriptor.epoch
@@ -125,7 +126,7 @@ extension Engine {
 
     /// Brings the group and the part to the later of their clocks, and merges their sessions.
     private mutating func takeIn(
-        _ parcel: Parcel, by stamps: HandOverClocks, _ slot: Int
+        _ parcel: Parcel, by stamps: HandOverClocks, _ slot: GroupSlot
     ) -> PartExchange {
         var clocks = stamps
         clocks.giver = max(stamps.giver, parcel.time)
@@ -145,7 +146,7 @@ extension Engine {
     }
 
     mutating func decline(
-        _ slot: Int, _ id: HandOverID, at epoch: Epoch
+        _ slot: GroupSlot, _ id: HandOverID, at epoch: Epoch
     ) throws(Descriptor.Rejection) -> Descriptor.Answer {
         guard var keyRange = groups[slot].keyRange else { throw .notOwned }
         let answer = keyRange.descriptor.decline(id, at: epoch)
@@ -156,14 +157,15 @@ extension Engine {
 
     /// Why the group's state machine can't take the part that an order is about; nil if it can. The
     /// receiver's leader checks this before the order goes into the log.
-    func rejection(toOrder order: UnsafeRawBufferPointer, _ slot: Int) -> Completion.Refusal? {
+    func rejection(toOrder order: UnsafeRawBufferPointer, _ slot: GroupSlot) -> Completion.Refusal?
+    {
         guard case .absorb(let absorption) = RangeOrder.decode(order) else { return nil }
         let machine = checks.machine(slot)
         guard machine.isEmpty || absorption.machine.isEmpty || machine == absorption.machine else {
             return .malformed
         }
         guard var clocks = absorption.clocks else { return nil }
-        clocks.receiver = time(of: GroupSlot(rawValue: slot), now: turnTime)
+        clocks.receiver = time(of: slot, now: turnTime)
         let hasDeadlines = groups[slot].deadline != .never
         return clocks.cutsShort(receiverHasDeadlines: hasDeadlines) ? .clocksDiffer : nil
     }
@@ -171,7 +173,7 @@ extension Engine {
     // MARK: Driving
 
     /// Continues the hand-over of a part that the group is giving away, if there is one.
-    mutating func watchHandOver(_ slot: Int, now: Instant) {
+    mutating func watchHandOver(_ slot: GroupSlot, now: Instant) {
         guard groups[slot].keyRange?.descriptor.outgoing != nil else { return }
         handOvers.watch(groups[slot].id, now: now)
         updateNodeDeadline()
@@ -198,7 +200,7 @@ extension Engine {
             guard let next else { continue }
             if case .settle(let settlement) = next.step {
                 order(
-                    .settle(outgoing.id, settlement), GroupSlot(rawValue: slot), .engine,
+                    .settle(outgoing.id, settlement), slot, .engine,
                     deadline: now + handOverTimeout)
             } else {
                 send(next, about: outgoing, keyRange.parcel, from: slot, now: now)
@@ -214,7 +216,7 @@ extension Engine {
 
     private mutating func send(
         _ next: HandOvers.Order, about outgoing: Descriptor.Outgoing, _ parcel: [UInt8],
-        from slot: Int, now: Instant
+        from slot: GroupSlot, now: Instant
     ) {
         let size = pieceSizeBytes
         let stream = groups[slot].raft.term
@@ -247,13 +249,13 @@ extension Engine {
         groups.latestID(of: handOvers.successor(for: giver) ?? outgoing.receiver)
     }
 
-    private func clocks(ofGiver slot: Int, now: Instant) -> HandOverClocks? {
+    private func clocks(ofGiver slot: GroupSlot, now: Instant) -> HandOverClocks? {
         guard format >= .handOverClocks else { return nil }
         let otherwise: HandOverClocks.Deadlines =
             handOvers.mayHaveDeadlines(groups[slot].id) ? .fixed : .absent
         return HandOverClocks(
             deadlines: checks.isPostponable(slot) ? .postponable : otherwise,
-            giver: time(of: GroupSlot(rawValue: slot), now: now))
+            giver: time(of: slot, now: now))
     }
 
     /// Sends an order to the receiver's leader, or to a node that may know who that is.

@@ -53,7 +53,7 @@ extension Engine {
         let incarnation = groups.removedIncarnation(of: name) + 1
         order(
             .split(
-                part, of: groups[slot.rawValue].id, to: name, incarnation: incarnation, at: epoch),
+                part, of: groups[slot].id, to: name, incarnation: incarnation, at: epoch),
             slot, .local(token), deadline: deadline)
     }
 
@@ -63,7 +63,7 @@ extension Engine {
         var writer = ByteWriter()
         order.encode(into: &writer)
         writer.bytes.withUnsafeBytes {
-            take(slot.rawValue, .keyRange, $0, route: 0, origin: origin, deadline: deadline)
+            take(slot, .keyRange, $0, route: 0, origin: origin, deadline: deadline)
         }
     }
 
@@ -72,7 +72,7 @@ extension Engine {
     /// Applies an entry that holds a `RangeOrder`, and answers its proposer. Returns what the state
     /// machine has to do, if anything.
     mutating func applyRangeOrder(
-        _ slot: Int, _ index: LogIndex, _ payload: UnsafeRawBufferPointer
+        _ slot: GroupSlot, _ index: LogIndex, _ payload: UnsafeRawBufferPointer
     ) -> ApplyWork.Division? {
         guard let order = RangeOrder.decode(payload) else {
             preconditionFailure("a shape that was let into the log can't be read")
@@ -87,7 +87,7 @@ extension Engine {
                 let change = KeyChange(
                     order, before: before, hasTaken: work != nil, refusal: refusal)
                 if let change {
-                    effects.notices.append(.keysChanged(slot: GroupSlot(rawValue: slot), change))
+                    effects.notices.append(.keysChanged(slot: slot, change))
                 }
                 let start = effects.replyBytes.count
                 effects.replyBytes.write(raw: reply)
@@ -105,7 +105,7 @@ extension Engine {
     }
 
     private mutating func perform(
-        _ order: RangeOrder, _ slot: Int, _ index: LogIndex, reply: inout [UInt8]
+        _ order: RangeOrder, _ slot: GroupSlot, _ index: LogIndex, reply: inout [UInt8]
     ) throws(Descriptor.Rejection) -> ApplyWork.Division? {
         guard !order.movesKeys || !groups[slot].isClosed else { throw .busy }
         switch order {
@@ -153,7 +153,7 @@ extension Engine {
     }
 
     private mutating func own(
-        _ slot: Int, _ part: KeyPart, at epoch: Epoch
+        _ slot: GroupSlot, _ part: KeyPart, at epoch: Epoch
     ) throws(Descriptor.Rejection) {
         guard groups[slot].epoch == epoch else { throw .stale }
         if let keyRange = groups[slot].keyRange {
@@ -164,7 +164,7 @@ extension Engine {
     }
 
     private mutating func split(
-        _ slot: Int, _ index: LogIndex, _ part: KeyPart, of parent: GroupID,
+        _ slot: GroupSlot, _ index: LogIndex, _ part: KeyPart, of parent: GroupID,
         into new: (name: GroupName, incarnation: UInt64), at epoch: Epoch
     ) throws(Descriptor.Rejection) -> ApplyWork.Parting {
         guard var keyRange = groups[slot].keyRange, keyRange.descriptor.owned != part else {
@@ -243,15 +243,15 @@ extension Engine {
     }
 
     private mutating func beginPendingSplit(
-        _ child: GroupID, _ index: LogIndex, _ state: EngineState, _ slot: Int
+        _ child: GroupID, _ index: LogIndex, _ state: EngineState, _ slot: GroupSlot
     ) -> SnapshotName? {
-        guard let offset = groups.slot(of: child) else { return nil }
+        guard let childSlot = groups.slot(of: child) else { return nil }
         let position = EntryPosition(index: index, term: .zero)
         let name = SnapshotName(group: child, position: position, nonce: dice.next())
         pendingSplits.begin(.init(name: name, state: state))
         pendingSplits.watch(.init(id: child, parent: groups[slot].id), now: turnTime)
         effects.snapshotRestores.append(
-            SnapshotRestore(slot: GroupSlot(rawValue: offset), name: name, isOfPart: true))
+            SnapshotRestore(slot: childSlot, name: name, isOfPart: true))
         return name
     }
 
@@ -285,7 +285,7 @@ extension Engine {
     ///
     /// While that is so, this replica takes and installs no snapshot, and stays on the node.
     /// Whatever the child acknowledges can therefore be restored from the node's own disk.
-    func keepsForChild(_ slot: Int) -> Bool {
+    func keepsForChild(_ slot: GroupSlot) -> Bool {
         guard !pendingSplits.children.isEmpty, !groups[slot].isDamaged else { return false }
         let id = groups[slot].id
         return pendingSplits.children.contains { $0.parent == id && isUnsaved($0.id) }
@@ -299,7 +299,7 @@ extension Engine {
     /// Finds the children whose states were only in memory when the node stopped. Their parents
     /// apply the splits again.
     mutating func awaitFirstStates(now: Instant) {
-        for slot in groups.indices where groups.isLive(slot) && groups[slot].isStateAwaited {
+        for slot in groups.slots where groups.isLive(slot) && groups[slot].isStateAwaited {
             guard let origin = groups[slot].beginning.origin, !groups[slot].isDamaged else {
                 continue
             }
@@ -318,7 +318,7 @@ extension Engine {
 
     /// Resumes tracking a group's unfinished split, if it has one, after its state was restored
     /// from a snapshot.
-    mutating func watchSplit(_ slot: Int, now: Instant) {
+    mutating func watchSplit(_ slot: GroupSlot, now: Instant) {
         guard let child = groups[slot].keyRange?.child else { return }
         pendingSplits.watch(
             .init(parent: groups[slot].id, child: child, here: child, index: .zero), now: now)
@@ -350,7 +350,7 @@ extension Engine {
             }
             pendingSplits.postpone(split, until: now + Engine.safetyPause)
             order(
-                .safe(child: split.child), GroupSlot(rawValue: parent), .engine,
+                .safe(child: split.child), parent, .engine,
                 deadline: now + Engine.safetyPause)
         }
         pendingSplits.updateDeadline(now: now)
@@ -372,9 +372,9 @@ extension Engine {
     ///   deleted. No group then waits for this group's splits and hand-overs, even if this replica
     ///   can never learn how they end.
     package func mayRemove(_ slot: GroupSlot, isReplaced: Bool) -> Bool {
-        guard !keepsForChild(slot.rawValue) else { return false }
-        guard let keyRange = groups[slot.rawValue].keyRange, !isReplaced else { return true }
-        let id = groups[slot.rawValue].id
+        guard !keepsForChild(slot) else { return false }
+        guard let keyRange = groups[slot].keyRange, !isReplaced else { return true }
+        let id = groups[slot].id
         for handOver in handOvers.all {
             guard let giver = groups.slot(of: handOver.giver),
                 let outgoing = groups[giver].keyRange?.descriptor.outgoing
@@ -387,13 +387,13 @@ extension Engine {
 
     /// The keys that the group owns, and its epoch. Nil if it doesn't keep track of them.
     public func owned(_ slot: GroupSlot) -> (part: KeyPart, epoch: Epoch)? {
-        groups[slot.rawValue].keyRange.map { ($0.descriptor.owned, $0.descriptor.epoch) }
+        groups[slot].keyRange.map { ($0.descriptor.owned, $0.descriptor.epoch) }
     }
 
     /// Whether the group serves requests that a router sent to it at this epoch; nil for requests
     /// without a router. For reads that don't go through the engine.
     public func serves(_ route: Epoch?, _ slot: GroupSlot) -> Bool {
-        groups[slot.rawValue].routes.contains(route?.rawValue ?? 0)
+        groups[slot].routes.contains(route?.rawValue ?? 0)
     }
 
     /// Whether a majority is known to have the child's first state on disk, as a snapshot or in the
@@ -410,12 +410,12 @@ extension Engine {
 
     /// Called when a child has its first state here. If this node leads the parent, it campaigns
     /// for the child at once, so that the keys are soon served again.
-    mutating func campaignIfFirst(_ slot: Int, now: Instant) {
+    mutating func campaignIfFirst(_ slot: GroupSlot, now: Instant) {
         guard let origin = groups[slot].beginning.origin,
             groups[slot].appliedIndex == origin.index, groups[slot].raft.leader.isNone,
             let parent = groups.slot(of: origin.parent), groups[parent].raft.isLeader
         else { return }
-        _ = forceElection(GroupSlot(rawValue: slot), now: now)
+        _ = forceElection(slot, now: now)
     }
 }
 

@@ -112,7 +112,7 @@ extension Engine {
     }
 
     /// Keeps this node's promise to the leader's node, no matter who asks for a vote.
-    mutating func keepPromise(_ slot: Int) {
+    mutating func keepPromise(_ slot: GroupSlot) {
         guard groups[slot].raft.isLeaderSupported,
             let index = peers.position(of: groups[slot].raft.leader)
         else { return }
@@ -120,7 +120,7 @@ extension Engine {
     }
 
     /// The leader may be lost. This node's promise to the leader's node still holds.
-    mutating func suspectLeader(of slot: Int, after delay: Nanoseconds, now: Instant) {
+    mutating func suspectLeader(of slot: GroupSlot, after delay: Nanoseconds, now: Instant) {
         let leader = peers.position(of: groups[slot].raft.leader)
         let promised = leader.map { peers[$0].liveness.promisedUntil } ?? .zero
         groups[slot].raft.leaderSuspected(now: now, after: delay, promisedUntil: promised)
@@ -132,7 +132,7 @@ extension Engine {
         let node = peers[index].node
         peers[index].liveness.died()
         effects.notices.append(.peerAlive(node, false))
-        for slot in groups.indices where groups.isLive(slot) {
+        for slot in groups.slots where groups.isLive(slot) {
             if groups[slot].raft.isLeader {
                 groups[slot].raft.checkQuorum(
                     alive: aliveMembers(of: slot), now: now, effects: &raftEffects)
@@ -145,7 +145,7 @@ extension Engine {
     }
 
     /// The members on nodes that are alive.
-    func aliveMembers(of slot: Int) -> MemberSet {
+    func aliveMembers(of slot: GroupSlot) -> MemberSet {
         groups[slot].soundMembers { peers.isAlive($0) }
     }
 
@@ -291,7 +291,7 @@ extension Engine {
         effects.notices.append(.peerConnected(node))
         forgetDamages(of: node)
         reportAllDamage(to: index)
-        for slot in groups.indices where groups.isLive(slot) && groups[slot].raft.isLeader {
+        for slot in groups.slots where groups.isLive(slot) && groups[slot].raft.isLeader {
             groups[slot].raft.peerConnected(node)
             touch(slot)
         }
@@ -347,7 +347,7 @@ extension Engine {
             nodeDeadline = now
         }
         forwardsLost(index)
-        for slot in groups.indices where groups.isLive(slot) {
+        for slot in groups.slots where groups.isLive(slot) {
             readRequestsLost(to: node, slot)
             changeRequestsLost(to: node, slot)
             if groups[slot].raft.isLeader {
@@ -486,7 +486,7 @@ extension Engine {
             let wasFull = !hasRoom(index)
             guard peers.sent(index, now: now), wasFull, hasRoom(index) else { return }
             // Entries or proposals may have waited for this.
-            for slot in groups.indices
+            for slot in groups.slots
             where groups.isLive(slot)
                 && (groups[slot].raft.isLeader || groups[slot].proposals.hasParked)
             {

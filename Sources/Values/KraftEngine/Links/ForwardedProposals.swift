@@ -3,12 +3,12 @@ import RaftCore
 
 /// A proposal that was forwarded to another node.
 struct ForwardedRequest {
-    var slot: Int
+    var slot: GroupSlot
     var serial: UInt64
     var proposal: ParkedProposal
     fileprivate var isDone = false
 
-    init(slot: Int, serial: UInt64, proposal: ParkedProposal) {
+    init(slot: GroupSlot, serial: UInt64, proposal: ParkedProposal) {
         self.slot = slot
         self.serial = serial
         self.proposal = proposal
@@ -71,7 +71,7 @@ struct ForwardedProposals {
     var isEmpty: Bool { requests.isEmpty }
 
     /// Visits the requests that wait for an answer.
-    func forEachWaiting(_ visit: (_ slot: Int, _ serial: UInt64, _ byteCount: Int) -> Void) {
+    func forEachWaiting(_ visit: (_ slot: GroupSlot, _ serial: UInt64, _ byteCount: Int) -> Void) {
         for request in requests where !request.isDone {
             visit(request.slot, request.serial, request.proposal.command.count)
         }

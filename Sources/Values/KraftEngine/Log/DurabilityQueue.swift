@@ -11,7 +11,7 @@ struct DurabilityQueue {
     /// A message that states durable facts: see `Message.mustWaitForDurability`.
     struct DeferredMessage {
         var batch: UInt64
-        var slot: Int
+        var slot: GroupSlot
         var serial: UInt64
         var to: Replica
         var message: Message
@@ -20,7 +20,7 @@ struct DurabilityQueue {
     /// A record in a batch. When the batch is durable, so are the group's entries up to `last`.
     struct EntriesMark {
         var batch: UInt64
-        var slot: Int
+        var slot: GroupSlot
         var serial: UInt64
         var last: LogIndex
     }
@@ -112,7 +112,7 @@ struct DurabilityQueue {
 
     /// The group's entries from `first` on were overwritten. Those still on their way to the disk
     /// must not count when they arrive, even if new entries have the same index and term.
-    mutating func forgetEntries(of slot: Int, _ serial: UInt64, from first: LogIndex) {
+    mutating func forgetEntries(of slot: GroupSlot, _ serial: UInt64, from first: LogIndex) {
         for index in marks.indices
         where marks[index].slot == slot && marks[index].serial == serial
             && marks[index].last >= first
@@ -122,7 +122,7 @@ struct DurabilityQueue {
     }
 
     /// The group's log starts over, so none of its entries counts.
-    mutating func forgetEntries(of slot: Int, _ serial: UInt64) {
+    mutating func forgetEntries(of slot: GroupSlot, _ serial: UInt64) {
         marks.removeAll { $0.slot == slot && $0.serial == serial }
     }
 
@@ -144,7 +144,7 @@ struct DurabilityQueue {
 /// when there is room again.
 struct DeclinedAppends {
     struct Item {
-        var slot: Int
+        var slot: GroupSlot
         var serial: UInt64
         var from: Replica
         var append: Message.Append

@@ -25,7 +25,7 @@ extension Engine {
     private mutating func diskStalled(now: Instant) {
         rare.diskStalls += 1
         effects.notices.append(.diskStalled(true))
-        for slot in groups.indices where groups.isLive(slot) && groups[slot].raft.isLeader {
+        for slot in groups.slots where groups.isLive(slot) && groups[slot].raft.isLeader {
             // In a group of one, nobody else can lead.
             guard groups[slot].raft.membership.members.count > 1 else { continue }
             groups[slot].raft.stepDown(now: now, effects: &raftEffects)
@@ -126,7 +126,7 @@ extension Engine {
     /// Whether the log may take entries from a group's leader. After a restart, nothing after the
     /// snapshot is known to be committed, so no newer snapshot can be taken. The entries that are
     /// needed to learn of commits may therefore use half of the reserved space.
-    func hasLogRoom(for slot: Int) -> Bool {
+    func hasLogRoom(for slot: GroupSlot) -> Bool {
         let isUnaware = groups[slot].raft.commitIndex == groups[slot].raft.snapshot.index
         return hasLogRoom(leaving: log.preparedSegmentSizeBytes / (isUnaware ? 4 : 2))
     }
@@ -140,7 +140,7 @@ extension Engine {
     /// How much space the log leaves free for snapshots when it grows.
     var snapshotReserve: Int {
         var largest = 0
-        for slot in groups.indices where groups.isLive(slot) {
+        for slot in groups.slots where groups.isLive(slot) {
             largest = max(largest, Int(clamping: groups[slot].snapshot?.byteCount ?? 0))
         }
         return configuration.log.snapshotReserve(largest: largest)
@@ -149,7 +149,7 @@ extension Engine {
     // MARK: Letting others lead
 
     mutating func burdenChanged(now: Instant) {
-        for slot in groups.indices where groups.isLive(slot) {
+        for slot in groups.slots where groups.isLive(slot) {
             groups[slot].setReluctantToLead(disk.isBurdened)
         }
         // Tell others at once, so that nobody hands over to a node that would hand over again.
@@ -161,7 +161,7 @@ extension Engine {
     /// Hands groups that this node leads to members with healthier disks. This is repeated, because
     /// those may be away or behind.
     private mutating func shedLeaderships(now: Instant) {
-        for slot in groups.indices where groups.isLive(slot) && groups[slot].raft.isLeader {
+        for slot in groups.slots where groups.isLive(slot) && groups[slot].raft.isLeader {
             // An election among slow disks takes seconds, and their measured times vary by a factor of two.
             shed(slot, now: now) { engine, index in
                 engine.disk.isOutOfSpace || engine.disk.isStalled
@@ -176,7 +176,7 @@ extension Engine {
     /// and among equals the one with the lowest id.
     ///
     /// - `isFit`: whether the node at an index of `peers` is a candidate.
-    func successor(of slot: Int, now: Instant, isFit: (Int) -> Bool) -> NodeID? {
+    func successor(of slot: GroupSlot, now: Instant, isFit: (Int) -> Bool) -> NodeID? {
         let raft = groups[slot].raft
         var best: Int?
         for position in raft.progress.indices

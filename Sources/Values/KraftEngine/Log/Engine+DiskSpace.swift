@@ -20,10 +20,10 @@ extension Engine {
         // A snapshot and the one that replaces it use the reserve for a while. That is what it is for.
         states.replacedBytes = snapshots.retired.byteCount
         let segmentBytes: Int = configuration.log.segmentSizeBytes
-        for slot in groups.indices where groups.isLive(slot) {
+        for slot in groups.slots where groups.isLive(slot) {
             let saved: Int = Int(clamping: groups[slot].snapshot?.byteCount ?? 0)
             let logged: Int = min(groups[slot].bytesSinceCapture, log.usedSegments * segmentBytes)
-            let size: Int = stateBytes(GroupSlot(rawValue: slot)) ?? saved + logged
+            let size: Int = stateBytes(slot) ?? saved + logged
             let isOnDisk: Bool = groups[slot].machine == .onDisk
             let growth: Int = isOnDisk ? logged : max(0, size - saved)
             states.growthBytes += growth
@@ -47,14 +47,14 @@ extension Engine {
     /// A deletion frees space only with the group's next snapshot, and is too short to make one due.
     private mutating func shrinkSnapshots(now: Instant) {
         guard now >= disk.shrinksAt else { return }
-        let changed: [Int] = groups.indices.filter {
+        let changed: [GroupSlot] = groups.slots.filter {
             groups.isLive($0) && groups[$0].appliedIndex > groups[$0].raft.snapshot.index
                 && groups[$0].capture == nil && !groups[$0].isSnapshotWanted
                 && now >= groups[$0].lastCapture + .seconds(2)
         }
         var byteCount: UInt64 = 0
         for slot in changed.sorted(by: {
-            (groups[$0].lastCapture, $0) < (groups[$1].lastCapture, $1)
+            (groups[$0].lastCapture, $0.rawValue) < (groups[$1].lastCapture, $1.rawValue)
         })
         where byteCount < Engine.shrinkBytesPerSecond {
             // Even the smallest one costs a sync.
@@ -83,7 +83,7 @@ extension Engine {
     }
 
     /// The voters with full disks, if the group has no majority without them.
-    func fullVoters(of slot: Int) -> [NodeID] {
+    func fullVoters(of slot: GroupSlot) -> [NodeID] {
         func isFull(_ node: NodeID) -> Bool {
             guard node != configuration.node else { return disk.report.isFull }
             return peers.position(of: node).map { peers[$0].report.disk.isFull } ?? false
@@ -99,7 +99,8 @@ extension Engine {
 
     /// Whether a leader refuses a proposal for the sake of the reserves.
     @inline(never)
-    func lacksDiskSpace(for payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: Int) -> Bool
+    func lacksDiskSpace(for payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: GroupSlot)
+        -> Bool
     {
         (disk.isReadOnly || !fullVoters(of: slot).isEmpty) && addsData(payload, kind, slot)
     }

@@ -3,7 +3,7 @@ import RaftCore
 
 /// The groups' records in the shared log, and what follows when they become durable.
 extension Engine {
-    mutating func writeHardState(of slot: Int) {
+    mutating func writeHardState(of slot: GroupSlot) {
         let state = groups[slot].raft.hardState
         let header = RecordHeader(
             kind: .hardState, payloadCount: 0, group: groups[slot].id, index: .zero,
@@ -17,7 +17,7 @@ extension Engine {
     ///
     /// - `isReset`: voids what the log said about the group's entries. `index` must be empty then.
     @discardableResult
-    mutating func writeCheckpoint(of slot: Int, isReset: Bool) -> UInt64 {
+    mutating func writeCheckpoint(of slot: GroupSlot, isReset: Bool) -> UInt64 {
         precondition(
             !isReset || groups[slot].index.isEmpty, "the log is reset, but the index isn't empty")
         let checkpoint = groups[slot].checkpoint(isReset: isReset)
@@ -74,7 +74,8 @@ extension Engine {
 
     /// Writes entries that the core accepted: a new leader's own, or those of a message.
     mutating func writeEntries(
-        _ append: RaftEffects.AppendedEntries, of slot: Int, from entries: UnsafeRawBufferPointer
+        _ append: RaftEffects.AppendedEntries, of slot: GroupSlot,
+        from entries: UnsafeRawBufferPointer
     ) {
         if append.isTruncation { rare.truncations += 1 }
         switch append.source {
@@ -118,7 +119,7 @@ extension Engine {
     /// Writes one record of entries, whose bytes `fill` provides. This is the only copy: log,
     /// sockets and `apply` all read it.
     mutating func writeRun(
-        _ slot: Int, first: LogIndex, term: Term, count: Int, payloadCount: Int,
+        _ slot: GroupSlot, first: LogIndex, term: Term, count: Int, payloadCount: Int,
         isTruncation: Bool, _ fill: (UnsafeMutableRawPointer) -> Void
     ) {
         let header = RecordHeader(
@@ -202,7 +203,7 @@ extension Engine {
 
     /// Requests a group's entry at `index` from the disk. The group is looked at again once it has
     /// been read.
-    mutating func requestEntries(_ slot: Int, at index: LogIndex) {
+    mutating func requestEntries(_ slot: GroupSlot, at index: LogIndex) {
         guard let position = groups[slot].index.position(of: index) else { return }
         let run = groups[slot].index.run(at: position)
         if log.isDamaged(at: run.position, count: Int(run.payloadCount)) {

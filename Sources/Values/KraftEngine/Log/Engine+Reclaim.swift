@@ -43,13 +43,13 @@ extension Engine {
             else { return false }
             reclaim.begin(log.firstSegment, logLoad)
             return true
-        case .looking(let slot): return look(from: slot)
-        case .moving(let slot):
+        case .looking(let start): return look(from: start)
+        case .moving(let start):
             guard !reclaim.mustStopMoving(logLoad) else {
                 reclaim.stopMoving(logLoad)
                 return true
             }
-            return moveRuns(then: slot, &bytesLeft)
+            return moveRuns(then: start, &bytesLeft)
         case .waiting:
             guard reclaim.isLookDue(logLoad) else { return false }
             reclaim.restart(logLoad)
@@ -78,8 +78,7 @@ extension Engine {
         reclaim.seen = (victim, log.usedSegments)
         guard hasStubs else { return false }
         var bytesLeft = configuration.log.segmentSizeBytes / 32
-        for slot in groups.indices where groups.isLive(slot) && groups[slot].oldestSegment <= victim
-        {
+        for slot in groups.slots where groups.isLive(slot) && groups[slot].oldestSegment <= victim {
             groups[slot].index.drop(upTo: groups[slot].raft.log.base.index)
             let held = groups[slot].index.byteCount(in: victim)
             bytesLeft -= held + Reclaim.checkpointBytes
@@ -91,14 +90,14 @@ extension Engine {
     // MARK: Looking
 
     private mutating func look(from start: Int) -> Bool {
-        let end = min(groups.indices.count, start + Reclaim.looksPerTurn)
-        for slot in start..<max(start, end) {
+        let end = min(groups.slots.count, start + Reclaim.looksPerTurn)
+        for slot in groups.slots[start..<max(start, end)] {
             guard groups.isLive(slot), groups[slot].oldestSegment <= reclaim.victim else {
                 continue
             }
             look(at: slot)
             if reclaim.isFull {
-                reclaim.move(then: slot + 1)
+                reclaim.move(then: slot.rawValue + 1)
                 return true
             }
         }
@@ -106,7 +105,7 @@ extension Engine {
             reclaim.move(then: end)
             return true
         }
-        guard end >= groups.indices.count else {
+        guard end >= groups.slots.count else {
             reclaim.pause(at: end)
             return false
         }
@@ -114,7 +113,7 @@ extension Engine {
         return true
     }
 
-    private mutating func look(at slot: Int) {
+    private mutating func look(at slot: GroupSlot) {
         let victim = reclaim.victim
         if min(groups[slot].metadataAt, groups[slot].hardStateAt).segment <= victim {
             rare.checkpointsRewritten += 1
@@ -145,7 +144,7 @@ extension Engine {
 
     /// Drops entries that a snapshot covers. They were kept for followers that are slightly behind,
     /// which must now fetch the snapshot instead.
-    private mutating func dropTail(of slot: Int) {
+    private mutating func dropTail(of slot: GroupSlot) {
         let raft = groups[slot].raft
         let snapshot = raft.snapshot
         guard snapshot.index > raft.log.base.index, snapshot.index <= raft.commitIndex,
@@ -162,7 +161,7 @@ extension Engine {
     private mutating func finishLooking() {
         guard reclaim.finishLooking() else { return }
         // The check that everything depends on: nobody needs the segment any more.
-        let isNeeded = groups.indices.contains {
+        let isNeeded = groups.slots.contains {
             groups.isLive($0) && groups[$0].oldestSegment <= reclaim.victim
         }
         guard !isNeeded else { return reclaim.restart(logLoad) }
@@ -172,7 +171,7 @@ extension Engine {
 
     // MARK: Moving
 
-    private mutating func moveRuns(then slot: Int, _ bytesLeft: inout Int) -> Bool {
+    private mutating func moveRuns(then start: Int, _ bytesLeft: inout Int) -> Bool {
         while let run = reclaim.nextRun {
             guard bytesLeft > 0 else {
                 reclaim.requestTurn()
@@ -182,7 +181,7 @@ extension Engine {
             bytesLeft -= written
             reclaim.runMoved()
         }
-        reclaim.resumeLooking(from: slot)
+        reclaim.resumeLooking(from: start)
         return true
     }
 

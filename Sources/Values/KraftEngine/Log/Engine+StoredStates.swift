@@ -15,16 +15,16 @@ package struct StoredState: Hashable, Sendable {
 extension Engine {
     /// The states in up to `limit` slots. `next` is the `start` of the next call: 0 after the last slot.
     package func storedStates(from start: Int, limit: Int) -> (states: [StoredState], next: Int) {
-        let count = groups.indices.count
+        let count = groups.slots.count
         let end = min(start + limit, count)
         var states: [StoredState] = []
-        for slot in min(start, end)..<end {
+        for slot in groups.slots[min(start, end)..<end] {
             if let state = storedState(of: slot) { states.append(state) }
         }
         return (states, end < count ? end : 0)
     }
 
-    private func storedState(of slot: Int) -> StoredState? {
+    private func storedState(of slot: GroupSlot) -> StoredState? {
         guard groups.isLive(slot), groups[slot].isRunning, !groups[slot].isRestoring,
             !groups[slot].isDamaged, !groups[slot].isWitness,
             let snapshot = groups[slot].snapshot?.name
@@ -35,7 +35,7 @@ extension Engine {
     }
 
     /// Nil if the group has given these files up since they were listed.
-    private func slot(needing state: StoredState) -> Int? {
+    private func slot(needing state: StoredState) -> GroupSlot? {
         guard !isFenced, let slot = groups.slot(of: state.snapshot.group),
             storedState(of: slot) == state
         else { return nil }
@@ -49,7 +49,7 @@ extension Engine {
         else { return }
         let reason = "\(state.snapshot.fileName) was deleted while the node was running"
         rare.snapshotsRenewed += 1
-        effects.notices.append(.snapshotFailed(slot: GroupSlot(rawValue: slot), reason: reason))
+        effects.notices.append(.snapshotFailed(slot: slot, reason: reason))
         groups[slot].requireFreshSnapshot()
         considerCapture(slot)
         touch(slot)

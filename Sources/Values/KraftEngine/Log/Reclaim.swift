@@ -21,7 +21,7 @@ struct Reclaim {
     /// Entries to rewrite.
     struct Run {
         var position: LogPosition
-        var slot: Int
+        var slot: GroupSlot
         var serial: UInt64
         var first: LogIndex
     }
@@ -133,8 +133,8 @@ struct Reclaim {
     }
 
     /// Continues with this slot in the next turn.
-    mutating func pause(at slot: Int) {
-        stage = .looking(slot)
+    mutating func pause(at start: Int) {
+        stage = .looking(start)
         wantsTurn = true
     }
 
@@ -167,9 +167,9 @@ struct Reclaim {
     var isFull: Bool { runs.count >= Reclaim.runLimit }
 
     /// Rewrites the runs found so far, then continues checking from this slot on.
-    mutating func move(then slot: Int) {
+    mutating func move(then start: Int) {
         runs.sort { $0.position < $1.position }
-        stage = .moving(then: slot)
+        stage = .moving(then: start)
     }
 
     /// The disk has become tight, so there is no longer room for urgent rewrites.
@@ -186,10 +186,10 @@ struct Reclaim {
     var nextRun: Run? { movedRuns < runs.count ? runs[movedRuns] : nil }
     mutating func runMoved() { movedRuns += 1 }
 
-    mutating func resumeLooking(from slot: Int) {
+    mutating func resumeLooking(from start: Int) {
         runs.removeAll(keepingCapacity: true)
         movedRuns = 0
-        stage = .looking(slot)
+        stage = .looking(start)
     }
 
     // MARK: Ending

@@ -7,7 +7,7 @@ extension Engine {
         guard level != memory else { return }
         let isUpdate = level.isShort || memory.isShort
         if memory.isCrowded, !level.isCrowded {
-            for slot in groups.indices where groups.isLive(slot) { queueApply(slot) }
+            for slot in groups.slots where groups.isLive(slot) { queueApply(slot) }
         }
         memory = level
         memoryChanged()
@@ -25,7 +25,7 @@ extension Engine {
     }
 
     /// The levels of the nodes that have a group's data. One that is away takes up nothing, and keeps its setting.
-    private func levels(of slot: Int) -> [(node: NodeID, level: MemoryLevel)] {
+    private func levels(of slot: GroupSlot) -> [(node: NodeID, level: MemoryLevel)] {
         let membership = groups[slot].raft.membership
         return membership.members.indices.filter { !membership.witnesses.contains($0) }.map {
             position in
@@ -43,14 +43,14 @@ extension Engine {
     /// The node that has no room for a proposal; nil if all have.
     @inline(never)
     func fullNode(
-        for payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: Int
+        for payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: GroupSlot
     ) -> NodeID? {
         guard let full = levels(of: slot).first(where: \.level.isFull) else { return nil }
         return addsData(payload, kind, slot) ? full.node : nil
     }
 
     /// Whether a full node refuses a proposal.
-    func addsData(_ payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: Int) -> Bool {
+    func addsData(_ payload: UnsafeRawBufferPointer, _ kind: EntryKind, _ slot: GroupSlot) -> Bool {
         guard kind != .session, kind != .keyRange,
             // Without the directory and the tokens, nobody could help.
             !groups[slot].name.string.hasPrefix("kraft.")
@@ -62,16 +62,16 @@ extension Engine {
     /// How many thousandths of its keys a group should evict now. 0 unless this node leads it, and the nodes of all its
     /// replicas allow that.
     package func evictionPerMille(of slot: GroupSlot) -> Int {
-        guard isMemoryShort, groups[slot.rawValue].raft.isLeader, formats.inUse >= .withMemoryLevels
+        guard isMemoryShort, groups[slot].raft.isLeader, formats.inUse >= .withMemoryLevels
         else { return 0 }
-        let levels = levels(of: slot.rawValue).map(\.level)
+        let levels = levels(of: slot).map(\.level)
         return levels.allSatisfy(\.evicts) ? levels.map(\.evictionPerMille).max() ?? 0 : 0
     }
 
     /// While a snapshot is written, what is overwritten stays in memory. A replica that replays its log or catches up
     /// can't refuse commands, so on a crowded node it applies them when the snapshot is done.
     @inline(never)
-    func waitsForCapture(_ slot: Int) -> Bool {
+    func waitsForCapture(_ slot: GroupSlot) -> Bool {
         groups[slot].capture != nil
             && !(groups[slot].raft.isLeader && groups[slot].hasAppliedOwnTerm)
     }

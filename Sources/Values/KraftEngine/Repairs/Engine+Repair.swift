@@ -17,7 +17,7 @@ extension Engine {
 
     /// A damaged replica accepts only one message: that it was removed.
     mutating func onRaftDamaged(
-        _ index: Int, _ slot: Int, _ envelope: RaftEnvelope, _ message: Message, now: Instant
+        _ index: Int, _ slot: GroupSlot, _ envelope: RaftEnvelope, _ message: Message, now: Instant
     ) {
         switch message {
         case .removed:
@@ -32,7 +32,7 @@ extension Engine {
 
     /// This node had another data folder before, and its replicas may have promised something there.
     mutating func doubtReplicas(now: Instant) {
-        for slot in groups.indices where groups.isLive(slot) && !groups[slot].isDamaged {
+        for slot in groups.slots where groups.isLive(slot) && !groups[slot].isDamaged {
             stateLost(slot, reason: "the node has lost its data folder", now: now)
         }
     }
@@ -43,7 +43,7 @@ extension Engine {
     /// had it before. If all other first members are blank, the group is new: nobody has promised
     /// anything, and these nodes don't listen to the old folder any more. Without this, no new group
     /// could begin in a cluster most of whose nodes have lost their folders one after another.
-    mutating func beginAnew(_ slot: Int, with other: Replica, now: Instant) {
+    mutating func beginAnew(_ slot: GroupSlot, with other: Replica, now: Instant) {
         guard groups[slot].isBlank, mayBeginAnew else { return }
         groups[slot].noteBlankMember(other)
         guard groups[slot].areOtherMembersBlank else { return }
@@ -52,7 +52,7 @@ extension Engine {
             .groupCreated, groups[slot].record, groups[slot].id)
         groups[slot].metadataRecorded(at: position, in: batch)
         if groups[slot].isOpened { restore(slot) }
-        startGroup(GroupSlot(rawValue: slot), now: now)
+        startGroup(slot, now: now)
         touch(slot)
         for index in peers.indices where peers[index].isReady {
             tellOfBeginning(groups[slot].id, groups[slot].record, to: index)
@@ -62,7 +62,7 @@ extension Engine {
     /// As long as nobody has let this folder in, the one before it may come back.
     private var mayBeginAnew: Bool { !isForgetful && !roster.isShutOut }
 
-    mutating func reportDamage(_ slot: Int, to index: Int) {
+    mutating func reportDamage(_ slot: GroupSlot, to index: Int) {
         var out = FieldWriter(
             reserve(NodeMessage.UnknownReplica.size, to: index), .damagedReplica)
         out.put(groups[slot].id.rawValue)
@@ -72,13 +72,13 @@ extension Engine {
     /// Reports all damaged replicas here to a node. Their leaders may not know that they still
     /// exist.
     mutating func reportAllDamage(to index: Int) {
-        for slot in groups.indices where groups.isLive(slot) && groups[slot].isDamaged {
+        for slot in groups.slots where groups.isLive(slot) && groups[slot].isDamaged {
             reportDamage(slot, to: index)
         }
     }
 
     /// Called when `Group.repairDeadline` has passed.
-    mutating func repairDue(_ slot: Int, now: Instant) {
+    mutating func repairDue(_ slot: GroupSlot, now: Instant) {
         groups[slot].cancelRepairTimer()
         if groups[slot].restoreFailure == .unreadable { return restore(slot) }
         if groups[slot].restoreFailure == .damaged { return askForReplacement(slot, now: now) }
@@ -88,7 +88,7 @@ extension Engine {
 
     /// A replica without its group's first state has no Raft timers. Its group may have gone on without it
     /// and forgotten it, so it asks from time to time.
-    mutating func inquireIfUnborn(_ slot: Int, now: Instant) {
+    mutating func inquireIfUnborn(_ slot: GroupSlot, now: Instant) {
         guard groups[slot].isUnborn else { return }
         groups[slot].setRepairTimer(to: now + damageReportPause)
         inquire(slot, at: nil)
@@ -111,12 +111,12 @@ extension Engine {
     }
 
     /// A member has lost something that it had promised to keep.
-    mutating func noteDamaged(_ replica: Replica, in slot: Int, now: Instant) {
+    mutating func noteDamaged(_ replica: Replica, in slot: GroupSlot, now: Instant) {
         guard !groups[slot].damagedMembers.contains(replica) else { return }
         rare.damagesTold += 1
         groups[slot].damagedMembers.append(replica)
         effects.notices.append(
-            .memberDamaged(slot: GroupSlot(rawValue: slot), node: replica.node))
+            .memberDamaged(slot: slot, node: replica.node))
         // The replica will acknowledge nothing, so a leader that needs it for a quorum must step
         // down.
         groups[slot].raft.checkQuorum(
@@ -126,20 +126,20 @@ extension Engine {
 
     /// A node has restarted or reconnected. Damage that it doesn't report again has been repaired.
     mutating func forgetDamages(of node: NodeID) {
-        for slot in groups.indices where groups.isLive(slot) && groups[slot].hasDamagedMembers {
+        for slot in groups.slots where groups.isLive(slot) && groups[slot].hasDamagedMembers {
             groups[slot].damagedMembers.removeAll { $0.node == node }
         }
     }
 
     // MARK: The leader
 
-    func needsRepair(_ slot: Int) -> Bool {
+    func needsRepair(_ slot: GroupSlot) -> Bool {
         groups[slot].hasDamagedMembers || !groups[slot].raft.membership.returning.isEmpty
             || repairs.contains(slot)
     }
 
     /// Takes the next step in repairing a group that this node leads, if that is possible now.
-    mutating func considerRepairs(of slot: Int, now: Instant) {
+    mutating func considerRepairs(of slot: GroupSlot, now: Instant) {
         let membership = groups[slot].raft.membership
         groups[slot].damagedMembers.removeAll { membership.position(of: $0) == nil }
         finishRepairs(slot)
@@ -156,7 +156,7 @@ extension Engine {
     }
 
     /// Begins to replace the first damaged member that can be spared.
-    private mutating func replaceDamaged(_ slot: Int, now: Instant) -> Bool {
+    private mutating func replaceDamaged(_ slot: GroupSlot, now: Instant) -> Bool {
         for replica in groups[slot].damagedMembers {
             guard canReplace(replica, of: slot), isRepairDue(slot, replica.node, now: now) else {
                 continue
@@ -167,14 +167,14 @@ extension Engine {
             rare.replacementsBegun += 1
             repairs.begun(slot, groups[slot].serial, replica.node, now: now)
             effects.notices.append(
-                .replacementBegun(slot: GroupSlot(rawValue: slot), node: replica.node))
+                .replacementBegun(slot: slot, node: replica.node))
             absorb(slot, now: now)
             return true
         }
         return false
     }
 
-    private func canReplace(_ replica: Replica, of slot: Int) -> Bool {
+    private func canReplace(_ replica: Replica, of slot: GroupSlot) -> Bool {
         guard let position = groups[slot].raft.membership.position(of: replica),
             peers.isReady(replica.node)
         else { return false }
@@ -182,7 +182,7 @@ extension Engine {
     }
 
     /// Returns the vote to replacements that have caught up.
-    private mutating func restoreVotes(_ slot: Int, now: Instant) {
+    private mutating func restoreVotes(_ slot: GroupSlot, now: Instant) {
         let membership = groups[slot].raft.membership
         guard membership.goal == nil else { return }
         for position in membership.members.indices where membership.returning.contains(position) {
@@ -204,7 +204,7 @@ extension Engine {
 
     // MARK: How many at once
 
-    private mutating func isRepairDue(_ slot: Int, _ node: NodeID, now: Instant) -> Bool {
+    private mutating func isRepairDue(_ slot: GroupSlot, _ node: NodeID, now: Instant) -> Bool {
         var all = Repairs()
         swap(&all, &repairs)
         all.expire(after: configuration.timing.catchUpTimeout, now: now) { slot, serial, node in
@@ -218,7 +218,7 @@ extension Engine {
         return verdict == .begin
     }
 
-    private mutating func finishRepairs(_ slot: Int) {
+    private mutating func finishRepairs(_ slot: GroupSlot) {
         guard !repairs.isEmpty else { return }
         let serial = groups[slot].serial
         for node in repairs.nodes(of: slot, serial) {
@@ -231,7 +231,7 @@ extension Engine {
             repairs.ended(slot, serial, node)
             rare.replacementsDone += 1
             effects.notices.append(
-                .replacementDone(slot: GroupSlot(rawValue: slot), node: node))
+                .replacementDone(slot: slot, node: node))
         }
     }
 }

@@ -4,7 +4,7 @@ import RaftCore
 /// state, so only a few groups are repaired at once.
 struct Repairs {
     private struct Repair {
-        var slot: Int
+        var slot: GroupSlot
         var serial: UInt64
         var node: NodeID
         var since: Instant
@@ -24,9 +24,9 @@ struct Repairs {
 
     var isEmpty: Bool { all.isEmpty }
 
-    func contains(_ slot: Int) -> Bool { all.contains { $0.slot == slot } }
+    func contains(_ slot: GroupSlot) -> Bool { all.contains { $0.slot == slot } }
 
-    mutating func begun(_ slot: Int, _ serial: UInt64, _ node: NodeID, now: Instant) {
+    mutating func begun(_ slot: GroupSlot, _ serial: UInt64, _ node: NodeID, now: Instant) {
         guard !all.contains(where: { $0.slot == slot && $0.node == node }) else { return }
         all.append(Repair(slot: slot, serial: serial, node: node, since: now))
     }
@@ -35,13 +35,13 @@ struct Repairs {
     /// false.
     mutating func expire(
         after timeout: Nanoseconds, now: Instant,
-        isGoingOn: (_ slot: Int, _ serial: UInt64, _ node: NodeID) -> Bool
+        isGoingOn: (_ slot: GroupSlot, _ serial: UInt64, _ node: NodeID) -> Bool
     ) {
         all = all.filter { now < $0.since + timeout && isGoingOn($0.slot, $0.serial, $0.node) }
     }
 
     /// One node of a group at a time. The same node may begin again if its repair didn't finish.
-    func judge(_ slot: Int, _ node: NodeID, limit: Int) -> Verdict {
+    func judge(_ slot: GroupSlot, _ node: NodeID, limit: Int) -> Verdict {
         if contains(slot) {
             return all.contains { $0.slot == slot && $0.node == node } ? .begin : .wait
         }
@@ -49,11 +49,11 @@ struct Repairs {
     }
 
     /// The nodes whose replicas of a group are being replaced.
-    func nodes(of slot: Int, _ serial: UInt64) -> [NodeID] {
+    func nodes(of slot: GroupSlot, _ serial: UInt64) -> [NodeID] {
         all.filter { $0.slot == slot && $0.serial == serial }.map(\.node)
     }
 
-    mutating func ended(_ slot: Int, _ serial: UInt64, _ node: NodeID) {
+    mutating func ended(_ slot: GroupSlot, _ serial: UInt64, _ node: NodeID) {
         all.removeAll { $0.slot == slot && $0.serial == serial && $0.node == node }
     }
 }

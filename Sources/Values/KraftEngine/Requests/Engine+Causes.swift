@@ -9,18 +9,18 @@ extension Engine {
 
     /// The limit behind `overloaded` or `tooLarge`, with its value. Nil for other refusals.
     package func limit(behind refusal: Completion.Refusal, in slot: GroupSlot) -> String? {
-        let (limits, index) = (configuration.limits, slot.rawValue)
+        let limits = configuration.limits
         if refusal == .tooLarge { return "the limit is \(limits.commandSizeBytes) bytes" }
         guard refusal == .overloaded else { return nil }
         if requests.isFull { return "the node's limit is \(limits.pendingRequests) requests" }
-        if !groups[index].isAccepting(limits.pendingProposalsPerGroup) {
+        if !groups[slot].isAccepting(limits.pendingProposalsPerGroup) {
             return "the group's limit is \(limits.pendingProposalsPerGroup) requests"
         }
-        if groups[index].proposals.byteCount + limits.commandSizeBytes > limits.pendingBytesPerGroup
+        if groups[slot].proposals.byteCount + limits.commandSizeBytes > limits.pendingBytesPerGroup
         {
             return "the group's limit is \(limits.pendingBytesPerGroup) bytes of commands"
         }
-        if hasFullBacklog(index) {
+        if hasFullBacklog(slot) {
             return "the limit of \(Engine.backlogLimit) entries waits for the state machine"
         }
         if log.waitingBytes >= limits.logQueueBytes {
@@ -34,11 +34,11 @@ extension Engine {
     /// - `child`: the group that a split would make.
     package func errorBlockingRangeChange(_ slot: GroupSlot, into child: GroupName?) -> String? {
         let (keyRange, membership) = (
-            groups[slot.rawValue].keyRange, groups[slot.rawValue].raft.membership
+            groups[slot].keyRange, groups[slot].raft.membership
         )
         if let child, groups.slot(named: child) != nil { return "the name \(child) is in use" }
         if let child, QuorumRecovery.isDraft(child) { return "the name \(child) is reserved" }
-        if groups[slot.rawValue].isClosed { return "a backup is being restored into the group" }
+        if groups[slot].isClosed { return "a backup is being restored into the group" }
         if keyRange?.child != nil { return "the group's last split isn't over" }
         if keyRange?.descriptor.outgoing != nil { return "the group is giving keys to another one" }
         guard child != nil else { return nil }

@@ -14,7 +14,6 @@ extension Engine {
         _ slot: GroupSlot, _ change: MembershipChange, token: RequestToken, deadline: Instant,
         now: Instant
     ) {
-        let slot = slot.rawValue
         guard !isFenced else { return refuse(.local(token), .nodeStopped) }
         guard groups.isValid(slot), groups[slot].isRunning else {
             return refuse(.local(token), .groupNotFound)
@@ -27,7 +26,6 @@ extension Engine {
     public mutating func giveUp(
         _ change: EntryPosition, in slot: GroupSlot, now: Instant
     ) -> Bool {
-        let slot = slot.rawValue
         guard !isFenced, groups.isLive(slot), groups[slot].isRunning else { return false }
         let isGivenUp = groups[slot].raft.giveUp(change, effects: &raftEffects)
         absorb(slot, now: now)
@@ -35,7 +33,8 @@ extension Engine {
     }
 
     private mutating func takeChange(
-        _ slot: Int, _ change: MembershipChange, origin: Origin, deadline: Instant, now: Instant
+        _ slot: GroupSlot, _ change: MembershipChange, origin: Origin, deadline: Instant,
+        now: Instant
     ) {
         guard !groups[slot].changes.isFull else {
             return endChange(slot, origin, .refused(.overloaded, leader: .none), .start)
@@ -51,7 +50,7 @@ extension Engine {
 
     /// Begins the waiting changes, or asks the leader to. Retries until the deadline, because the
     /// leader may be unknown or too new.
-    mutating func tryChanges(of slot: Int, now: Instant) {
+    mutating func tryChanges(of slot: GroupSlot, now: Instant) {
         var index = 0
         while index < groups[slot].changes.count {
             let waiting = groups[slot].changes[index]
@@ -69,7 +68,7 @@ extension Engine {
     }
 
     /// True if the change no longer waits.
-    private mutating func tryChange(of slot: Int, _ index: Int, now: Instant) -> Bool {
+    private mutating func tryChange(of slot: GroupSlot, _ index: Int, now: Instant) -> Bool {
         let waiting = groups[slot].changes[index]
         guard groups[slot].raft.isLeader else {
             if case .local = waiting.origin { askForChange(of: slot, index) }
@@ -111,7 +110,7 @@ extension Engine {
         return true
     }
 
-    private func voters(after change: MembershipChange, _ slot: Int) -> NewVoters? {
+    private func voters(after change: MembershipChange, _ slot: GroupSlot) -> NewVoters? {
         groups[slot].voters(after: change, lagLimit: configuration.limits.appendWindowEntries) {
             peers.isAlive($0) && peers.isReady($0)
         }
@@ -120,14 +119,14 @@ extension Engine {
     /// Why a change was refused with `conflict`, as far as this node knows. Nil if another change
     /// is the reason.
     package func rejection(to change: MembershipChange, in slot: GroupSlot) -> String? {
-        guard let voters = voters(after: change, slot.rawValue) else { return nil }
+        guard let voters = voters(after: change, slot) else { return nil }
         if let rejection = voters.rejection { return rejection }
-        let raft = groups[slot.rawValue].raft
+        let raft = groups[slot].raft
         guard !raft.isLeader, raft.isMembershipCommitted else { return nil }
         return "the leader finds no majority of the voters after the change up to date"
     }
 
-    private mutating func askForChange(of slot: Int, _ index: Int) {
+    private mutating func askForChange(of slot: GroupSlot, _ index: Int) {
         let leader = groups[slot].raft.leader
         guard let peer = peers.readyPosition(of: leader) else { return }
         rare.changesForwarded += 1
@@ -180,28 +179,28 @@ extension Engine {
 
     /// The connection to a node that was asked is gone, so it isn't known whether the change began
     /// there.
-    mutating func changeRequestsLost(to node: NodeID, _ slot: Int) {
+    mutating func changeRequestsLost(to node: NodeID, _ slot: GroupSlot) {
         guard !groups[slot].changes.isEmpty else { return }
         for waiting in groups[slot].changes.takeAsked(of: node) {
             settle(waiting, of: slot, .unknown, .start)
         }
     }
 
-    mutating func dropChanges(of slot: Int, _ refusal: Completion.Refusal) {
+    mutating func dropChanges(of slot: GroupSlot, _ refusal: Completion.Refusal) {
         guard !groups[slot].changes.isEmpty else { return }
         for waiting in groups[slot].changes.removeAll() { drop(waiting, of: slot, refusal) }
     }
 
     /// Ends a change that hasn't begun, unless the leader that was asked has begun it.
     private mutating func drop(
-        _ waiting: WaitingChange, of slot: Int, _ refusal: Completion.Refusal
+        _ waiting: WaitingChange, of slot: GroupSlot, _ refusal: Completion.Refusal
     ) {
         let outcome = Completion.Outcome.refused(refusal, leader: .none)
         settle(waiting, of: slot, waiting.isAsked ? .unknown : outcome, .start)
     }
 
     private mutating func settle(
-        _ waiting: WaitingChange, of slot: Int, _ outcome: Completion.Outcome,
+        _ waiting: WaitingChange, of slot: GroupSlot, _ outcome: Completion.Outcome,
         _ position: EntryPosition
     ) {
         requests.settle()
@@ -209,7 +208,8 @@ extension Engine {
     }
 
     private mutating func endChange(
-        _ slot: Int, _ origin: Origin, _ outcome: Completion.Outcome, _ position: EntryPosition
+        _ slot: GroupSlot, _ origin: Origin, _ outcome: Completion.Outcome,
+        _ position: EntryPosition
     ) {
         guard case .local(let token) = origin else {
             return sendChangeReply(origin, groups[slot].id, outcome, position)

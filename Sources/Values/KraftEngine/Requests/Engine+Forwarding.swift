@@ -6,7 +6,7 @@ extension Engine {
     // MARK: To the leader
 
     mutating func forward(
-        _ proposal: ParkedProposal, of slot: Int, to index: Int, now: Instant
+        _ proposal: ParkedProposal, of slot: GroupSlot, to index: Int, now: Instant
     ) {
         rare.proposalsForwarded += 1
         counters.requestsForwarded += 1
@@ -205,7 +205,7 @@ extension Engine {
         for index in peers.indices { giveUp(peers[index].forwarded.expire(now: now)) }
     }
 
-    mutating func dropForwards(of slot: Int) {
+    mutating func dropForwards(of slot: GroupSlot) {
         let serial = groups[slot].serial
         for index in peers.indices {
             giveUp(peers[index].forwarded.takeAll { $0.slot == slot && $0.serial == serial })

@@ -14,13 +14,13 @@ extension Engine {
         token: RequestToken, deadline: Instant, now: Instant
     ) {
         take(
-            slot.rawValue, .command, command, route: route?.rawValue ?? 0, origin: .local(token),
+            slot, .command, command, route: route?.rawValue ?? 0, origin: .local(token),
             deadline: deadline)
     }
 
     /// `kind`: `command`, `session` or `sessionCommand`; the last two contain their route.
     mutating func take(
-        _ slot: Int, _ kind: EntryKind, _ command: UnsafeRawBufferPointer, route: UInt64,
+        _ slot: GroupSlot, _ kind: EntryKind, _ command: UnsafeRawBufferPointer, route: UInt64,
         origin: Origin, deadline: Instant
     ) {
         let limits = configuration.limits
@@ -82,7 +82,7 @@ extension Engine {
     // MARK: Leading
 
     /// Puts the turn's proposals of a group into the log, in runs of bounded size.
-    mutating func takeStaged(of slot: Int, now: Instant) {
+    mutating func takeStaged(of slot: GroupSlot, now: Instant) {
         guard groups[slot].proposals.hasStaged else { return }
         let proposals = stage.proposals
         var position = groups[slot].proposals.takeStaged()
@@ -121,7 +121,7 @@ extension Engine {
     }
 
     private mutating func noteLogged(
-        of slot: Int, from first: Int32, count: Int, index: LogIndex,
+        of slot: GroupSlot, from first: Int32, count: Int, index: LogIndex,
         _ proposals: [StagingBuffer.Proposal], now: Instant
     ) {
         let term = groups[slot].raft.term
@@ -140,7 +140,7 @@ extension Engine {
     /// Parks the staged proposals, because this node lost leadership or began a transfer within the
     /// turn.
     private mutating func parkStaged(
-        of slot: Int, from first: Int32, _ proposals: [StagingBuffer.Proposal]
+        of slot: GroupSlot, from first: Int32, _ proposals: [StagingBuffer.Proposal]
     ) {
         var next = first
         while next >= 0 {
@@ -156,13 +156,13 @@ extension Engine {
 
     // MARK: Waiting for a leader
 
-    private mutating func park(_ proposal: ParkedProposal, of slot: Int) {
+    private mutating func park(_ proposal: ParkedProposal, of slot: GroupSlot) {
         groups[slot].proposals.park(proposal)
         noteDeadline(proposal.deadline, slot)
     }
 
     /// Proposes or forwards the parked proposals, if there is a leader.
-    mutating func unpark(_ slot: Int, now: Instant) {
+    mutating func unpark(_ slot: GroupSlot, now: Instant) {
         guard groups[slot].isRunning else { return }
         if groups[slot].raft.isLeader {
             guard !groups[slot].raft.isTransferring, !clock.isWaiting else { return }
@@ -200,7 +200,7 @@ extension Engine {
 
     /// Refuses a proposal that was parked until now.
     mutating func refuse(
-        _ parked: ParkedProposal, of slot: Int, _ refusal: Completion.Refusal,
+        _ parked: ParkedProposal, of slot: GroupSlot, _ refusal: Completion.Refusal,
         leader: NodeID = .none
     ) {
         groups[slot].proposals.release(parked.command.count)
@@ -209,7 +209,7 @@ extension Engine {
 
     /// Touches the groups with requests that are waiting for a leader.
     mutating func touchWaiting() {
-        for slot in groups.indices
+        for slot in groups.slots
         where groups.isLive(slot)
             && (groups[slot].proposals.hasParked || groups[slot].reads.hasNew)
         {
@@ -221,7 +221,7 @@ extension Engine {
 
     /// Ends proposals that are past their deadline. The outcome is unknown if a log may hold them;
     /// otherwise they are refused. Returns the earliest remaining deadline.
-    mutating func expireProposals(of slot: Int, now: Instant) -> Instant {
+    mutating func expireProposals(of slot: GroupSlot, now: Instant) -> Instant {
         let logged = groups[slot].proposals.expireLogged(now: now)
         for origin in logged.ended { settle(origin, .unknown) }
         var next = min(logged.next, expireOrphans(of: slot, now: now))
@@ -237,7 +237,7 @@ extension Engine {
         return next
     }
 
-    private mutating func expireOrphans(of slot: Int, now: Instant) -> Instant {
+    private mutating func expireOrphans(of slot: GroupSlot, now: Instant) -> Instant {
         guard groups[slot].hasOrphans else { return .never }
         let (ended, next) = groups[slot].orphans.expire(now: now)
         // This node's log doesn't hold them, so no positions are kept for them.
@@ -247,13 +247,13 @@ extension Engine {
 
     /// Ends the wait for an entry that was overwritten.
     mutating func settle(
-        _ orphan: LoggedProposal, of slot: Int, _ outcome: Completion.Outcome
+        _ orphan: LoggedProposal, of slot: GroupSlot, _ outcome: Completion.Outcome
     ) {
         groups[slot].proposals.release(orphan.byteCount)
         settle(orphan.origin, outcome)
     }
 
-    mutating func dropProposals(of slot: Int, _ refusal: Completion.Refusal) {
+    mutating func dropProposals(of slot: GroupSlot, _ refusal: Completion.Refusal) {
         takeStaged(of: slot, now: turnTime)
         for proposal in groups[slot].proposals.takeLogged() { settle(proposal.origin, .unknown) }
         if groups[slot].hasOrphans {

@@ -18,7 +18,6 @@ extension Engine {
         token: RequestToken, deadline: Instant, now: Instant
     ) {
         let route = route?.rawValue ?? 0
-        let slot = slot.rawValue
         guard !isFenced else { return refuse(.local(token), .nodeStopped) }
         guard groups.isValid(slot), groups[slot].isOpened else {
             return refuse(.local(token), .groupNotFound)
@@ -52,22 +51,22 @@ extension Engine {
     }
 
     /// False on a witness, whose state machine stays empty.
-    public func holdsData(_ slot: GroupSlot) -> Bool { !groups[slot.rawValue].isWitness }
+    public func holdsData(_ slot: GroupSlot) -> Bool { !groups[slot].isWitness }
 
     /// Whether this node may answer for the group without asking others (dissertation section
     /// 6.4.1).
-    private mutating func holdsLease(_ slot: Int, now: Instant) -> Bool {
+    private mutating func holdsLease(_ slot: GroupSlot, now: Instant) -> Bool {
         guard configuration.timing.leaseDuration > .zero else { return false }
         return groups[slot].raft.holdsLease(by: peers, now: now)
     }
 
     /// Lets a read that wasn't admitted run now, unless the group no longer serves its keys.
-    private mutating func endRead(_ slot: Int, _ token: RequestToken, route: UInt64) {
+    private mutating func endRead(_ slot: GroupSlot, _ token: RequestToken, route: UInt64) {
         guard groups[slot].routes.contains(route) else { return refuseStale(token, slot) }
-        effects.readsReady.append((token, GroupSlot(rawValue: slot)))
+        effects.readsReady.append((token, slot))
     }
 
-    private mutating func refuseStale(_ token: RequestToken, _ slot: Int) {
+    private mutating func refuseStale(_ token: RequestToken, _ slot: GroupSlot) {
         // No other route would help.
         guard !groups[slot].isClosed else { return refuse(.local(token), .unavailable) }
         rare.staleRoutes += 1
@@ -75,7 +74,7 @@ extension Engine {
     }
 
     private mutating func addRead(
-        _ slot: Int, _ stage: WaitingRead.Stage, origin: Origin, route: UInt64 = 0,
+        _ slot: GroupSlot, _ stage: WaitingRead.Stage, origin: Origin, route: UInt64 = 0,
         deadline: Instant, trustsLease: Bool = false
     ) {
         guard groups[slot].isAccepting(configuration.limits.pendingProposalsPerGroup),
@@ -96,7 +95,7 @@ extension Engine {
     }
 
     private mutating func refuseRead(
-        _ slot: Int, _ origin: Origin, _ refusal: Completion.Refusal
+        _ slot: GroupSlot, _ origin: Origin, _ refusal: Completion.Refusal
     ) {
         if case .peer(let node, let connection, let request) = origin {
             sendReadIndex(.zero, groups[slot].id, node, connection, request)
@@ -108,7 +107,7 @@ extension Engine {
     // MARK: Asking
 
     /// Gets one ticket for all new reads of a turn, or asks the leader once for all of them.
-    mutating func askReads(of slot: Int, now: Instant) {
+    mutating func askReads(of slot: GroupSlot, now: Instant) {
         guard groups[slot].isRunning else { return }
         if groups[slot].raft.isLeader {
             // In this order: a ticket starts a round of heartbeats.
@@ -190,7 +189,7 @@ extension Engine {
 
     // MARK: Answering
 
-    mutating func readsConfirmed(_ slot: Int, now: Instant) {
+    mutating func readsConfirmed(_ slot: GroupSlot, now: Instant) {
         for answer in groups[slot].confirmReads() {
             endRead(answer.origin, of: slot, answer.index)
         }
@@ -198,7 +197,7 @@ extension Engine {
     }
 
     /// Sends another node the index that its reads must wait for; zero if it must ask again.
-    private mutating func endRead(_ origin: Origin, of slot: Int, _ index: LogIndex) {
+    private mutating func endRead(_ origin: Origin, of slot: GroupSlot, _ index: LogIndex) {
         guard case .peer(let node, let connection, let request) = origin else {
             preconditionFailure("a local read was answered before its index was applied")
         }
@@ -207,13 +206,13 @@ extension Engine {
     }
 
     /// Reports the confirmed reads whose index is applied.
-    mutating func answerReads(_ slot: Int) {
+    mutating func answerReads(_ slot: GroupSlot) {
         // A state machine that is being restored answers nothing.
         let applied = groups[slot].isRestoring ? .zero : groups[slot].appliedIndex
         let routes = groups[slot].routes
         var stale: [RequestToken] = []
         let count = groups[slot].reads.answer(
-            upTo: applied, GroupSlot(rawValue: slot), to: &effects.readsReady, stale: &stale,
+            upTo: applied, slot, to: &effects.readsReady, stale: &stale,
             routes: routes)
         requests.settle(count)
         for token in stale { refuseStale(token, slot) }
@@ -221,17 +220,17 @@ extension Engine {
 
     /// A split has divided the state that this turn's reads were to be answered from. They came with
     /// the epoch before it.
-    mutating func withdrawReads(_ slot: Int) {
-        let withdrawn = effects.readsReady.filter { $0.slot.rawValue == slot }
+    mutating func withdrawReads(_ slot: GroupSlot) {
+        let withdrawn = effects.readsReady.filter { $0.slot == slot }
         guard !withdrawn.isEmpty else { return }
-        effects.readsReady.removeAll { $0.slot.rawValue == slot }
+        effects.readsReady.removeAll { $0.slot == slot }
         for (token, _) in withdrawn { refuseStale(token, slot) }
     }
 
     // MARK: Loss
 
     /// This node no longer leads, so its tickets are void, and their reads look for the new leader.
-    mutating func ticketsLost(_ slot: Int) {
+    mutating func ticketsLost(_ slot: GroupSlot) {
         guard !groups[slot].reads.isEmpty else { return }
         let ended = groups[slot].reads.ticketsLost(committed: groups[slot].raft.commitIndex)
         for origin in ended { endRead(origin, of: slot, .zero) }
@@ -239,14 +238,14 @@ extension Engine {
     }
 
     /// The connection to a node that was asked is gone.
-    mutating func readRequestsLost(to node: NodeID, _ slot: Int) {
+    mutating func readRequestsLost(to node: NodeID, _ slot: GroupSlot) {
         guard !groups[slot].reads.isEmpty else { return }
         groups[slot].reads.requestsLost(to: node)
         touch(slot)
     }
 
     /// Returns the earliest remaining deadline.
-    mutating func expireReads(of slot: Int, now: Instant) -> Instant {
+    mutating func expireReads(of slot: GroupSlot, now: Instant) -> Instant {
         guard !groups[slot].reads.isEmpty else { return .never }
         let (ended, next) = groups[slot].reads.expire(now: now)
         for origin in ended { settleRead(slot, origin, .unavailable) }
@@ -254,12 +253,12 @@ extension Engine {
         return next
     }
 
-    mutating func dropReads(of slot: Int, _ refusal: Completion.Refusal) {
+    mutating func dropReads(of slot: GroupSlot, _ refusal: Completion.Refusal) {
         for origin in groups[slot].reads.removeAll() { settleRead(slot, origin, refusal) }
     }
 
     private mutating func settleRead(
-        _ slot: Int, _ origin: Origin, _ refusal: Completion.Refusal
+        _ slot: GroupSlot, _ origin: Origin, _ refusal: Completion.Refusal
     ) {
         requests.settle()
         refuseRead(slot, origin, refusal)

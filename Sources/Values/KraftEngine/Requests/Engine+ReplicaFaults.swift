@@ -15,7 +15,6 @@ extension Engine {
     package func fault(of slot: GroupSlot, for freshness: ReadFreshness, now: Instant)
         -> ReplicaFault?
     {
-        let slot: Int = slot.rawValue
         guard !groups[slot].raft.isLeader, !groups[slot].isStopped, !groups[slot].isDivided else {
             return nil
         }
@@ -39,17 +38,17 @@ extension Engine {
 
     /// Whether the replica refuses reads as `unavailable` without letting them wait.
     package func refusesReadsAtOnce(_ slot: GroupSlot) -> Bool {
-        groups[slot.rawValue].isClosed || groups[slot.rawValue].isWitness
-            || groups[slot.rawValue].isStateMissing
+        groups[slot].isClosed || groups[slot].isWitness
+            || groups[slot].isStateMissing
     }
 
-    private func unconnectedMembers(of slot: Int) -> [NodeID] {
+    private func unconnectedMembers(of slot: GroupSlot) -> [NodeID] {
         groups[slot].raft.membership.members.map(\.node).filter {
             $0 != configuration.node && !peers.isReady($0)
         }
     }
 
-    private func reasonForLag(_ slot: Int) -> StaticString? {
+    private func reasonForLag(_ slot: GroupSlot) -> StaticString? {
         if disk.isStalled { return "its disk hangs" }
         if disk.isFull, disk.isUnwritable || !hasLogRoom { return "its disk is full" }
         let isFetching: Bool =
@@ -67,13 +66,13 @@ extension Engine {
             if refusal == .overloaded || refusal == .tooLarge {
                 return limit(behind: refusal, in: slot)
             }
-            if refusal == .diskFull { return fullDisks(of: slot.rawValue) }
+            if refusal == .diskFull { return fullDisks(of: slot) }
         }
-        return blockingReason(of: slot) ?? disksInTheWay(slot.rawValue)
-            ?? ownFault(slot.rawValue, now: now)
+        return blockingReason(of: slot) ?? disksInTheWay(slot)
+            ?? ownFault(slot, now: now)
     }
 
-    private func fullDisks(of slot: Int) -> String? {
+    private func fullDisks(of slot: GroupSlot) -> String? {
         let nodes: [NodeID] = fullVoters(of: slot)
         guard !nodes.isEmpty else { return nil }
         let lacksFiles: Bool = disk.report.isFull && disk.space?.lacksFiles == true
@@ -82,7 +81,7 @@ extension Engine {
     }
 
     /// The disks without which the group has no majority.
-    private func disksInTheWay(_ slot: Int) -> String? {
+    private func disksInTheWay(_ slot: GroupSlot) -> String? {
         func isBurdened(_ node: NodeID) -> Bool {
             guard node != configuration.node else { return disk.isBurdened }
             return peers.position(of: node).map { peers[$0].report.isBurdened } ?? false
@@ -99,7 +98,7 @@ extension Engine {
         return "the disk of node \(configuration.node) \(state), and a majority needs it"
     }
 
-    private func ownFault(_ slot: Int, now: Instant) -> String? {
+    private func ownFault(_ slot: GroupSlot, now: Instant) -> String? {
         guard !groups[slot].raft.isLeader else { return nil }
         let subject: String = "the replica on node \(configuration.node)"
         if groups[slot].isDamaged { return "\(subject) is damaged" }

@@ -62,12 +62,12 @@ extension Engine {
     // MARK: Deadlines
 
     @inline(__always)
-    mutating func noteDeadline(_ deadline: Instant, _ slot: Int) {
+    mutating func noteDeadline(_ deadline: Instant, _ slot: GroupSlot) {
         groups[slot].noteDeadline(deadline)
     }
 
     /// Ends the group's requests that are past their deadline, and retries the others that are due.
-    mutating func expireRequests(of slot: Int, now: Instant) {
+    mutating func expireRequests(of slot: GroupSlot, now: Instant) {
         expireForwards(now: now)
         var next = expirePause(of: slot, now: now)
         next = min(next, expireProposals(of: slot, now: now))
@@ -90,7 +90,7 @@ extension Engine {
     }
 
     /// Ends all requests that wait for a group on this node.
-    mutating func dropWaiting(of slot: Int, _ refusal: Completion.Refusal) {
+    mutating func dropWaiting(of slot: GroupSlot, _ refusal: Completion.Refusal) {
         groups[slot].endPause()
         dropProposals(of: slot, refusal)
         dropReads(of: slot, refusal)

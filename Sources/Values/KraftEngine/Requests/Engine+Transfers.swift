@@ -8,7 +8,6 @@ extension Engine {
     public mutating func transfer(
         _ slot: GroupSlot, to node: NodeID, token: RequestToken, deadline: Instant, now: Instant
     ) {
-        let slot = slot.rawValue
         guard !isFenced else { return refuse(.local(token), .nodeStopped) }
         guard groups.isLive(slot), groups[slot].isRunning else {
             return refuse(.local(token), .groupNotFound)
@@ -32,7 +31,7 @@ extension Engine {
 
     /// Starts the waiting transfer, or asks the leader to. Retries until the deadline, because the
     /// leader may be unknown, or the target behind.
-    mutating func tryTransfer(_ slot: Int, now: Instant) {
+    mutating func tryTransfer(_ slot: GroupSlot, now: Instant) {
         guard let transfer = groups[slot].transfer, now >= transfer.nextTry else { return }
         let pause = Nanoseconds(configuration.timing.electionTimeout.rawValue / 2)
         var attempt = WaitingTransfer.Attempt.failed
@@ -51,7 +50,7 @@ extension Engine {
     }
 
     /// Returns when the group's transfer must be looked at again.
-    mutating func expireTransfer(of slot: Int, now: Instant) -> Instant {
+    mutating func expireTransfer(of slot: GroupSlot, now: Instant) -> Instant {
         guard let transfer = groups[slot].transfer else { return .never }
         guard transfer.deadline > now else {
             groups[slot].transferEnded()
@@ -71,7 +70,7 @@ extension Engine {
     }
 
     /// A group has a new leader: completes the transfer to it.
-    mutating func transferred(_ slot: Int, to leader: NodeID) {
+    mutating func transferred(_ slot: GroupSlot, to leader: NodeID) {
         guard let transfer = groups[slot].transfer, transfer.target == leader else { return }
         groups[slot].transferEnded()
         settle(.local(transfer.token), .done(index: .zero, replyStart: 0, replyCount: 0))
@@ -79,7 +78,7 @@ extension Engine {
 
     /// False if it can't begin now.
     @discardableResult
-    mutating func startTransfer(_ slot: Int, to target: NodeID, now: Instant) -> Bool {
+    mutating func startTransfer(_ slot: GroupSlot, to target: NodeID, now: Instant) -> Bool {
         guard groups[slot].isRunning, !groups[slot].raft.isTransferring else { return false }
         let isBegun = groups[slot].raft.transfer(to: target, now: now, effects: &raftEffects)
         absorb(slot, now: now)
@@ -91,12 +90,12 @@ extension Engine {
     /// the next is tried.
     public mutating func handOver(now: Instant) {
         isHandingLeadersOver = true
-        for slot in groups.indices where groups.isLive(slot) && groups[slot].raft.isLeader {
+        for slot in groups.slots where groups.isLive(slot) && groups[slot].raft.isLeader {
             handOver(slot, now: now)
         }
     }
 
-    mutating func handOver(_ slot: Int, now: Instant) {
+    mutating func handOver(_ slot: GroupSlot, now: Instant) {
         let best =
             successor(of: slot, now: now) { !peers[$0].report.isBurdened }
             ?? successor(of: slot, now: now) { _ in true }
@@ -106,7 +105,7 @@ extension Engine {
     /// Whether this node still leads a group that it is handing over.
     public var isHandingOver: Bool {
         guard isHandingLeadersOver else { return false }
-        return groups.indices.contains { slot in
+        return groups.slots.contains { slot in
             groups.isLive(slot) && groups[slot].raft.isLeader && groups[slot].raft.isTransferring
         }
     }
@@ -116,7 +115,6 @@ extension Engine {
     /// Gives up leadership of a group without choosing a successor. Does nothing if this node
     /// doesn't lead it.
     public mutating func stepDown(_ slot: GroupSlot, now: Instant) {
-        let slot = slot.rawValue
         guard !isFenced, groups.isLive(slot), groups[slot].raft.isLeader else { return }
         groups[slot].raft.stepDown(now: now, effects: &raftEffects)
         absorb(slot, now: now)
@@ -125,7 +123,6 @@ extension Engine {
     /// Forces an election in a group. Its leader steps down; any other replica campaigns even if
     /// there is a leader. Lease promises are still kept. False if this replica can't lead.
     public mutating func forceElection(_ slot: GroupSlot, now: Instant) -> Bool {
-        let slot = slot.rawValue
         guard !isFenced, groups.isLive(slot), groups[slot].isRunning, !groups[slot].isDamaged,
             !groups[slot].isRestoring, !groups[slot].isUnborn
         else { return false }
@@ -151,7 +148,7 @@ extension Engine {
     /// leader is lost, so that others win. With 0 it campaigns only if it is told to, or if nobody
     /// else is elected.
     public mutating func setPriority(_ slot: GroupSlot, _ priority: UInt8) {
-        guard groups.isLive(slot.rawValue) else { return }
-        groups[slot.rawValue].setElectionPriority(priority)
+        guard groups.isLive(slot) else { return }
+        groups[slot].setElectionPriority(priority)
     }
 }

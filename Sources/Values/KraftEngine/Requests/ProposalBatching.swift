@@ -28,15 +28,15 @@ struct ProposalBatching: ~Copyable {
         isHolding = mayHold && now < until && until - now <= interval
     }
 
-    mutating func hold(_ slot: Int) { held.add(slot) }
+    mutating func hold(_ slot: GroupSlot) { held.add(slot) }
 
     /// The next group whose held proposals are taken now.
-    mutating func nextHeld() -> Int? { held.next() }
+    mutating func nextHeld() -> GroupSlot? { held.next() }
 
     /// Proposals may be held until `time`.
     mutating func holdNext(until time: Instant) { until = time }
 
-    mutating func remove(_ slot: Int) { held.remove(slot) }
+    mutating func remove(_ slot: GroupSlot) { held.remove(slot) }
 }
 
 extension Engine {
@@ -57,7 +57,7 @@ extension Engine {
     }
 
     /// Without leadership nothing is held: the proposals go to the leader at once.
-    func isHolding(_ slot: Int) -> Bool {
+    func isHolding(_ slot: GroupSlot) -> Bool {
         batching.isHolding && groups[slot].raft.isLeader && !groups[slot].raft.isTransferring
     }
 }

@@ -38,7 +38,7 @@ extension Engine {
         let isCopy = hello.known.store == bootEpochs.record.store
         let staysApart =
             !isCopy
-            && groups.indices.contains {
+            && groups.slots.contains {
                 groups.isLive($0) && groups[$0].raft.log.lastIndex > .zero
             }
         rare.identitiesRefused += 1
@@ -69,7 +69,7 @@ extension Engine {
     /// awaits readmission, or if a group has no quorum without this node. Sent as `Hello.copyOf`.
     var originalToReplace: UInt64 {
         guard roster.isShutOut, roster.succession.newStore != 0 else { return 0 }
-        let isNeeded = groups.indices.contains { slot in
+        let isNeeded = groups.slots.contains { slot in
             groups.isLive(slot)
                 && !groups[slot].raft.membership.isQuorum(
                     groups[slot].soundMembers { $0 != configuration.node })
@@ -109,7 +109,7 @@ extension Engine {
         guard now >= peers[index].report.copySince + timeLimit, !others.isEmpty,
             others.allSatisfy({ peers[$0].isReady })
         else { return }
-        for slot in groups.indices where groups.isLive(slot) {
+        for slot in groups.slots where groups.isLive(slot) {
             guard groups[slot].raft.membership.position(of: hello.node) != nil else { continue }
             let isLed = groups[slot].raft.isLeader || peers.isAlive(groups[slot].raft.leader)
             guard isLed, !groups[slot].isDamaged else { return }

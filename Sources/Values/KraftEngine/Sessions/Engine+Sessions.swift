@@ -51,7 +51,7 @@ extension Engine {
         fill(&writer)
         writer.bytes.withUnsafeBytes { payload in
             take(
-                slot.rawValue, kind, payload, route: 0, origin: .local(token), deadline: deadline)
+                slot, kind, payload, route: 0, origin: .local(token), deadline: deadline)
         }
         // An unusually large buffer is freed and not kept for reuse.
         if writer.count <= 64 << 10 { swap(&writer, &sessionScratch) }
@@ -60,7 +60,7 @@ extension Engine {
     // MARK: Applying
 
     mutating func changeSessions(
-        _ slot: Int, _ index: LogIndex, _ payload: UnsafeRawBufferPointer
+        _ slot: GroupSlot, _ index: LogIndex, _ payload: UnsafeRawBufferPointer
     ) {
         guard let change = SessionEntry.change(payload) else {
             preconditionFailure("an accepted session entry can't be read")
@@ -89,7 +89,7 @@ extension Engine {
     }
 
     mutating func takeSessionCommand(
-        _ slot: Int, _ index: LogIndex, _ payload: UnsafeRawBufferPointer
+        _ slot: GroupSlot, _ index: LogIndex, _ payload: UnsafeRawBufferPointer
     ) {
         guard let command = SessionEntry.command(payload) else {
             preconditionFailure("an accepted session command can't be read")
@@ -138,13 +138,13 @@ extension Engine {
         }
     }
 
-    mutating func sessions(of slot: Int) -> GroupSessions {
+    mutating func sessions(of slot: GroupSlot) -> GroupSessions {
         if let sessions = groups[slot].sessions { return sessions }
         return groups[slot].createSessions()
     }
 
     private mutating func advanceClock(
-        _ sessions: GroupSessions, _ slot: Int, by payload: UnsafeRawBufferPointer
+        _ sessions: GroupSessions, _ slot: GroupSlot, by payload: UnsafeRawBufferPointer
     ) {
         takeStamp(slot, payload)
         rare.sessionsExpired += UInt64(sessions.table.advance(to: groups[slot].time.milliseconds))
@@ -157,7 +157,7 @@ extension Engine {
     ///
     /// - `last`: the last entry that was applied. The machine may have stopped before the others.
     mutating func settleSessions(
-        _ slot: Int, _ replies: borrowing ReplyBuffer, upTo last: LogIndex
+        _ slot: GroupSlot, _ replies: borrowing ReplyBuffer, upTo last: LogIndex
     ) {
         guard let sessions = groups[slot].sessions, !sessions.notes.isEmpty else { return }
         for note in sessions.notes where note.isSettled(by: replies.count, upTo: last) {
@@ -180,7 +180,7 @@ extension Engine {
     }
 
     private mutating func end(
-        _ slot: Int, _ index: LogIndex, _ ending: GroupSessions.Ending
+        _ slot: GroupSlot, _ index: LogIndex, _ ending: GroupSessions.Ending
     ) {
         guard let origin = takePending(slot, at: index) else { return }
         switch ending {
@@ -198,13 +198,13 @@ extension Engine {
 
     /// The number of open sessions in a group, as far as this node has applied its log.
     public func sessionCount(of slot: GroupSlot) -> Int {
-        groups[slot.rawValue].sessions?.table.count ?? 0
+        groups[slot].sessions?.table.count ?? 0
     }
 
     /// A 64-bit hash of a group's sessions. Equal on all replicas that have applied the same index.
     /// Zero for a group that never had a session.
     package func sessionDigest(of slot: GroupSlot) -> UInt64 {
-        groups[slot.rawValue].sessions?.table.digest() ?? 0
+        groups[slot].sessions?.table.digest() ?? 0
     }
 }
 

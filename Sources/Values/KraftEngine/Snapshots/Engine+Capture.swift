@@ -14,7 +14,6 @@ extension Engine {
     public mutating func snapshot(
         _ slot: GroupSlot, token: RequestToken, deadline: Instant, now: Instant
     ) {
-        let slot = slot.rawValue
         guard !isFenced else { return refuse(.local(token), .nodeStopped) }
         guard groups.isValid(slot), groups[slot].isOpened else {
             return refuse(.local(token), .groupNotFound)
@@ -48,7 +47,7 @@ extension Engine {
     }
 
     /// Returns the earliest remaining deadline.
-    mutating func expireSnapshotWaiters(of slot: Int, now: Instant) -> Instant {
+    mutating func expireSnapshotWaiters(of slot: GroupSlot, now: Instant) -> Instant {
         guard !groups[slot].snapshotWaiters.isEmpty || groups[slot].nextCapture > now else {
             return .never
         }
@@ -68,7 +67,7 @@ extension Engine {
         }
     }
 
-    mutating func dropSnapshotWaiters(of slot: Int, _ refusal: Completion.Refusal) {
+    mutating func dropSnapshotWaiters(of slot: GroupSlot, _ refusal: Completion.Refusal) {
         let dropped = groups[slot].removeSnapshotWaiters()
         for waiter in dropped { drop(waiter, refusal) }
         for waiting in durability.takeSnapshotAnswers(of: groups[slot].id) {
@@ -80,20 +79,20 @@ extension Engine {
 
     /// Queues the group if a snapshot of it is due. Asked several times for each write.
     @inline(__always)
-    mutating func considerCapture(_ slot: Int) {
+    mutating func considerCapture(_ slot: GroupSlot) {
         guard groups[slot].isCaptureDue(snapshotPolicy(of: slot), now: turnTime) else { return }
         queueCapture(slot)
     }
 
     @inline(never)
-    private mutating func queueCapture(_ slot: Int) {
+    private mutating func queueCapture(_ slot: GroupSlot) {
         if groups[slot].isWitness { return compactWitness(slot) }
         guard !keepsForChild(slot) else { return }
         snapshots.captures.add(slot)
     }
 
     /// When to check the group again because its snapshot interval has passed.
-    func captureDeadline(of slot: Int) -> Instant {
+    func captureDeadline(of slot: GroupSlot) -> Instant {
         let deadline = groups[slot].captureDeadline(snapshotPolicy(of: slot))
         guard deadline != .never, !snapshots.captures.isWaiting(slot), !keepsForChild(slot) else {
             return .never
@@ -113,7 +112,7 @@ extension Engine {
         }
     }
 
-    private mutating func capture(_ slot: Int) {
+    private mutating func capture(_ slot: GroupSlot) {
         let index = groups[slot].appliedIndex
         let isStub =
             groups[slot].machine == .onDisk && !groups[slot].hasSnapshotWaiters
@@ -139,12 +138,12 @@ extension Engine {
         snapshots.captures.begun(name)
         effects.snapshotCaptures.append(
             SnapshotCapture(
-                slot: GroupSlot(rawValue: slot), name: name, engineState: writer.bytes,
-                checkpoint: diskCheckpoint(of: GroupSlot(rawValue: slot))))
+                slot: slot, name: name, engineState: writer.bytes,
+                checkpoint: diskCheckpoint(of: slot)))
     }
 
     /// Only while the machine has no work.
-    func appliedState(of slot: Int) -> EngineState {
+    func appliedState(of slot: GroupSlot) -> EngineState {
         EngineState(
             name: groups[slot].name, incarnation: groups[slot].incarnation,
             epoch: groups[slot].epoch, time: groups[slot].time,
@@ -175,7 +174,7 @@ extension Engine {
         counters.snapshotsTaken += 1
         effects.notices.append(
             .snapshotTaken(
-                slot: GroupSlot(rawValue: slot), index: name.position.index, byteCount: byteCount))
+                slot: slot, index: name.position.index, byteCount: byteCount))
         let batch = replaceLog(of: slot, by: reference, now: now)
         if groups[slot].machine == .onDisk, !name.isStub { keepCopy(of: slot, now: now) }
         answerWaiters(of: slot, for: name, reference, batch: batch)
@@ -184,7 +183,7 @@ extension Engine {
     }
 
     private mutating func answerWaiters(
-        of slot: Int, for name: SnapshotName, _ reference: SnapshotReference?, batch: UInt64
+        of slot: GroupSlot, for name: SnapshotName, _ reference: SnapshotReference?, batch: UInt64
     ) {
         for waiter in groups[slot].takeSnapshotWaiters(for: name) {
             guard let reference, batch > log.completed else {
@@ -205,7 +204,7 @@ extension Engine {
         for waiter in groups[slot].takeSnapshotWaiters(for: name) {
             settle(.local(waiter.token), .unavailable)
         }
-        effects.notices.append(.snapshotFailed(slot: GroupSlot(rawValue: slot), reason: reason))
+        effects.notices.append(.snapshotFailed(slot: slot, reason: reason))
         touch(slot)
     }
 
@@ -214,7 +213,7 @@ extension Engine {
     /// Compacts the log after a durable snapshot, except for a tail. Returns the checkpoint's
     /// batch.
     private mutating func replaceLog(
-        of slot: Int, by reference: SnapshotReference, now: Instant
+        of slot: GroupSlot, by reference: SnapshotReference, now: Instant
     ) -> UInt64 {
         let served = snapshots.serves.oldest(of: groups[slot].id)
         let old = groups[slot].replaceLog(by: reference, limits, served: served)
@@ -229,7 +228,7 @@ extension Engine {
     }
 
     /// Compacts everything committed. A witness has no state and is never asked for these entries.
-    private mutating func compactWitness(_ slot: Int) {
+    private mutating func compactWitness(_ slot: GroupSlot) {
         let index = groups[slot].raft.commitIndex
         guard let term = groups[slot].raft.log.term(at: index) else { return }
         groups[slot].compactWitness(upTo: EntryPosition(index: index, term: term), now: turnTime)

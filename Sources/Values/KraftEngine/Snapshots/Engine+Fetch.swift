@@ -9,7 +9,8 @@ extension Engine {
     // MARK: Offers
 
     mutating func onOffer(
-        _ slot: Int, _ offer: Message.Snapshot, _ reference: SnapshotReference?, from node: NodeID,
+        _ slot: GroupSlot, _ offer: Message.Snapshot, _ reference: SnapshotReference?,
+        from node: NodeID,
         now: Instant
     ) {
         rare.offersReceived += 1
@@ -41,7 +42,7 @@ extension Engine {
         // Otherwise the current fetch is newer than this replica's state, so let it finish.
     }
 
-    private func isVoter(in slot: Int) -> Bool {
+    private func isVoter(in slot: GroupSlot) -> Bool {
         let membership = groups[slot].raft.membership
         return membership.position(of: configuration.node).map { membership.isVoter($0) } ?? false
     }
@@ -204,7 +205,7 @@ extension Engine {
         if groups.holds(fetch.slot, fetch.serial) {
             rare.fetchesAbandoned += 1
             effects.notices.append(
-                .snapshotFailed(slot: GroupSlot(rawValue: fetch.slot), reason: reason))
+                .snapshotFailed(slot: fetch.slot, reason: reason))
             if let offer = groups[fetch.slot].offer, offer.reference != fetch.reference {
                 snapshots.fetches.add(fetch.slot, isVoter: isVoter(in: fetch.slot))
             } else {
@@ -227,7 +228,7 @@ extension Engine {
     }
 
     /// The group was removed from this node, or its log has caught up.
-    mutating func dropFetches(of slot: Int, now: Instant) {
+    mutating func dropFetches(of slot: GroupSlot, now: Instant) {
         groups[slot].forgetOffer()
         while let number = snapshots.fetches.number(of: slot, groups[slot].serial) {
             abandon(number, reason: "the group is gone", now: now)

@@ -9,7 +9,7 @@ import RaftCore
 extension Engine {
     /// Called when a complete and verified snapshot is durable here.
     mutating func install(
-        _ slot: Int, _ reference: SnapshotReference, _ state: EngineState, now: Instant
+        _ slot: GroupSlot, _ reference: SnapshotReference, _ state: EngineState, now: Instant
     ) {
         let position = reference.name.position
         guard !groups[slot].isStopped, !groups[slot].isLeaving,
@@ -32,7 +32,7 @@ extension Engine {
         counters.snapshotsInstalled += 1
         effects.notices.append(
             .snapshotInstalled(
-                slot: GroupSlot(rawValue: slot), index: position.index,
+                slot: slot, index: position.index,
                 byteCount: reference.byteCount))
         let old = groups[slot].install(reference)
         let batch = restartLog(slot, after: position)
@@ -42,7 +42,7 @@ extension Engine {
     }
 
     /// A witness gets no state. Only its log starts over.
-    mutating func installWitness(_ slot: Int, _ offer: Message.Snapshot, now: Instant) {
+    mutating func installWitness(_ slot: GroupSlot, _ offer: Message.Snapshot, now: Instant) {
         let result = groups[slot].raft.install(
             offer.position, offer.configuration, now: now, effects: &raftEffects)
         if result == .reset {
@@ -54,7 +54,7 @@ extension Engine {
 
     /// Voids the group's entries in the log. This is durable once the returned batch is.
     @discardableResult
-    mutating func restartLog(_ slot: Int, after position: EntryPosition) -> UInt64 {
+    mutating func restartLog(_ slot: GroupSlot, after position: EntryPosition) -> UInt64 {
         settleProposals(slot, upTo: position.index)
         groups[slot].forgetEntries()
         let serial = groups[slot].serial
@@ -67,7 +67,7 @@ extension Engine {
     /// The entries up to `last` won't be applied one by one here, so it isn't known whether a
     /// request's own entry was committed at its index. Later entries may still exist on other
     /// nodes.
-    mutating func settleProposals(_ slot: Int, upTo last: LogIndex) {
+    mutating func settleProposals(_ slot: GroupSlot, upTo last: LogIndex) {
         orphanProposals(of: slot, from: LogIndex(1))
         guard groups[slot].hasOrphans else { return }
         for orphan in groups[slot].orphans.take(upTo: last) {
@@ -79,7 +79,7 @@ extension Engine {
     // MARK: Restoring
 
     /// Restores the machine from the group's newest snapshot.
-    mutating func restore(_ slot: Int) {
+    mutating func restore(_ slot: GroupSlot) {
         guard groups[slot].restoring == nil, !groups[slot].isDamaged else { return }
         if groups[slot].machine == .onDisk, !groups[slot].worker.hasFolder {
             return openFolder(slot)
@@ -91,13 +91,12 @@ extension Engine {
         }
         groups[slot].restoreBegan(from: snapshot.name)
         effects.snapshotRestores.append(
-            SnapshotRestore(slot: GroupSlot(rawValue: slot), name: snapshot.name))
+            SnapshotRestore(slot: slot, name: snapshot.name))
     }
 
     /// Whether the machine is being restored from a snapshot, or couldn't be. Nobody else may
     /// access it in that state.
     public func isRestoring(_ slot: GroupSlot) -> Bool {
-        let slot = slot.rawValue
         return groups[slot].restoring != nil || groups[slot].restoreFailure != nil
             || groups[slot].isStateAwaited
     }
@@ -106,7 +105,6 @@ extension Engine {
         _ slot: GroupSlot, _ name: SnapshotName, _ bytes: UnsafeRawBufferPointer,
         deadline: GroupTime?, now: Instant
     ) {
-        let slot = slot.rawValue
         guard !isFenced else { return }
         if let split = pendingSplits.end(name) { return begin(split, deadline: deadline, now: now) }
         guard groups.isLive(slot), groups[slot].restoring == name else { return }
@@ -128,7 +126,8 @@ extension Engine {
 
     /// The machine has this state, and continues with the log after `index`.
     mutating func resume(
-        _ slot: Int, _ state: EngineState, deadline: GroupTime?, at index: LogIndex, now: Instant
+        _ slot: GroupSlot, _ state: EngineState, deadline: GroupTime?, at index: LogIndex,
+        now: Instant
     ) {
         groups[slot].restored(state, deadline: deadline, at: index, now: now)
         stampsApplied(slot, now: now)
@@ -148,11 +147,10 @@ extension Engine {
         _ slot: GroupSlot, _ name: SnapshotName, _ failure: RestoreFailure, reason: String,
         now: Instant
     ) {
-        let slot = slot.rawValue
         guard !isFenced else { return }
         if pendingSplits.end(name) != nil {
             // A replica without a state gets one from its leader.
-            effects.notices.append(.restoreFailed(slot: GroupSlot(rawValue: slot), reason: reason))
+            effects.notices.append(.restoreFailed(slot: slot, reason: reason))
             return
         }
         guard groups.isLive(slot), groups[slot].restoring == name else { return }
@@ -172,11 +170,11 @@ extension Engine {
     /// to vote and store entries. A replica that has the state leads. Retried soon, or after a
     /// restart.
     mutating func stateMissing(
-        _ slot: Int, _ failure: RestoreFailure, reason: String, now: Instant
+        _ slot: GroupSlot, _ failure: RestoreFailure, reason: String, now: Instant
     ) {
         if groups[slot].restoreFailure != failure {
             rare.restoresFailed += 1
-            effects.notices.append(.restoreFailed(slot: GroupSlot(rawValue: slot), reason: reason))
+            effects.notices.append(.restoreFailed(slot: slot, reason: reason))
         }
         groups[slot].restoreFailed(failure, retry: now + Engine.restorePause)
         dropReads(of: slot, .unavailable)
@@ -186,10 +184,10 @@ extension Engine {
 
     /// Both the state and the entries that led to it are lost. This replica takes no part, even
     /// after restarts, until another one replaces it.
-    mutating func stateLost(_ slot: Int, reason: String, now: Instant) {
+    mutating func stateLost(_ slot: GroupSlot, reason: String, now: Instant) {
         rare.statesLost += 1
-        effects.notices.append(.replicaDamaged(slot: GroupSlot(rawValue: slot), reason: reason))
-        stopGroup(GroupSlot(rawValue: slot), now: now)
+        effects.notices.append(.replicaDamaged(slot: slot, reason: reason))
+        stopGroup(slot, now: now)
         groups[slot].stateLost()
         writeCheckpoint(of: slot, isReset: false)
         touch(slot)
@@ -200,7 +198,7 @@ extension Engine {
     }
 
     /// The replicas here that have no state until this one repeats a split.
-    func awaitingChildren(of slot: Int) -> [Int] {
+    func awaitingChildren(of slot: GroupSlot) -> [GroupSlot] {
         pendingSplits.children.filter { $0.parent == groups[slot].id }
             .compactMap { groups.slot(of: $0.id) }
             .filter { groups[$0].isStateAwaited && !groups[$0].isDamaged }
@@ -209,14 +207,14 @@ extension Engine {
     // MARK: Removal
 
     /// Called when the group is removed from this node. `batch` contains the record of that.
-    mutating func dropSnapshots(of slot: Int, after batch: UInt64, now: Instant) {
+    mutating func dropSnapshots(of slot: GroupSlot, after batch: UInt64, now: Instant) {
         dropFetches(of: slot, now: now)
         // The driver may have dropped the state machine already.
-        effects.snapshotRestores.removeAll { $0.slot.rawValue == slot && !$0.isOfPart }
+        effects.snapshotRestores.removeAll { $0.slot == slot && !$0.isOfPart }
         effects.machineJobs.removeAll {
             switch $0 {
             case .apply: false
-            case .begin(let other), .open(let other, _): other.rawValue == slot
+            case .begin(let other), .open(let other, _): other == slot
             }
         }
         groups[slot].abandonRestore()

@@ -137,7 +137,7 @@ extension Engine {
             return
         }
         rare.snapshotsRenewed += 1
-        effects.notices.append(.snapshotFailed(slot: GroupSlot(rawValue: slot), reason: reason))
+        effects.notices.append(.snapshotFailed(slot: slot, reason: reason))
         groups[slot].requireFreshSnapshot()
         considerCapture(slot)
         touch(slot)

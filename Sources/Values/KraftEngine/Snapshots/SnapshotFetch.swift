@@ -15,7 +15,7 @@ struct SnapshotFetch {
     /// How long to wait for a new connection before looking again.
     private static let reconnectPause = Nanoseconds.milliseconds(50)
 
-    let slot: Int
+    let slot: GroupSlot
     let serial: UInt64
     let reference: SnapshotReference
     private let partSizeBytes: UInt64
@@ -39,7 +39,8 @@ struct SnapshotFetch {
     /// The source was busy, so don't ask again before this time.
     private var nextTry: Instant = .zero
 
-    init(slot: Int, serial: UInt64, _ offer: SnapshotOffer, partSizeBytes: Int, now: Instant) {
+    init(slot: GroupSlot, serial: UInt64, _ offer: SnapshotOffer, partSizeBytes: Int, now: Instant)
+    {
         self.slot = slot
         self.serial = serial
         reference = offer.reference
@@ -179,18 +180,18 @@ struct SnapshotFetches: ~Copyable {
     }
 
     /// - `isVoter`: whether this node votes in the group.
-    mutating func add(_ slot: Int, isVoter: Bool) {
+    mutating func add(_ slot: GroupSlot, isVoter: Bool) {
         guard !waiting.contains(slot), !waitingVoters.contains(slot) else { return }
         if isVoter { waitingVoters.add(slot) } else { waiting.add(slot) }
     }
 
-    mutating func remove(slot: Int) {
+    mutating func remove(slot: GroupSlot) {
         waiting.remove(slot)
         waitingVoters.remove(slot)
     }
 
     /// The next group, unless too many fetches are running.
-    mutating func next(limit: Int) -> Int? {
+    mutating func next(limit: Int) -> GroupSlot? {
         if running.count < limit + SnapshotFetches.voterLimit, let slot = waitingVoters.next() {
             return slot
         }
@@ -209,7 +210,7 @@ struct SnapshotFetches: ~Copyable {
         running.firstIndex { $0.writing == id }
     }
 
-    func number(of slot: Int, _ serial: UInt64) -> Int? {
+    func number(of slot: GroupSlot, _ serial: UInt64) -> Int? {
         running.firstIndex { $0.slot == slot && $0.serial == serial && !$0.isAbandoned }
     }
 

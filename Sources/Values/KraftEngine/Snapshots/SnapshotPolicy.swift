@@ -31,22 +31,22 @@ public struct SnapshotPolicy: Hashable, Sendable {
 extension Engine {
     /// Sets a group's own policy on this node. Nil: use the configuration's.
     public mutating func setSnapshotPolicy(_ slot: GroupSlot, _ policy: SnapshotPolicy?) {
-        guard groups.isLive(slot.rawValue) else { return }
+        guard groups.isLive(slot) else { return }
         var policy = policy
-        if policy == nil, groups[slot.rawValue].machine == .onDisk {
+        if policy == nil, groups[slot].machine == .onDisk {
             // Persisting costs only what has changed, and a restart must apply the rest again.
             var own = SnapshotPolicy(configuration.snapshots)
             own.sizeLimitBytes = min(own.sizeLimitBytes, 16 << 20)
             policy = own
         }
-        groups[slot.rawValue].setSnapshotPolicy(policy)
-        considerCapture(slot.rawValue)
-        touch(slot.rawValue)
+        groups[slot].setSnapshotPolicy(policy)
+        considerCapture(slot)
+        touch(slot)
     }
 
     /// Asked several times for each group that does something.
     @inline(__always)
-    func snapshotPolicy(of slot: Int) -> SnapshotPolicy {
+    func snapshotPolicy(of slot: GroupSlot) -> SnapshotPolicy {
         groups[slot].snapshotPolicy ?? SnapshotPolicy(configuration.snapshots)
     }
 }

@@ -13,7 +13,7 @@ struct SnapshotTraffic: ~Copyable {
     init() {}
 
     /// A group was removed from this node.
-    mutating func remove(_ slot: Int) {
+    mutating func remove(_ slot: GroupSlot) {
         captures.remove(slot)
         fetches.remove(slot: slot)
     }
@@ -32,12 +32,12 @@ struct SnapshotCaptures: ~Copyable {
 
     init() {}
 
-    func isWaiting(_ slot: Int) -> Bool { waiting.contains(slot) }
-    mutating func add(_ slot: Int) { waiting.add(slot) }
-    mutating func remove(_ slot: Int) { waiting.remove(slot) }
+    func isWaiting(_ slot: GroupSlot) -> Bool { waiting.contains(slot) }
+    mutating func add(_ slot: GroupSlot) { waiting.add(slot) }
+    mutating func remove(_ slot: GroupSlot) { waiting.remove(slot) }
 
     /// The next group, unless too many captures are running.
-    mutating func next(limit: Int) -> Int? {
+    mutating func next(limit: Int) -> GroupSlot? {
         running.count < limit ? waiting.next() : nil
     }
 

@@ -43,7 +43,7 @@ extension Engine {
         if clock.isWaiting { return updateNodeDeadline() }
         if wasWaiting { touchWaiting() }
         guard isForward || isSet || wasWaiting else { return }
-        for slot in groups.indices where groups.isLive(slot) && groups[slot].deadline != .never {
+        for slot in groups.slots where groups.isLive(slot) && groups[slot].deadline != .never {
             awaitDeadline(slot, now: now)
         }
     }
@@ -51,21 +51,17 @@ extension Engine {
     /// The current time of the group's clock, as far as this node knows. Never less than at the
     /// last entry applied here.
     public func time(of slot: GroupSlot, now: Instant) -> GroupTime {
-        time(of: slot.rawValue, now: now)
+        let time = max(groups[slot].time, clock.time(at: now))
+        guard let lead = groups[slot].clockLead else { return time }
+        return max(time, lead.time(at: now))
     }
 
     /// About what the clocks of groups show that this node doesn't have. The wall clocks of a minority don't
     /// matter.
     package func clusterTime(now: Instant) -> GroupTime { clock.time(at: now) }
 
-    private func time(of slot: Int, now: Instant) -> GroupTime {
-        let time = max(groups[slot].time, clock.time(at: now))
-        guard let lead = groups[slot].clockLead else { return time }
-        return max(time, lead.time(at: now))
-    }
-
     /// The time for entries that this node appends as the group's leader.
-    mutating func stamp(_ slot: Int, now: Instant) -> GroupTime {
+    mutating func stamp(_ slot: GroupSlot, now: Instant) -> GroupTime {
         let time = time(of: slot, now: now)
         noteLead(time, of: slot, now: now)
         return time
@@ -73,7 +69,7 @@ extension Engine {
 
     /// The group's clock has changed, because stamps or a snapshot were applied.
     @inline(__always)
-    mutating func stampsApplied(_ slot: Int, now: Instant) {
+    mutating func stampsApplied(_ slot: GroupSlot, now: Instant) {
         // A leader sees its own stamps some time after it created them. If it counted from there, it
         // would lose that time with every entry.
         if groups[slot].raft.isLeader, groups[slot].clockLead != nil { return }
@@ -81,7 +77,7 @@ extension Engine {
     }
 
     @inline(__always)
-    private mutating func noteLead(_ time: GroupTime, of slot: Int, now: Instant) {
+    private mutating func noteLead(_ time: GroupTime, of slot: GroupSlot, now: Instant) {
         let isAhead = clock.isBehind(time, by: ClockLead.leastMilliseconds, now: now)
         if isAhead || groups[slot].clockLead != nil {
             groups[slot].setClockLead(isAhead ? ClockLead(time: time, since: now) : nil)
@@ -96,21 +92,21 @@ extension Engine {
     /// The machine has reported its next deadline.
     ///
     /// - `hasAdvanced`: it has just been advanced.
-    mutating func note(deadline: GroupTime?, of slot: Int, hasAdvanced: Bool, now: Instant) {
+    mutating func note(deadline: GroupTime?, of slot: GroupSlot, hasAdvanced: Bool, now: Instant) {
         let deadline = deadline ?? .never
         groups[slot].machineReported(deadline: deadline, hasAdvanced: hasAdvanced, now: now)
         if deadline != .never { awaitDeadline(slot, now: now) }
     }
 
     /// Makes sure that this leader looks at the group when its deadline comes.
-    private mutating func awaitDeadline(_ slot: Int, now: Instant) {
+    private mutating func awaitDeadline(_ slot: GroupSlot, now: Instant) {
         let due = advanceDue(slot, now: now)
         if due < schedule.deadline(of: slot) { schedule.setDeadline(due, of: slot) }
     }
 
     /// When this node must check whether to advance the group's machine. Not later than now if the
     /// machine is due.
-    func advanceDue(_ slot: Int, now: Instant) -> Instant {
+    func advanceDue(_ slot: GroupSlot, now: Instant) -> Instant {
         let deadline = groups[slot].deadline
         guard deadline != .never, groups[slot].raft.isLeader, groups[slot].isRunning,
             !groups[slot].isRestoring, !groups[slot].isAdvancing, !clock.isWaiting
@@ -121,7 +117,7 @@ extension Engine {
     }
 
     /// Called at the end of each turn in which something happened in the group.
-    mutating func advanceIfDue(_ slot: Int, now: Instant) {
+    mutating func advanceIfDue(_ slot: GroupSlot, now: Instant) {
         guard advanceDue(slot, now: now) <= now else { return }
         _ = appendAdvance(slot, now: now)
     }
@@ -133,7 +129,7 @@ extension Engine {
     /// must then be retried.
     ///
     /// If the log has no room, nothing expires, and reads continue.
-    mutating func advanceForRead(_ slot: Int, now: Instant) -> LogIndex? {
+    mutating func advanceForRead(_ slot: GroupSlot, now: Instant) -> LogIndex? {
         guard groups[slot].hasAppliedOwnTerm else { return nil }
         guard groups[slot].deadline != .never else { return .zero }
         guard !clock.isWaiting else { return nil }
@@ -147,7 +143,7 @@ extension Engine {
     }
 
     /// Nil if this node can't append entries to the group now.
-    private mutating func appendAdvance(_ slot: Int, now: Instant) -> LogIndex? {
+    private mutating func appendAdvance(_ slot: GroupSlot, now: Instant) -> LogIndex? {
         guard !disk.isReadOnly, hasLogRoom, log.waitingBytes < configuration.limits.logQueueBytes,
             let index = groups[slot].raft.propose(count: 1)
         else {

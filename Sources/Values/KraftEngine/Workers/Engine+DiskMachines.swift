@@ -9,13 +9,13 @@ extension Engine {
     // MARK: Opening
 
     /// Without a snapshot the log has everything, and the folder may be that of an earlier group.
-    mutating func openFolder(_ slot: Int) {
+    mutating func openFolder(_ slot: GroupSlot) {
         groups[slot].folderOpened()
         guard let name = groups[slot].snapshot?.name else {
-            return effects.machineJobs.append(.begin(GroupSlot(rawValue: slot)))
+            return effects.machineJobs.append(.begin(slot))
         }
         groups[slot].restoreBegan(from: name)
-        effects.machineJobs.append(.open(GroupSlot(rawValue: slot), name))
+        effects.machineJobs.append(.open(slot, name))
     }
 
     /// The machine has opened its folder. Returns whether it goes on with the state that it has found.
@@ -24,7 +24,6 @@ extension Engine {
         _ slot: GroupSlot, _ name: SnapshotName, _ found: DiskCheckpoint?, deadline: GroupTime?,
         now: Instant
     ) -> Bool {
-        let slot = slot.rawValue
         guard !isFenced, groups.isLive(slot), groups[slot].restoring == name else { return false }
         groups[slot].restoreEnded()
         guard let snapshot = groups[slot].snapshot?.name else { return false }
@@ -41,13 +40,13 @@ extension Engine {
         }
         let what = found.map { "a state at entry \($0.index) that isn't this log's" } ?? "no state"
         let reason = "its folder has \(what), but had the one at \(snapshot.position.index)"
-        machineFailed(GroupSlot(rawValue: slot), reason: reason, now: now)
+        machineFailed(slot, reason: reason, now: now)
         return false
     }
 
     /// Nil unless the checkpoint was made at an entry of this group's log.
     private func state(
-        in checkpoint: DiskCheckpoint, of slot: Int, atLeast snapshot: SnapshotName
+        in checkpoint: DiskCheckpoint, of slot: GroupSlot, atLeast snapshot: SnapshotName
     ) -> EngineState? {
         checkpoint.bytes.withUnsafeBytes { bytes in
             var reader = ByteReader(bytes)
@@ -67,25 +66,25 @@ extension Engine {
 
     /// Says which keys the group owns until it keeps track of them.
     package mutating func setFirstPart(_ slot: GroupSlot, _ part: KeyPart?) {
-        guard groups[slot.rawValue].machine == .onDisk else { return }
-        groups[slot.rawValue].setFirstPart(part)
+        guard groups[slot].machine == .onDisk else { return }
+        groups[slot].setFirstPart(part)
     }
 
     /// The leader calls this before it logs a command. From the entry that it orders on, all replicas refuse
     /// commands that write keys of other groups. Earlier entries replay as they did.
     @inline(never)
-    mutating func confineIfDue(_ slot: Int) {
+    mutating func confineIfDue(_ slot: GroupSlot) {
         guard groups[slot].machine == .onDisk, groups[slot].rules.confinement == nil,
             format >= .withGroupRules, turnTime >= groups[slot].worker.nextConfinement,
             let part = groups[slot].keyRange?.descriptor.owned ?? groups[slot].worker.firstPart
         else { return }
         let deadline = turnTime + .seconds(1)
         groups[slot].postponeConfinement(until: deadline)
-        order(.confine(part), GroupSlot(rawValue: slot), .engine, deadline: deadline)
+        order(.confine(part), slot, .engine, deadline: deadline)
     }
 
     /// For the work that has just been prepared. Nil unless the machine is on disk and its keys are known.
-    func ownership(of slot: Int) -> KeyOwnership? {
+    func ownership(of slot: GroupSlot) -> KeyOwnership? {
         guard groups[slot].machine == .onDisk else { return nil }
         let confinement = groups[slot].rules.confinement
         return (groups[slot].keyRange?.descriptor.owned ?? confinement).map {
@@ -96,7 +95,7 @@ extension Engine {
     // MARK: Persisting
 
     /// Whether a restart could go on from the machine's present state. True for machines in memory.
-    func mayPersist(_ slot: Int) -> Bool {
+    func mayPersist(_ slot: GroupSlot) -> Bool {
         guard groups[slot].machine == .onDisk else { return true }
         let id = groups[slot].id
         return groups[slot].appliedIndex <= groups[slot].raft.durableIndex
@@ -106,7 +105,7 @@ extension Engine {
 
     /// A machine that has persisted never repeats its last split. So it waits until the log says for good that the
     /// child doesn't need that.
-    mutating func persistLater(_ slot: Int) {
+    mutating func persistLater(_ slot: GroupSlot) {
         guard groups[slot].machine == .onDisk else { return }
         let batch = writeCheckpoint(of: slot, isReset: false)
         groups[slot].allowPersisting(after: batch)
@@ -115,7 +114,7 @@ extension Engine {
 
     /// What the machine must persist before a snapshot of it is taken now. Nil for machines in memory.
     package func diskCheckpoint(of slot: GroupSlot) -> DiskCheckpoint? {
-        let (slot, index) = (slot.rawValue, groups[slot.rawValue].appliedIndex)
+        let index = groups[slot].appliedIndex
         guard groups[slot].machine == .onDisk, let term = groups[slot].raft.log.term(at: index)
         else { return nil }
         var writer = ByteWriter()
@@ -128,7 +127,7 @@ extension Engine {
     // MARK: Copies
 
     /// A follower needs the state, but the newest snapshot is a stub. The core will make another offer.
-    mutating func copyState(of slot: Int, for node: NodeID) {
+    mutating func copyState(of slot: GroupSlot, for node: NodeID) {
         guard !snapshots.serves.isServing(node, in: groups[slot].id, now: turnTime) else { return }
         groups[slot].raft.snapshotMoves(to: node, now: turnTime)
         guard groups[slot].capture?.isStub != false, !groups[slot].worker.isCopyWanted else {
@@ -140,13 +139,13 @@ extension Engine {
     }
 
     /// The next stub replaces a copy. Whoever has asked for that gets time to begin reading it.
-    mutating func keepCopy(of slot: Int, now: Instant) {
+    mutating func keepCopy(of slot: GroupSlot, now: Instant) {
         groups[slot].postponeCapture(until: now + damageReportPause + damageReportPause)
         noteDeadline(groups[slot].nextCapture, slot)
     }
 
     /// A follower may have to wait for its turn to fetch the copy.
-    mutating func copyOffered(of slot: Int, to node: NodeID) {
+    mutating func copyOffered(of slot: GroupSlot, to node: NodeID) {
         guard groups[slot].machine == .onDisk, !groups[slot].isSnapshotWanted,
             turnTime < groups[slot].lastCapture + configuration.snapshots.retention,
             !snapshots.serves.isServing(node, in: groups[slot].id, now: turnTime)
@@ -159,26 +158,25 @@ extension Engine {
     /// The machine's disk has failed. Its replica still votes and stores entries, until it is replaced or
     /// its node restarts.
     package mutating func machineFailed(_ slot: GroupSlot, reason: String, now: Instant) {
-        let index = slot.rawValue
-        guard !isFenced, groups.isLive(index), !groups[index].isDamaged else { return }
-        groups[index].restoreEnded()
-        forgetWork(of: index)
-        guard groups[index].restoreFailure != .damaged else { return }
-        stateMissing(index, .damaged, reason: reason, now: now)
+        guard !isFenced, groups.isLive(slot), !groups[slot].isDamaged else { return }
+        groups[slot].restoreEnded()
+        forgetWork(of: slot)
+        guard groups[slot].restoreFailure != .damaged else { return }
+        stateMissing(slot, .damaged, reason: reason, now: now)
         stepDown(slot, now: now)
-        settleProposals(index, upTo: groups[index].raft.commitIndex)
-        postponeReplacement(of: index, now: now)
+        settleProposals(slot, upTo: groups[slot].raft.commitIndex)
+        postponeReplacement(of: slot, now: now)
         // Their states aren't lost: after a restart the folder may open. But this replica is kept for them, so they
         // must be replaced first.
-        for child in awaitingChildren(of: index) {
+        for child in awaitingChildren(of: slot) {
             let reason = "the group that it was split off has failed: \(reason)"
-            machineFailed(GroupSlot(rawValue: child), reason: reason, now: now)
+            machineFailed(child, reason: reason, now: now)
         }
     }
 
     /// Reports the replica as damaged, so that its leader replaces it. It still votes until then, because it may not
     /// know of a change that makes the group depend on it. A restart takes the report back.
-    mutating func askForReplacement(_ slot: Int, now: Instant) {
+    mutating func askForReplacement(_ slot: GroupSlot, now: Instant) {
         postponeReplacement(of: slot, now: now)
         // Its repair couldn't end yet, and would hold up that of the child.
         guard !keepsForChild(slot) else { return }
@@ -191,7 +189,7 @@ extension Engine {
     }
 
     /// Replicas that have failed together decide one after the other.
-    private mutating func postponeReplacement(of slot: Int, now: Instant) {
+    private mutating func postponeReplacement(of slot: GroupSlot, now: Instant) {
         let position = groups[slot].raft.membership.position(of: configuration.node) ?? 0
         groups[slot].setRepairTimer(to: now + .seconds(2 * UInt64(1 + position)))
     }
@@ -206,7 +204,7 @@ extension Engine {
 
     /// Whether the log relies on the folder of a machine on disk.
     package var hasStubs: Bool {
-        slots.contains { groups[$0.rawValue].snapshot?.name.isStub == true }
+        slots.contains { groups[$0].snapshot?.name.isStub == true }
     }
 
     /// Whether the log knows all groups whose states this node has.

@@ -7,7 +7,7 @@ extension Engine {
     static let backlogLimit = 4_096
 
     @inline(never)
-    func hasFullBacklog(_ slot: Int) -> Bool {
+    func hasFullBacklog(_ slot: GroupSlot) -> Bool {
         guard groups[slot].machine != .onLoop, groups[slot].raft.isLeader else { return false }
         let logged = groups[slot].raft.log.lastIndex - groups[slot].appliedIndex
         return max(logged, groups[slot].proposals.count) >= Engine.backlogLimit
@@ -16,7 +16,7 @@ extension Engine {
     /// Whether a follower takes no more entries until its machine has applied some. They would fill its memory
     /// and its disk, because only applied entries can be compacted.
     @inline(__always)
-    func hasFollowerBacklog(_ slot: Int) -> Bool {
+    func hasFollowerBacklog(_ slot: GroupSlot) -> Bool {
         groups[slot].machine != .onLoop
             && groups[slot].raft.commitIndex - groups[slot].appliedIndex >= 16 * Engine.backlogLimit
             && groups[slot].isRunning && !groups[slot].isRestoring && !groups[slot].isWitness
@@ -24,7 +24,7 @@ extension Engine {
 
     /// The last entry that the next work may have.
     @inline(never)
-    func lastForWorker(_ slot: Int, from first: LogIndex) -> LogIndex {
+    func lastForWorker(_ slot: GroupSlot, from first: LogIndex) -> LogIndex {
         let last = first + (Int(groups[slot].worker.runLimit) - 1)
         // What a machine has persisted must be in the log after a crash.
         return groups[slot].machine == .onDisk ? min(last, groups[slot].raft.durableIndex) : last
@@ -33,7 +33,7 @@ extension Engine {
     /// The next run, if it can join the work that is being collected: that has one term, and is in memory.
     @inline(never)
     mutating func continuation(
-        of slot: Int, at index: LogIndex
+        of slot: GroupSlot, at index: LogIndex
     ) -> (EntryIndex.Run, UnsafeRawBufferPointer)? {
         guard
             groups[slot].raft.log.term(at: index) == groups[slot].raft.log.term(at: index.previous),
@@ -60,7 +60,7 @@ extension Engine {
     }
 
     private mutating func detach(_ work: ApplyWork) {
-        let slot = work.slot.rawValue
+        let slot = work.slot
         let detached = DetachedWork(
             work, ownership: ownership(of: slot), serial: groups[slot].serial, begun: turnTime)
         groups[slot].workBegan(upTo: work.lastIndex, isDividing: work.division != nil)
@@ -77,7 +77,7 @@ extension Engine {
         _ detached: DetachedWork, replies: borrowing ReplyBuffer, deadline: GroupTime?, now: Instant
     ) -> Bool {
         guard !isFenced else { return false }
-        let (work, slot) = (detached.work, detached.work.slot.rawValue)
+        let (work, slot) = (detached.work, detached.work.slot)
         if isAwaited(detached) {
             groups[slot].workEnded(upTo: work.lastIndex, after: now - detached.begun)
             applied(work, replies: replies, deadline: deadline, now: now)
@@ -88,32 +88,32 @@ extension Engine {
             return false
         }
         effects.snapshotRestores.append(
-            SnapshotRestore(slot: GroupSlot(rawValue: child), name: childState, isOfPart: true))
+            SnapshotRestore(slot: child, name: childState, isOfPart: true))
         return true
     }
 
     /// A worker couldn't do this, because its machine has failed or is gone.
     package mutating func dropped(_ detached: DetachedWork) {
-        if isAwaited(detached) { forgetWork(of: detached.work.slot.rawValue) }
+        if isAwaited(detached) { forgetWork(of: detached.work.slot) }
         if let childState = detached.childState { _ = pendingSplits.end(childState) }
     }
 
     private func isAwaited(_ detached: DetachedWork) -> Bool {
-        let slot = detached.work.slot.rawValue
+        let slot = detached.work.slot
         return groups.holds(slot, detached.serial) && groups[slot].isApplying
             && groups[slot].worker.lastIndex == detached.work.lastIndex
     }
 
     /// The group's own state is ahead of its applied index now, so it must be restored before it goes on.
-    mutating func forgetWork(of slot: Int) {
+    mutating func forgetWork(of slot: GroupSlot) {
         if groups[slot].isApplying { groups[slot].abandonWork() }
     }
 
     /// The last entry that a query sees if it is given to the group's machine now.
-    package func queriedIndex(of slot: GroupSlot) -> LogIndex { groups[slot.rawValue].givenIndex }
+    package func queriedIndex(of slot: GroupSlot) -> LogIndex { groups[slot].givenIndex }
 
     /// Whether this node leads the group, and its worker has commands.
     package func isLeadingAtWork(_ slot: GroupSlot) -> Bool {
-        groups[slot.rawValue].isApplying && groups[slot.rawValue].raft.isLeader
+        groups[slot].isApplying && groups[slot].raft.isLeader
     }
 }

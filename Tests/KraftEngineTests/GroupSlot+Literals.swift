@@ -1,0 +1,5 @@
+import KraftEngine
+
+extension GroupSlot: ExpressibleByIntegerLiteral {
+    public init(integerLiteral value: Int) { self.init(rawValue: value) }
+}
