@@ -142,7 +142,9 @@ final class ClusterHandler: Sendable {
         if !request.isForwarded, !view.missing.isEmpty {
             // Nodes of format 3 have only this keyspace, and don't know the parameter.
             var parameters = QueryParameters()
-            if table.name != "kv" { parameters.set("keyspace", to: table.name) }
+            if table.name != KraftServer.defaultKeyspace {
+                parameters.set("keyspace", to: table.name)
+            }
             view.add(await relay.askOthers(request.path, parameters, timeout: request.timeout))
         }
         (view.name, view.names) = (table.name, manager.keyspaces.tables.map(\.name).sorted())

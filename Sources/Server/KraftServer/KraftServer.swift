@@ -36,6 +36,9 @@ public final class KraftServer: Service, Sendable {
     /// `overloaded`.
     public static let bodyBudgetBytes = 256 << 20
 
+    /// The keyspace that a route is about if the request names none.
+    package static let defaultKeyspace: String = "kv"
+
     /// How long `/readyz` fails while all else is served, before the server stops.
     private static let noticeTime = Duration.milliseconds(500)
     /// How long requests in flight may take after that.
@@ -91,7 +94,7 @@ public final class KraftServer: Service, Sendable {
         let arrangement = ArrangementRoutes(self, services)
         let cluster = ClusterHandler(self, services)
         dispatcher.begin(
-            with: cluster.routes + arrangement.routes + BackupHandler(self).routes
+            with: cluster.routes + arrangement.routes + BackupHandler(self, services).routes
                 + WatchRoutes(self).routes,
             serviceCount: services.count)
         defer { dispatcher.end() }

@@ -5,6 +5,7 @@ import KraftMultiRaft
 import Testing
 
 @testable import KraftEngine
+@testable import KraftKeyValueService
 @testable import KraftServer
 @testable import kraft_node
 
@@ -177,7 +178,7 @@ struct BackupKeysTests {
         for (epoch, isRefused) in [(Epoch.first, false), (Epoch(2), true)] {
             let bytes = try file("kv-0", epoch: epoch, try store(0..<3))
             for partSize in [1, 100, bytes.count] {
-                var check = MovedKeysCheck()
+                var check = MovedKeysCheck(nil) { _ in true }
                 var hasRefused = false
                 for start in stride(from: 0, to: bytes.count, by: partSize) where !hasRefused {
                     let part = bytes[start..<min(start + partSize, bytes.count)]
@@ -209,7 +210,7 @@ struct BackupKeysTests {
         record.write(UInt32(1))
         record.write(UInt64(5))
         record.write(raw: Array("\(key)v".utf8))
-        var check = MovedKeysCheck { $0.starts(with: "own".utf8) }
+        var check = MovedKeysCheck(EarlySnapshotKeys()) { $0.starts(with: "own".utf8) }
         let bytes = try file(pieces: [[1], record.bytes])
         #expect(((try? check.take(bytes)) == nil) == isRefused)
     }

@@ -1,7 +1,6 @@
+import KraftKeyValueService
 import KraftMultiRaft
 import Testing
-
-@testable import kraft_node
 
 @Suite("The routing that a cluster starts with")
 struct BootstrapRoutingTests {

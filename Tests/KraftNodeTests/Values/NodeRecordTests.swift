@@ -1,3 +1,4 @@
+import KraftKeyValueService
 import KraftMultiRaft
 import Testing
 

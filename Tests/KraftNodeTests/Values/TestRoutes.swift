@@ -27,7 +27,7 @@ enum TestRoutes {
         return RouteTable(
             routes: keys.map(\.route) + [KeyAction.strayRoute] + arrangement.routes
                 + ClusterHandler(server, []).routes
-                + BackupHandler(server).routes + WatchRoutes(server).routes)
+                + BackupHandler(server, []).routes + WatchRoutes(server).routes)
     }()
 
     /// - `line`: method and target.

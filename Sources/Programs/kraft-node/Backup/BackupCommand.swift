@@ -2,10 +2,10 @@ import ArgumentParser
 import Foundation
 import KraftBodies
 import KraftHTTPClient
+import KraftKeyValueService
 import KraftLoop
 import KraftMultiRaft
 import KraftServer
-import KraftVectorService
 
 struct BackupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -108,16 +108,9 @@ struct BackupCommand: AsyncParsableCommand {
             // Each node may lack some, and those that hold one may all be down.
             let held = await cluster.groups().compactMap(\.keyspace)
             var names = try await Set(held + (cluster.entry.sharding(of: nil).keyspaces ?? []))
-            if names.contains(VectorService.catalog) {
-                for case .string(let name)? in try await cluster.entry.send(.list, of: "").items(
-                    "collections"
-                ).map({ $0["name"] }) {
-                    if case .string(let keyspace)? = try await cluster.entry.send(
-                        .exists, of: name)["keyspace"]
-                    {
-                        names.insert(keyspace)
-                    }
-                }
+            for service in CompanionRestore.services {
+                names.formUnion(
+                    try await service.keyspaces(beyond: names, in: BackupCluster(cluster, options)))
             }
             return names.filter { $0.hasPrefix("kraft-") }.sorted()
         }
@@ -136,11 +129,10 @@ struct BackupCommand: AsyncParsableCommand {
         let items = try await ClusterBackup(parts, timeout: .milliseconds(options.timeout)).run()
             .map { $0.map(BackupManifest.Item.init) }
         for item in items.joined() { report(item) }
-        guard try await Set(companions()).isSubset(of: names) else {
+        if let added = try await companions().first(where: { !names.contains($0) }) {
             throw KraftError(
                 .unavailable,
-                "a collection or the first queue was made meanwhile. Begin again, in another folder"
-            )
+                "the keyspace \(added) was made meanwhile. Begin again, in another folder")
         }
         for index in parts.indices.dropFirst() {
             try finish(

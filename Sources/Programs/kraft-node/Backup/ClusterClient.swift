@@ -65,7 +65,9 @@ struct ClusterClient {
     }
 
     /// The keyspace that the command is about, unless it is that of the key-value store.
-    var otherKeyspace: String? { sharding.keyspace == "kv" ? nil : sharding.keyspace }
+    var otherKeyspace: String? {
+        sharding.keyspace == KraftServer.defaultKeyspace ? nil : sharding.keyspace
+    }
 
     /// Whether all nodes can take a cut and restore one.
     var knowsCuts: Bool { format >= .restores }
@@ -120,14 +122,6 @@ struct ClusterClient {
             }
             try await Task.sleep(for: .milliseconds(100))
         }
-    }
-}
-
-extension ShardingInfo {
-    /// The routing that a cluster with these groups began with; nil if there is no such router.
-    var bootstrap: BootstrapRouting? {
-        let routing = BootstrapRouting(kind: router, groupCount: names.count)
-        return wholeKeys == true ? routing?.withWholeKeys : routing
     }
 }
 

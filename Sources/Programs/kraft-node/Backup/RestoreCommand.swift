@@ -1,7 +1,7 @@
 import ArgumentParser
 import Foundation
 import KraftBodies
-import KraftKeyValue
+import KraftKeyValueService
 import KraftMultiRaft
 import KraftServer
 
@@ -74,7 +74,7 @@ struct RestoreCommand: AsyncParsableCommand {
     /// Reads and checks the backup's tokens, if `--tokens` or `--verify` asks for that.
     private func readTokens() throws(KraftError) -> BackupTokens? {
         let folder = BackupFolder(from)
-        guard let checksum = try CompanionRestore.manifest(in: folder).tokensChecksum else {
+        guard let checksum = try folder.manifest().tokensChecksum else {
             guard tokens else { return nil }
             throw KraftError(.badRequest, "tokens: the backup was made without --tokens")
         }
@@ -89,23 +89,20 @@ struct RestoreCommand: AsyncParsableCommand {
 
     private func restoreData() async throws {
         if verify {
-            if try !CompanionRestore(from, tell: options.tell).isAlone { _ = try read() }
+            if try CompanionRestore(from, tell: options.tell).onlyContent == nil { _ = try read() }
             return
         }
         var others =
             options.group.isEmpty ? try CompanionRestore(from, tell: options.tell) : nil
-        if let others, others.isAlone {
+        if let others, let content = others.onlyContent {
             for step in try await others.steps(options, isDryRun: dryRun) where !dryRun {
                 try await step(.opening)
             }
             return options.tell(
-                dryRun ? "the queues can be restored" : "the queues are restored")
+                "the \(content) \(dryRun ? "can be" : "are") restored")
         }
         var keys = try read()
-        if let jobs = others?.queues {
-            others?.queues?.adoptDecisions(of: keys.contents)
-            keys.contents.adoptDecisions(of: jobs)
-        }
+        others?.shareDecisions(with: &keys.contents)
         let cluster = try await ClusterClient(options)
         guard cluster.otherKeyspace == nil else {
             throw KraftError(.conflict, "the cluster has no key-value store")
@@ -126,16 +123,13 @@ struct RestoreCommand: AsyncParsableCommand {
                 from: only ?? cluster.sharding.names,
                 keys.haveMoved ? "in the cluster" : "in the backup")
         }
-        let restore = ClusterRestore(
-            keys.contents, into: HTTPBackupNodes(cluster), only: only,
-            timeout: .milliseconds(options.timeout))
-        try await perform(restore, cluster, beside: others)
+        try await perform(keys, only: only, cluster, beside: others)
     }
 
     /// Checks all of the backup, and says what it is.
     private func read() throws(KraftError) -> BackupKeys {
         let folder = BackupFolder(from)
-        let manifest = try CompanionRestore.manifest(in: folder)
+        let manifest = try folder.manifest()
         if let keyspace = manifest.keyspace {
             throw KraftError(
                 .conflict,
@@ -143,13 +137,13 @@ struct RestoreCommand: AsyncParsableCommand {
                     + "KraftMultiRaft.restore there")
         }
         var isEarly = false
-        for item in manifest.groups { isEarly = try RestoreCommand.check(item, folder).isEarly }
+        for item in manifest.groups { isEarly = try folder.check(item).isEarly }
         let keys = try BackupKeys(manifest, folder, isEarly: isEarly)
-        let found = try keys.contents.verify { $0.keyCount }
+        let keyCount: Int = try keys.verify()
         options.tell(
             "the backup of cluster '\(manifest.clusterID)' is sound: \(manifest.groups.count) "
                 + "groups, \(manifest.groups.reduce(0) { $0 + $1.bytes }) bytes, "
-                + "\(found.itemCount) keys")
+                + "\(keyCount) keys")
         if !keys.contents.isOneCut { complain("warning: \(BackupCommand.notOneCut)") }
         if keys.haveMoved, let gap = keys.contents.gap {
             complain("warning: the backup doesn't have all keys: \(gap)")
@@ -164,24 +158,22 @@ struct RestoreCommand: AsyncParsableCommand {
     }
 
     private func perform(
-        _ restore: ClusterRestore<KeyValueStore>, _ cluster: ClusterClient,
+        _ keys: BackupKeys, only: [String]?, _ cluster: ClusterClient,
         beside others: CompanionRestore?
     ) async throws {
+        let restore = ClusterRestore(
+            keys.contents, into: HTTPBackupNodes(cluster), only: only,
+            timeout: .milliseconds(options.timeout))
         let groups = try await restore.check(mayCancel: !dryRun)
         let members = try await members(of: groups, cluster)
         try await restore.rehearse(for: groups, in: cluster.format) {
             (group, load) throws(KraftError) in
-            if cluster.format < .withLastingLocks, load.machine?.hasLastingLocks == true {
-                throw KraftError(
-                    .conflict,
-                    "the backup has locks of format \(FormatVersion.withLastingLocks): start all nodes "
-                        + "of the cluster with this version")
-            }
+            let keyCount: Int = try BackupKeys.check(load, for: cluster.format)
             if dryRun {
                 let name = group.mark.name.string
                 let nodes = (members[name]?.nodes ?? []).map { "\($0)" }.joined(separator: ",")
                 options.tell(
-                    "\(name): \(load.machine?.keyCount ?? 0) keys to node \(group.leader), "
+                    "\(name): \(keyCount) keys to node \(group.leader), "
                         + "then to all of \(nodes)")
             }
         }
@@ -194,7 +186,9 @@ struct RestoreCommand: AsyncParsableCommand {
             try await restore.run(upTo: phase)
         }
         if !steps.isEmpty {
-            options.tell("\(steps.count) keyspaces of queues and collections: restored")
+            let contents: [String] = CompanionRestore.services.map(\.contentName)
+            options.tell(
+                "\(steps.count) keyspaces of \(contents.joined(separator: " and ")): restored")
         }
         for group in groups { options.tell("\(group.mark.name): restored") }
     }
@@ -212,35 +206,5 @@ struct RestoreCommand: AsyncParsableCommand {
             }
         }
         return members
-    }
-
-    /// Reads and checks one group's whole file.
-    @discardableResult
-    static func check(
-        _ item: BackupManifest.Item, _ folder: BackupFolder
-    ) throws(KraftError) -> BackupFacts {
-        var check = BackupCheck()
-        func spoilt(_ reason: String) -> KraftError {
-            KraftError(.storage, "\(item.file): \(reason)")
-        }
-        try folder.read(item.file) { part throws(KraftError) in
-            let damage = part.withUnsafeBytes { bytes -> SnapshotDecoder.Damage? in
-                do throws(SnapshotDecoder.Damage) {
-                    try check.add(bytes)
-                    return nil
-                } catch {
-                    return error
-                }
-            }
-            if let damage { throw spoilt("\(damage)") }
-        }
-        let facts: BackupFacts
-        do throws(SnapshotDecoder.Damage) { facts = try check.finish() } catch {
-            throw spoilt("\(error)")
-        }
-        guard BackupManifest.Item(facts) == item else {
-            throw spoilt("not the file described by the manifest")
-        }
-        return facts
     }
 }

@@ -177,9 +177,8 @@ extension NodeClient {
     func send(_ operation: VectorOperation, of collection: String, _ body: JSON? = nil) async throws
         -> JSON
     {
-        let path = operation.path.replacing("{name}", with: PercentCoding.encode(collection.utf8))
         let answer = try await send(
-            HTTPMethod(rawValue: operation.method) ?? .post, path,
+            HTTPMethod(rawValue: operation.method) ?? .post, operation.path(of: collection),
             body: body.map { Array($0.text.utf8) })
         return try JSON(parsing: answer.body)["result"] ?? .null
     }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import KraftHarness
+import KraftKeyValueService
 
 /// The options of the demo.
 struct DemoOptions: Sendable {
@@ -54,8 +55,8 @@ struct DemoCommand: AsyncParsableCommand {
 
     func validate() throws {
         guard (3...15).contains(nodes) else { throw ValidationError("nodes: must be 3 to 15") }
-        guard (1...NodeSettings.groupLimit).contains(groups ?? 1) else {
-            throw ValidationError("groups: must be 1 to \(NodeSettings.groupLimit)")
+        guard (1...BootstrapRouting.groupLimit).contains(groups ?? 1) else {
+            throw ValidationError("groups: must be 1 to \(BootstrapRouting.groupLimit)")
         }
         guard (1...86_400).contains(seconds) else {
             throw ValidationError("for: must be 1 to 86400 seconds")

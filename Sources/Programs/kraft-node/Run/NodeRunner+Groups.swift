@@ -1,16 +1,9 @@
-import KraftKeyValue
 import KraftKeyValueService
 import KraftMultiRaft
 
 extension NodeRunner {
     /// The number of groups opened at the same time, so that new ones share log writes.
     private static let openingLimit = 64
-
-    /// Clients can't see where the store keeps a key. A random seed keeps them from choosing keys
-    /// that collide.
-    static func makeStore() -> KeyValueStore {
-        KeyValueStore(tableSeed: UInt64.random(in: .min ... .max))
-    }
 
     /// Opens the groups in the data folder, and creates those that a founder of the cluster has yet
     /// to create. A group that was removed, or that this node was removed from, isn't opened.
@@ -50,7 +43,7 @@ extension NodeRunner {
     ) async throws(KraftError) {
         do throws(KraftError) {
             _ = try await manager.createGroup(name.string, voters: voters) {
-                NodeRunner.makeStore()
+                KeyValueService.makeStore()
             }
         } catch {
             // This node was removed from the group, now or before, or some of the group's first

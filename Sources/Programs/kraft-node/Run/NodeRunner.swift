@@ -97,7 +97,7 @@ struct NodeRunner {
         configuration.advertise = entry.address?.description
         configuration.logger = logger
         configuration.machines = MachineProvider { [services = NodeRunner.services(nil)] in
-            KeyValueService.owns($0, beside: services) ? NodeRunner.makeStore() : nil
+            KeyValueService.owns($0, beside: services) ? KeyValueService.makeStore() : nil
         }
         configuration.datacenter = settings.datacenter
         // The settings of a cluster's first nodes decide. All others do as these have said.

@@ -1,4 +1,5 @@
 import Foundation
+import KraftKeyValueService
 import KraftLoop
 import KraftMultiRaft
 

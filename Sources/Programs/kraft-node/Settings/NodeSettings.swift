@@ -1,3 +1,4 @@
+import KraftKeyValueService
 import KraftMultiRaft
 import KraftServer
 import Logging
@@ -49,7 +50,6 @@ struct NodeSettings: Equatable {
         BootstrapRouting(kind: router, groupCount: groupCount, hashing: hashing)
     }
 
-    static let groupLimit = 10_000
     static let nodeLimit = 128
 
     /// Throws all that is wrong.
@@ -90,7 +90,7 @@ struct NodeSettings: Equatable {
         advertise = reader.optional(.advertise, "host:port with a port from 1") {
             HostPort($0).flatMap { $0.port > 0 ? $0 : nil }
         }
-        groupCount = reader.number(.groups, 1...NodeSettings.groupLimit)
+        groupCount = reader.number(.groups, 1...BootstrapRouting.groupLimit)
         let routing = reader.value(.router, "hash, consistent-hash, range or prefix") {
             BootstrapRouting(kind: $0.lowercased().replacing("_", with: "-"), groupCount: 1)
         }

@@ -13,8 +13,10 @@ struct BackupHandler {
     let book: AddressBook
     /// For the groups that a program has opened itself, such as those of the key-value store.
     private let service: BackupService
+    private let earlyReaders: [any EarlyBackupReader]
 
-    init(_ server: KraftServer) {
+    init(_ server: KraftServer, _ services: [any KraftService]) {
+        earlyReaders = services.compactMap { $0 as? any EarlyBackupReader }
         (manager, book) = (server.kraft, server.book)
         service = BackupService(
             contains: { [manager] in
@@ -128,9 +130,11 @@ struct BackupHandler {
         _ name: GroupName, _ body: PartQueue, timeout: Duration
     ) async throws(HTTPFault) -> HTTPAnswer {
         let router = manager.router(of: name)
-        // Only the key-value store has backups of format 2.
-        let isStore = manager.keyspaces.table(of: name)?.name == "kv"
-        let body = RestoreBody(parts: body) { !isStore || router?.route($0).group == name }
+        let keyspace: String = manager.keyspaces.table(of: name)?.name ?? ""
+        let earlyKeys = earlyReaders.lazy.compactMap { $0.earlyKeys(of: keyspace) }.first
+        let body = RestoreBody(parts: body, earlyKeys: earlyKeys) {
+            router?.route($0).group == name
+        }
         do throws(KraftError) {
             let restored = try await manager.restore(
                 name.string, from: body, timeout: max(.zero, timeout))

@@ -6,6 +6,8 @@ struct RestoreBody: AsyncSequence, Sendable {
     typealias Element = [UInt8]
 
     let parts: PartQueue
+    /// Nil unless the keyspace has backups of format 2.
+    let earlyKeys: (any EarlyKeyScanner)?
     /// Whether a key belongs to the group that gets the state.
     let owns: @Sendable (UnsafeRawBufferPointer) -> Bool
 
@@ -21,7 +23,8 @@ struct RestoreBody: AsyncSequence, Sendable {
     }
 
     func makeAsyncIterator() -> AsyncIterator {
-        AsyncIterator(parts: parts.makeAsyncIterator(), check: MovedKeysCheck(owns: owns))
+        AsyncIterator(
+            parts: parts.makeAsyncIterator(), check: MovedKeysCheck(earlyKeys, owns: owns))
     }
 }
 
@@ -33,11 +36,13 @@ struct RestoreBody: AsyncSequence, Sendable {
 struct MovedKeysCheck {
     /// Nil once all is known.
     private var scan: SnapshotScan? = SnapshotScan()
-    private var keys = EarlySnapshotKeys()
+    private var keys: (any EarlyKeyScanner)?
     private var isKnown = false
     private let owns: (UnsafeRawBufferPointer) -> Bool
 
-    init(owns: @escaping (UnsafeRawBufferPointer) -> Bool = { _ in true }) { self.owns = owns }
+    init(_ keys: (any EarlyKeyScanner)?, owns: @escaping (UnsafeRawBufferPointer) -> Bool) {
+        (self.keys, self.owns) = (keys, owns)
+    }
 
     /// Takes the next bytes, split in any way.
     mutating func take(_ part: [UInt8]) throws(PartQueue.Broken) {
@@ -51,7 +56,7 @@ struct MovedKeysCheck {
                     switch item {
                     case .piece(let piece):
                         isKnown = true
-                        keys.take(piece) { [owns] key in
+                        keys?.scan(piece) { [owns] key in
                             if key.contains(UInt8(ascii: "{")), !owns(key) { isMisplaced = true }
                         }
                     case .end: isKnown = true
@@ -65,7 +70,7 @@ struct MovedKeysCheck {
         }
         // Whoever reads the whole body says what is damaged.
         guard isSound else { return }
-        if !keys.hasEnded { self.scan = scan }
+        if !isKnown || keys?.hasEnded == false { self.scan = scan }
         guard !isMisplaced else {
             throw PartQueue.Broken(
                 "it has keys with braces that belong to other groups here: restore the whole backup "

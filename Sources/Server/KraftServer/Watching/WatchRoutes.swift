@@ -38,7 +38,7 @@ struct WatchRoutes: Sendable {
             return try await kraft.cluster.explain(node: NodeID(node))
         case (nil, let key?, let keyspace):
             return try await kraft.cluster.explain(
-                key: key, in: keyspace ?? kraft.mainTable?.name ?? "kv")
+                key: key, in: keyspace ?? kraft.mainTable?.name ?? KraftServer.defaultKeyspace)
         case (nil, nil, _): throw HTTPFault.badRequest("key: missing")
         default: throw HTTPFault.badRequest("node: excludes key and keyspace")
         }
@@ -48,6 +48,7 @@ struct WatchRoutes: Sendable {
 extension KraftMultiRaft {
     /// The keyspace that is meant if a request names none.
     var mainTable: KeyspaceTable? {
-        keyspaces.table(named: "kv") ?? keyspaces.tables.min { $0.name < $1.name }
+        keyspaces.table(named: KraftServer.defaultKeyspace)
+            ?? keyspaces.tables.min { $0.name < $1.name }
     }
 }

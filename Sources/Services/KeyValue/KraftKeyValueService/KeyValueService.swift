@@ -22,7 +22,7 @@ import Synchronization
 /// the service keeps the sessions that are in use alive in all groups.
 public final class KeyValueService: KraftService {
     /// The name of the store's keyspace.
-    static let keyspace = "kv"
+    static let keyspace: String = KraftServer.defaultKeyspace
 
     private let kraft: KraftMultiRaft
     private let router: Router?
@@ -63,6 +63,12 @@ public final class KeyValueService: KraftService {
                 }
             }
         return !isOthers && !group.string.hasPrefix("kraft.")
+    }
+
+    /// Clients can't see where the store keeps a key. A random seed keeps them from choosing keys
+    /// that collide.
+    package static func makeStore() -> KeyValueStore {
+        KeyValueStore(tableSeed: UInt64.random(in: .min ... .max))
     }
 
     /// Sets the cluster's routing, if this node didn't know it when it started.
@@ -142,9 +148,9 @@ public final class KeyValueService: KraftService {
         return true
     }
 
-    /// Waits up to 1.5 seconds for transactions that are under way.
     public var metricLabel: String { "kv" }
 
+    /// Waits up to 1.5 seconds for transactions that are under way.
     public func drain() async {
         await store.current?.drainTransactions(timeLimit: .milliseconds(1_500))
     }

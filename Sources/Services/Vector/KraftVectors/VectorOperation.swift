@@ -1,3 +1,5 @@
+import KraftBodies
+
 /// The requests of Qdrant's REST interface that are served. The raw value is the method, and the path after `/collections`.
 package enum VectorOperation: String, CaseIterable, Sendable {
     case list = "GET "
@@ -27,6 +29,11 @@ package enum VectorOperation: String, CaseIterable, Sendable {
 
     package var method: String { String(rawValue.prefix { $0 != " " }) }
     package var path: String { "/collections" + rawValue.dropFirst(method.count + 1) }
+
+    package func path(of collection: String) -> String {
+        path.replacing("{name}", with: PercentCoding.encode(collection.utf8))
+    }
+
     package var isWrite: Bool {
         method != "GET" && ![.retrieve, .scroll, .count, .query, .queryBatch].contains(self)
     }

@@ -1,16 +1,20 @@
 import KraftMultiRaft
+import KraftServer
+
+extension KeyValueService: EarlyBackupReader {
+    package func earlyKeys(of keyspace: String) -> (any EarlyKeyScanner)? {
+        keyspace == KeyValueService.keyspace ? EarlySnapshotKeys() : nil
+    }
+}
 
 /// Finds the keys in the pieces of the key-value store's snapshots of format 2, without keeping them.
 /// Finds none in other layouts, and stops at bytes that no store has written.
-struct EarlySnapshotKeys {
+struct EarlySnapshotKeys: EarlyKeyScanner {
     /// How much of a value is still to come; nil before the first piece.
     private var skipped: Int?
     private(set) var hasEnded = false
 
-    init() {}
-
-    /// - `visit`: gets each key. Its bytes are valid only during the call.
-    mutating func take(
+    mutating func scan(
         _ piece: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) -> Void
     ) {
         guard !hasEnded else { return }

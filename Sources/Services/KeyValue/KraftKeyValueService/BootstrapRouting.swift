@@ -1,16 +1,18 @@
+import KraftBodies
 import KraftMultiRaft
 
 /// The initial routing table of a cluster. It depends only on the number of groups and the kind of
 /// router, so every node builds the same one.
-struct BootstrapRouting: Equatable {
-    var kind: Router.Kind
-    var groupCount: Int
+package struct BootstrapRouting: Equatable, Sendable {
+    package var kind: Router.Kind
+    package var groupCount: Int
     /// Always `tags` for the kinds that don't hash.
-    let hashing: KeyHashing
+    package let hashing: KeyHashing
 
+    package static let groupLimit: Int = 10_000
     private static let wholeKeysSuffix = "-whole-keys"
 
-    init(kind: Router.Kind, groupCount: Int, hashing: KeyHashing = .tags) {
+    package init(kind: Router.Kind, groupCount: Int, hashing: KeyHashing = .tags) {
         (self.kind, self.groupCount) = (kind, groupCount)
         self.hashing = kind == .hash || kind == .consistentHash ? hashing : .tags
     }
@@ -18,11 +20,11 @@ struct BootstrapRouting: Equatable {
     /// Created from the text of a file or another node; nil if it is invalid.
     ///
     /// - `kind`: a `name`.
-    init?(kind name: String, groupCount: Int?) {
+    package init?(kind name: String, groupCount: Int?) {
         let isWhole = name.hasSuffix(BootstrapRouting.wholeKeysSuffix)
         let plain = name.dropLast(isWhole ? BootstrapRouting.wholeKeysSuffix.count : 0)
         guard let kind = Router.Kind(rawValue: String(plain)), kind != .custom, let groupCount,
-            (1...NodeSettings.groupLimit).contains(groupCount)
+            (1...BootstrapRouting.groupLimit).contains(groupCount)
         else { return nil }
         self.init(kind: kind, groupCount: groupCount, hashing: isWhole ? .wholeKeys : .tags)
         guard self.name == name else { return nil }
@@ -30,17 +32,17 @@ struct BootstrapRouting: Equatable {
 
     /// The router's name in flags, files and messages. A version that can't hash whole keys doesn't
     /// know the names of such routers, so it never looks for a key in the wrong group.
-    var name: String {
+    package var name: String {
         kind.rawValue + (hashing == .wholeKeys ? BootstrapRouting.wholeKeysSuffix : "")
     }
 
     /// The same kind and groups, with keys placed as format 2 did.
-    var withWholeKeys: BootstrapRouting {
+    package var withWholeKeys: BootstrapRouting {
         BootstrapRouting(kind: kind, groupCount: groupCount, hashing: .wholeKeys)
     }
 
     /// `kv-0`, `kv-1`, …
-    var groups: [GroupName] {
+    package var groups: [GroupName] {
         (0..<groupCount).map { number in
             guard let name = GroupName("kv-\(number)") else {
                 preconditionFailure("kv-\(number) must be a legal name")
@@ -49,7 +51,7 @@ struct BootstrapRouting: Equatable {
         }
     }
 
-    func router() throws(RoutingError) -> Router {
+    package func router() throws(RoutingError) -> Router {
         let groups = groups
         return switch kind {
         case .hash: try .hash(groups: groups, hashing: hashing)
@@ -89,5 +91,13 @@ struct BootstrapRouting: Equatable {
     private static func prefixes(of groups: [GroupName]) throws(RoutingError) -> Router {
         try .prefix(
             groups.dropFirst().map { PrefixRule("\($0)/", group: $0) }, default: groups[0])
+    }
+}
+
+extension ShardingInfo {
+    /// The routing that a cluster with these groups began with; nil if there is no such router.
+    package var bootstrap: BootstrapRouting? {
+        let routing = BootstrapRouting(kind: router, groupCount: names.count)
+        return wholeKeys == true ? routing?.withWholeKeys : routing
     }
 }

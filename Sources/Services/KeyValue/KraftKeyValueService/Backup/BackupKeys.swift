@@ -4,19 +4,21 @@ import KraftMultiRaft
 import KraftServer
 
 /// The keys of a backup, and which groups of a new cluster get them.
-struct BackupKeys {
-    let manifest: BackupManifest
-    var contents: BackupContents<KeyValueStore>
+package struct BackupKeys {
+    package let manifest: BackupManifest
+    package var contents: BackupContents<KeyValueStore>
     /// Whether some group owned other keys than when its cluster began. Its epoch rises with each
     /// change.
-    let haveMoved: Bool
+    package let haveMoved: Bool
     /// How the old cluster's groups began; nil if they have changed since.
     private let routing: BootstrapRouting?
 
     /// Reads all files. Throws `storage`.
     ///
     /// - `isEarly`: the backup has format 2, in which keys were hashed whole.
-    init(_ manifest: BackupManifest, _ folder: BackupFolder, isEarly: Bool) throws(KraftError) {
+    package init(_ manifest: BackupManifest, _ folder: BackupFolder, isEarly: Bool)
+        throws(KraftError)
+    {
         let named = BootstrapRouting(kind: manifest.router, groupCount: manifest.routedGroups.count)
         let haveMoved =
             manifest.groups.contains { $0.epoch > Epoch.first.rawValue }
@@ -28,7 +30,7 @@ struct BackupKeys {
             })
         var contents = try folder.contents(
             of: manifest.groups.map(\.file), firstPart: { parts[$0] },
-            make: { NodeRunner.makeStore() })
+            make: { KeyValueService.makeStore() })
         // With another hashing, a retry may go to any group.
         contents.unitesSessions = !haveMoved
         contents.overlap = { known, found in
@@ -46,7 +48,7 @@ struct BackupKeys {
     /// The groups that the backup is for; nil means all groups of any cluster.
     ///
     /// Throws `conflict` if the cluster was begun with another routing than the backup needs.
-    func groups(in sharding: ShardingInfo) throws(KraftError) -> [String]? {
+    package func groups(in sharding: ShardingInfo) throws(KraftError) -> [String]? {
         guard let routing else { return nil }
         guard routing.kind.rawValue == sharding.router, manifest.routedGroups == sharding.names
         else {
@@ -71,5 +73,24 @@ struct BackupKeys {
                     + "begin the new cluster with --router \(routing.name)")
         }
         return names
+    }
+
+    /// Takes all steps of a restore that need no cluster, and returns the number of keys.
+    package func verify() throws(KraftError) -> Int {
+        try contents.verify { $0.keyCount }.itemCount
+    }
+
+    /// Returns the number of keys that a group gets. Throws `conflict` if a cluster of this format
+    /// can't take them.
+    package static func check(
+        _ load: RestoreLoad<KeyValueStore>, for format: FormatVersion
+    ) throws(KraftError) -> Int {
+        if format < .withLastingLocks, load.machine?.hasLastingLocks == true {
+            throw KraftError(
+                .conflict,
+                "the backup has locks of format \(FormatVersion.withLastingLocks): start all nodes "
+                    + "of the cluster with this version")
+        }
+        return load.machine?.keyCount ?? 0
     }
 }

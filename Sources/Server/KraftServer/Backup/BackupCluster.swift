@@ -1,0 +1,43 @@
+import KraftMultiRaft
+
+/// A cluster, as a backup or restore sees it from outside.
+package struct BackupCluster {
+    /// Takes one keyspace through the phases of a restore, up to the given one.
+    package typealias Step = (RestorePhase) async throws -> Void
+    /// Sends an HTTP request to a node and returns the answer's body. Throws unless it succeeds.
+    package typealias Send = (_ method: String, _ path: String, _ body: JSON?) async throws -> JSON
+
+    package let format: FormatVersion
+    package let send: Send
+    private let timeout: Duration
+    private let nodes: (_ keyspace: String) async throws -> any BackupNodes
+
+    /// - Parameter timeout: The timeout of each request.
+    /// - Parameter nodes: Finds the nodes that answer for a keyspace.
+    package init(
+        format: FormatVersion, timeout: Duration, send: @escaping Send,
+        nodes: @escaping (_ keyspace: String) async throws -> any BackupNodes
+    ) {
+        (self.format, self.timeout, self.send, self.nodes) = (format, timeout, send, nodes)
+    }
+
+    /// Checks that a keyspace is empty and can take the contents, and returns its restore.
+    ///
+    /// - Parameter owner: What the user must delete if the keyspace isn't empty.
+    /// - Parameter isRehearsed: The caller has already checked the sizes of the contents.
+    package func step<Machine>(
+        restoring contents: BackupContents<Machine>, into keyspace: String, owner: String,
+        isDryRun: Bool, isRehearsed: Bool = false
+    ) async throws -> Step {
+        let restore = ClusterRestore(contents, into: try await nodes(keyspace), timeout: timeout)
+        do throws(KraftError) {
+            let groups: [LedGroup] = try await restore.check(mayCancel: !isDryRun)
+            if !isRehearsed { try await restore.rehearse(for: groups, in: format) }
+        } catch {
+            guard error.code == .conflict else { throw error }
+            let advice: String = "Restore into a new cluster, or back up and delete \(owner) first"
+            throw KraftError(.conflict, "\(error.message). \(advice)")
+        }
+        return { try await restore.run(upTo: $0) }
+    }
+}

@@ -1,0 +1,54 @@
+import KraftMultiRaft
+
+/// A service whose keyspaces go into the backup of a whole cluster.
+///
+/// Taking a backup needs no state machine, so the service only has to name its keyspaces. A
+/// restore runs outside the nodes, and needs the service to read the files, and to create what
+/// the keyspaces belong to. Neither call needs the service to be started.
+package protocol BackupParticipant: Sendable {
+    /// What messages call the service's data, such as "queues".
+    var contentName: String { get }
+
+    /// The service's keyspaces that may be missing from `known`, because all nodes that hold them
+    /// are down. A backup must fail rather than leave them out.
+    func keyspaces(beyond known: Set<String>, in cluster: BackupCluster) async throws -> [String]
+
+    /// Reads and checks the service's keyspaces. Nil if the backup has none.
+    func read(from backup: inout BackupReader) throws(KraftError) -> (any ServiceRestore)?
+}
+
+extension BackupParticipant {
+    package func keyspaces(beyond known: Set<String>, in cluster: BackupCluster) -> [String] { [] }
+}
+
+/// What one service has in a backup, checked and ready to be restored.
+package protocol ServiceRestore {
+    /// Lets the transactions that span this service and `other` end alike in both.
+    mutating func shareDecisions<Other>(with other: inout BackupContents<Other>)
+
+    /// Checks that the cluster can take the data, and returns one step for each keyspace. Throws
+    /// `conflict` if the cluster has data that would be lost.
+    ///
+    /// - Parameter isDryRun: Change nothing. The steps must not be run then.
+    func steps(into cluster: BackupCluster, isDryRun: Bool) async throws -> [BackupCluster.Step]
+}
+
+extension ServiceRestore {
+    package mutating func shareDecisions<Other>(with other: inout BackupContents<Other>) {}
+}
+
+/// A service whose backups of format 2 don't say which keys they own. A restore of one group finds
+/// the keys in the snapshot itself, to refuse those that another group owns.
+package protocol EarlyBackupReader: Sendable {
+    /// Nil if the keyspace isn't the service's.
+    func earlyKeys(of keyspace: String) -> (any EarlyKeyScanner)?
+}
+
+/// Finds the keys in the pieces of one snapshot.
+package protocol EarlyKeyScanner: Sendable {
+    /// Whether later pieces can't have any keys for this scanner.
+    var hasEnded: Bool { get }
+
+    /// - Parameter visit: Gets each key. Its bytes are valid only during the call.
+    mutating func scan(_ piece: UnsafeRawBufferPointer, visit: (UnsafeRawBufferPointer) -> Void)
+}

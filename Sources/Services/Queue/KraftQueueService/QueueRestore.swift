@@ -1,0 +1,32 @@
+import KraftMultiRaft
+import KraftQueue
+import KraftServer
+
+extension QueueService: BackupParticipant {
+    package var contentName: String { "queues" }
+
+    package func read(from backup: inout BackupReader) throws(KraftError) -> (any ServiceRestore)? {
+        try backup.read(
+            TaskQueues.keyspace, TaskQueues.division, mayBeAlone: true, counting: "jobs",
+            by: { $0.jobCount }, { QueueShard() }
+        ).map(QueueRestore.init)
+    }
+}
+
+/// The queues of a backup. All of them are in one keyspace.
+private struct QueueRestore: ServiceRestore {
+    var contents: BackupReader.Contents<QueueShard>
+
+    mutating func shareDecisions<Other>(with other: inout BackupContents<Other>) {
+        contents.adoptDecisions(of: other)
+        other.adoptDecisions(of: contents)
+    }
+
+    func steps(into cluster: BackupCluster, isDryRun: Bool) async throws -> [BackupCluster.Step] {
+        [
+            try await cluster.step(
+                restoring: contents, into: TaskQueues.keyspace, owner: "all queues",
+                isDryRun: isDryRun)
+        ]
+    }
+}

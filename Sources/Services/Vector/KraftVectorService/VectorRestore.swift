@@ -1,0 +1,138 @@
+import KraftMultiRaft
+import KraftServer
+import KraftVectorMachine
+import KraftVectors
+
+extension VectorService: BackupParticipant {
+    package var contentName: String { "collections" }
+
+    /// The catalog knows the keyspace of each collection, also if its shards are down.
+    package func keyspaces(
+        beyond known: Set<String>, in cluster: BackupCluster
+    ) async throws -> [String] {
+        guard known.contains(VectorService.catalog) else { return [] }
+        var keyspaces: [String] = []
+        for name in try await cluster.collectionNames() {
+            let found: JSON = try await cluster.perform(.exists, on: name)
+            if case .string(let keyspace)? = found["keyspace"] { keyspaces.append(keyspace) }
+        }
+        return keyspaces
+    }
+
+    package func read(from backup: inout BackupReader) throws(KraftError) -> (any ServiceRestore)? {
+        let catalog: BackupReader.Contents<Catalog>? = try backup.read(
+            VectorService.catalog, .range(borders: []), counting: "collections",
+            by: { $0.state.collections.count }, { Catalog() })
+        guard let catalog else { return nil }
+        let listed = try catalog.loads(for: [KeyPart(allOf: .key)]).first?.machine?.machine.state
+        var restore = VectorRestore()
+        for spec in listed?.collections ?? [] {
+            let contents: VectorRestore.Contents? = try backup.read(
+                VectorService.keyspace(spec.number), spec.division, counting: "points",
+                by: { $0.stateSize?.keyCount ?? 0 }, { VectorShard(spec.vectors) })
+            guard let contents else {
+                // The backup would have failed if the collection had still existed at its end.
+                backup.warn(
+                    "the collection \(spec.name) was created and deleted during the backup, and "
+                        + "isn't restored")
+                continue
+            }
+            restore.collections.append((spec, contents))
+        }
+        // The other keyspaces belong to collections that were being deleted.
+        backup.skip(prefix: VectorService.catalog + "-")
+        return restore
+    }
+}
+
+/// The collections of a backup. The catalog itself isn't restored: each collection is created
+/// through the cluster's routes, and its points are loaded into the keyspace that it gets there.
+private struct VectorRestore: ServiceRestore {
+    typealias Contents = BackupReader.Contents<VectorShard>
+
+    var collections: [(spec: CollectionSpec, contents: Contents)] = []
+
+    /// Creates nothing until all collections have been checked.
+    func steps(into cluster: BackupCluster, isDryRun: Bool) async throws -> [BackupCluster.Step] {
+        func step(
+            for spec: CollectionSpec, _ contents: Contents, isRehearsed: Bool
+        ) async throws -> BackupCluster.Step {
+            try await cluster.step(
+                restoring: contents, into: cluster.keyspace(of: spec), owner: "its collection",
+                isDryRun: isDryRun, isRehearsed: isRehearsed)
+        }
+        var steps: [BackupCluster.Step] = []
+        var missing: [(CollectionSpec, Contents)] = []
+        for (spec, contents) in collections {
+            if try await cluster.perform(.exists, on: spec.name)["exists"] == true {
+                steps.append(try await step(for: spec, contents, isRehearsed: false))
+            } else {
+                try VectorRestore.rehearse(contents, forNew: spec, in: cluster.format)
+                missing.append((spec, contents))
+            }
+        }
+        if !missing.isEmpty { try await cluster.checkRoom(forCollections: missing.count) }
+        guard !isDryRun else { return steps }
+        for (spec, contents) in missing {
+            try await cluster.perform(.create, on: spec.name, spec.creation)
+            steps.append(try await step(for: spec, contents, isRehearsed: true))
+        }
+        for (spec, _) in collections {
+            for field in spec.indexes {
+                try await cluster.perform(
+                    .createIndex, on: spec.name,
+                    ["field_name": .string(field.path), "field_schema": .string(field.type)])
+            }
+        }
+        return steps
+    }
+
+    /// Checks the size of what each shard gets of a collection that doesn't exist yet.
+    private static func rehearse(
+        _ contents: Contents, forNew spec: CollectionSpec, in format: FormatVersion
+    ) throws(KraftError) {
+        let table = try KeyspaceTable(VectorService.keyspace(spec.number), spec.division)
+        for part in table.firstGroups.compactMap({ table.firstPart(of: $0) }) {
+            for var load in try contents.loads(for: [part]) {
+                try format.checkSlice(of: load.measureSlices())
+            }
+        }
+    }
+}
+
+extension BackupCluster {
+    /// Returns the answer's `result`.
+    @discardableResult
+    fileprivate func perform(
+        _ operation: VectorOperation, on collection: String, _ body: JSON? = nil
+    ) async throws -> JSON {
+        try await send(operation.method, operation.path(of: collection), body)["result"] ?? .null
+    }
+
+    fileprivate func collectionNames() async throws -> [String] {
+        guard case .array(let items)? = try await perform(.list, on: "")["collections"] else {
+            return []
+        }
+        return items.compactMap { if case .string(let name)? = $0["name"] { name } else { nil } }
+    }
+
+    /// Asks only the catalog, because an interrupted restore may have closed the shards.
+    fileprivate func keyspace(of spec: CollectionSpec) async throws -> String {
+        let found: JSON = try await perform(.exists, on: spec.name)
+        guard case .string(let keyspace)? = found["keyspace"],
+            found["created_with"]?.text == spec.creation.text
+        else {
+            throw KraftError(.conflict, "the collection \(spec.name) exists with other settings")
+        }
+        return keyspace
+    }
+
+    fileprivate func checkRoom(forCollections added: Int) async throws {
+        let count: Int = try await collectionNames().count
+        guard count + added > Catalog.collectionLimit else { return }
+        throw KraftError(
+            .conflict,
+            "the cluster has \(count) collections, the backup adds \(added), and the limit is "
+                + "\(Catalog.collectionLimit): restore into a new cluster")
+    }
+}
