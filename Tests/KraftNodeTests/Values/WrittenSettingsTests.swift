@@ -145,10 +145,10 @@ struct WrittenSettingsTests {
         let rows = try String(contentsOf: root.appending(path: "docs/settings.md"), encoding: .utf8)
             .split(separator: "\n").filter { $0.hasPrefix("| `--") }.map(String.init)
         let wanted = SettingsField.allCases.map { field in
-            "| `--\(field.rawValue)` | \(field.manual.standard.map { "`\($0)`" } ?? "") | \(field.manual.meaning) |"
+            "| `--\(field.rawValue)` | \(field.declaration.standard.map { "`\($0)`" } ?? "") | \(field.declaration.meaning) |"
         }
         #expect(rows == wanted, "write:\n\(wanted.joined(separator: "\n"))")
-        for field in SettingsField.allCases where ![.authOptional, .authOff].contains(field) {
+        for field in SettingsField.allCases where field.declaration.kind != .toggle {
             let command = try #require(
                 try KraftNode.parseAsRoot(["run", "--\(field.rawValue)", "${NONE}"]) as? RunCommand)
             let error = #expect(throws: SettingsError.self) {

@@ -29,44 +29,7 @@ struct RunCommand: AsyncParsableCommand {
             either option, or with none.
             """)
 
-    @Option(help: SettingsField.id.help) var id: String?
-    @Option(help: SettingsField.dataDirectory.help) var dataDir: String?
-    @Option(help: SettingsField.listen.help) var listen: String?
-    @Option(help: SettingsField.advertise.help) var advertise: String?
-    @Option(help: SettingsField.http.help) var http: String?
-    @Option(help: SettingsField.redis.help) var redis: String?
-    @Option(help: SettingsField.clusterID.help) var clusterId: String?
-    @Option(help: SettingsField.peers.help) var peers: String?
-    @Option(help: SettingsField.join.help) var join: String?
-    @Option(help: SettingsField.founding.help) var founding: String?
-    @Option(help: SettingsField.groups.help) var groups: String?
-    @Option(help: SettingsField.router.help) var router: String?
-    @Option(help: SettingsField.placement.help) var placement: String?
-    @Option(help: SettingsField.datacenter.help) var datacenter: String?
-    @Option(help: SettingsField.heartbeatMilliseconds.help) var heartbeatIntervalMs: String?
-    @Option(help: SettingsField.electionMilliseconds.help) var electionTimeoutMs: String?
-    @Option(help: SettingsField.leaseMilliseconds.help) var leaseMs: String?
-    @Option(help: SettingsField.catchUpMilliseconds.help) var catchUpMs: String?
-    @Option(help: SettingsField.snapshotEntries.help) var snapshotEntries: String?
-    @Option(help: SettingsField.snapshotBytes.help) var snapshotBytes: String?
-    @Option(help: SettingsField.snapshotMilliseconds.help) var snapshotIntervalMs: String?
-    @Option(help: SettingsField.snapshotRate.help) var snapshotRateBytes: String?
-    @Option(help: SettingsField.logSegmentBytes.help) var logSegmentBytes: String?
-    @Option(help: SettingsField.logBudgetBytes.help) var logBudgetBytes: String?
-    @Option(name: .customLong("disk-io"), help: SettingsField.diskIO.help) var diskIO: String?
-    @Option(help: SettingsField.maxMemory.help) var maxMemory: String?
-    @Option(help: SettingsField.whenFull.help) var whenFull: String?
-    @Option(help: SettingsField.logLevel.help) var logLevel: String?
-    @Option(help: SettingsField.logFormat.help) var logFormat: String?
-    @Option(help: SettingsField.tlsCertificate.help) var tlsCert: String?
-    @Option(help: SettingsField.tlsKey.help) var tlsKey: String?
-    @Option(help: SettingsField.tlsAuthorities.help) var tlsCa: String?
-    @Option(help: SettingsField.tlsOptional.help) var tlsOptional: String?
-    @Option(help: SettingsField.adminTokenFile.help) var adminTokenFile: String?
-    @Option(help: SettingsField.allowOrigins.help) var allowOrigins: String?
-    @Option(help: SettingsField.allowHosts.help) var allowHosts: String?
-    @Flag(help: SettingsField.authOptional.help) var authOptional = false
-    @Flag(help: SettingsField.authOff.help) var authOff = false
+    @OptionGroup var flags: SettingsFlags
     @Option(help: "A YAML file with settings.") var config: String?
     @Flag(help: .hidden) var dieWithStdin = false
 
@@ -85,28 +48,7 @@ struct RunCommand: AsyncParsableCommand {
     }
 
     func settings(environment: [String: String]) throws(SettingsError) -> NodeSettings {
-        var layers = [
-            SettingsLayer(flags: [
-                (.id, id), (.dataDirectory, dataDir), (.listen, listen), (.advertise, advertise),
-                (.http, http), (.redis, redis), (.clusterID, clusterId), (.peers, peers),
-                (.join, join), (.founding, founding), (.groups, groups), (.router, router),
-                (.placement, placement), (.datacenter, datacenter), (.leaseMilliseconds, leaseMs),
-                (.catchUpMilliseconds, catchUpMs), (.snapshotEntries, snapshotEntries),
-                (.snapshotBytes, snapshotBytes), (.snapshotMilliseconds, snapshotIntervalMs),
-                (.snapshotRate, snapshotRateBytes), (.logSegmentBytes, logSegmentBytes),
-                (.logBudgetBytes, logBudgetBytes), (.diskIO, diskIO), (.maxMemory, maxMemory),
-                (.whenFull, whenFull),
-                (.heartbeatMilliseconds, heartbeatIntervalMs),
-                (.electionMilliseconds, electionTimeoutMs),
-                (.logLevel, logLevel), (.logFormat, logFormat), (.tlsCertificate, tlsCert),
-                (.tlsKey, tlsKey),
-                (.tlsAuthorities, tlsCa), (.tlsOptional, tlsOptional),
-                (.adminTokenFile, adminTokenFile), (.authOptional, authOptional ? "true" : nil),
-                (.authOff, authOff ? "true" : nil),
-                (.allowOrigins, allowOrigins), (.allowHosts, allowHosts),
-            ]),
-            SettingsLayer(environment: environment),
-        ]
+        var layers: [SettingsLayer] = [flags.layer, SettingsLayer(environment: environment)]
         for text in [config, environment["KRAFT_CONFIG"]].compactMap({ $0 }) {
             do throws(SettingsError) {
                 let entry = SettingsLayer.Entry(text: text, origin: "config")

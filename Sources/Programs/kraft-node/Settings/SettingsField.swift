@@ -1,7 +1,10 @@
 import ArgumentParser
 
 /// A setting of `kraft-node run`. The raw value is its name as a flag and in the file.
-enum SettingsField: String, CaseIterable, Sendable {
+///
+/// This is the only declaration of a setting: its flag, variable, key in the file and help follow
+/// from it. Code that needs the value asks a `SettingsReader`.
+enum SettingsField: String, CaseIterable, CodingKey, Sendable {
     case id
     case dataDirectory = "data-dir"
     case listen
@@ -53,11 +56,15 @@ enum SettingsField: String, CaseIterable, Sendable {
         self = field
     }
 
-    /// Whether it has items, which a file may give as a list.
-    var isList: Bool { [.peers, .join, .tlsOptional, .allowOrigins, .allowHosts].contains(self) }
-
-    var isPath: Bool {
-        [.dataDirectory, .tlsCertificate, .tlsKey, .tlsAuthorities, .adminTokenFile].contains(self)
+    /// What a setting's value is, as far as flags, environment and file must know before it is parsed.
+    enum Kind {
+        case value
+        /// It has items, which a file may give as a list.
+        case list
+        /// `~` and `$NAME` are expanded in it.
+        case path
+        /// As a flag it takes no value, and means "true".
+        case toggle
     }
 
     /// Its name in the environment: `data-dir` is `KRAFT_DATA_DIR`.
@@ -66,83 +73,99 @@ enum SettingsField: String, CaseIterable, Sendable {
     }
 
     var help: ArgumentHelp {
-        ArgumentHelp(manual.meaning + (manual.standard.map { " (default: \($0))" } ?? ""))
+        ArgumentHelp(declaration.meaning + (declaration.standard.map { " (default: \($0))" } ?? ""))
     }
 
-    /// Its default, and what `--help` and the table in `docs/settings.md` say.
-    var manual: (standard: String?, meaning: String) {
+    /// Its kind and default, and what `--help` and the table in `docs/settings.md` say.
+    var declaration: (kind: Kind, standard: String?, meaning: String) {
         switch self {
-        case .id: ("1", "This node's number, from 1. A used folder knows it.")
-        case .dataDirectory: ("kraft-data", "The folder for all of the node's data.")
+        case .id: (.value, "1", "This node's number, from 1. A used folder knows it.")
+        case .dataDirectory: (.path, "kraft-data", "The folder for all of the node's data.")
         case .listen:
             (
-                "127.0.0.1:7001",
+                .value, "127.0.0.1:7001",
                 "The peer port: host:port, or :port for all addresses. A used folder knows it."
             )
         case .advertise:
-            (nil, "Where other nodes reach the peer port, if neither peers nor listen says so.")
-        case .http: ("127.0.0.1:8001", "The HTTP port, like listen. Port 0 picks a free one.")
-        case .redis: ("none", "The Redis port, like listen.")
+            (
+                .value, nil,
+                "Where other nodes reach the peer port, if neither peers nor listen says so."
+            )
+        case .http:
+            (.value, "127.0.0.1:8001", "The HTTP port, like listen. Port 0 picks a free one.")
+        case .redis: (.value, "none", "The Redis port, like listen.")
         case .clusterID:
             (
-                "kraft",
+                .value, "kraft",
                 "The cluster's id. Nodes with another one are refused. A used folder knows it."
             )
         case .peers:
-            (nil, "The cluster's first nodes, including this one: 1=host:port,2=host:port,…")
+            (.list, nil, "The cluster's first nodes, including this one: 1=host:port,2=host:port,…")
         case .join:
-            (nil, "Peer ports of a cluster to join, or to find again: host:port,host:port,…")
+            (.list, nil, "Peer ports of a cluster to join, or to find again: host:port,host:port,…")
         case .founding:
             (
-                "auto",
+                .value, "auto",
                 "When an unused folder begins a cluster: auto, or on-init, which waits for 'kraft-node init'."
             )
-        case .groups: ("8", "With how many groups a cluster begins, up to 10000.")
+        case .groups: (.value, "8", "With how many groups a cluster begins, up to 10000.")
         case .router:
             (
-                "hash",
+                .value, "hash",
                 "hash, consistent-hash, range or prefix; hash-whole-keys and consistent-hash-whole-keys ignore a {tag} in a key."
             )
-        case .placement: ("automatic", "Who places replicas and leaders: automatic or manual.")
+        case .placement:
+            (.value, "automatic", "Who places replicas and leaders: automatic or manual.")
         case .datacenter:
-            (nil, "Where the node is. A group's replicas are spread over datacenters.")
+            (.value, nil, "Where the node is. A group's replicas are spread over datacenters.")
         case .heartbeatMilliseconds:
-            ("100", "How often the node tells each other one that it is alive.")
+            (.value, "100", "How often the node tells each other one that it is alive.")
         case .electionMilliseconds:
-            ("750", "After this silence a node counts as dead. At least three heartbeat intervals.")
+            (
+                .value, "750",
+                "After this silence a node counts as dead. At least three heartbeat intervals."
+            )
         case .leaseMilliseconds:
             (
-                "0",
+                .value, "0",
                 "How long a leader answers reads with consistency=lease without asking others; 0 is off."
             )
         case .catchUpMilliseconds:
-            ("60000", "How long new members of a group may take to catch up.")
+            (.value, "60000", "How long new members of a group may take to catch up.")
         case .snapshotEntries:
-            ("100000", "A snapshot replaces a group's log after this many entries.")
-        case .snapshotBytes: ("67108864", "The same, after this many bytes of entries.")
+            (.value, "100000", "A snapshot replaces a group's log after this many entries.")
+        case .snapshotBytes: (.value, "67108864", "The same, after this many bytes of entries.")
         case .snapshotMilliseconds:
-            ("0", "The same, after this time if there are entries; 0 is off.")
+            (.value, "0", "The same, after this time if there are entries; 0 is off.")
         case .snapshotRate:
-            ("16777216", "Snapshot bytes sent per second; four times as many are written.")
-        case .logSegmentBytes: ("33554432", "The size of the log's files, at least 8MiB.")
-        case .logBudgetBytes: ("536870912", "Above this size, the log frees its oldest files.")
-        case .diskIO: ("auto", "Who writes the log: auto for the kernel where it can, or threads.")
+            (.value, "16777216", "Snapshot bytes sent per second; four times as many are written.")
+        case .logSegmentBytes: (.value, "33554432", "The size of the log's files, at least 8MiB.")
+        case .logBudgetBytes:
+            (.value, "536870912", "Above this size, the log frees its oldest files.")
+        case .diskIO:
+            (.value, "auto", "Who writes the log: auto for the kernel where it can, or threads.")
         case .maxMemory:
-            ("auto", "How much memory the node may use: a size, off, or auto for a safe share.")
-        case .whenFull: ("refuse", "What happens near that limit: refuse writes, or evict keys.")
-        case .logLevel: ("info", "trace, debug, info, notice, warning, error or critical.")
-        case .logFormat: ("text", "text, or json for one object a line.")
+            (
+                .value, "auto",
+                "How much memory the node may use: a size, off, or auto for a safe share."
+            )
+        case .whenFull:
+            (.value, "refuse", "What happens near that limit: refuse writes, or evict keys.")
+        case .logLevel: (.value, "info", "trace, debug, info, notice, warning, error or critical.")
+        case .logFormat: (.value, "text", "text, or json for one object a line.")
         case .tlsCertificate:
-            (nil, "This node's certificate, in PEM. With key and CA, all ports use TLS.")
-        case .tlsKey: (nil, "The certificate's key.")
-        case .tlsAuthorities: (nil, "The CAs that issue the nodes' certificates.")
-        case .tlsOptional: (nil, "Ports that take plain connections too: peer,http,redis.")
-        case .adminTokenFile: (nil, "A file with the admin token. With it, requests need a token.")
-        case .authOptional: ("false", "Let requests without a token pass, and count them.")
-        case .authOff: ("false", "Serve without tokens, although the cluster has required them.")
+            (.path, nil, "This node's certificate, in PEM. With key and CA, all ports use TLS.")
+        case .tlsKey: (.path, nil, "The certificate's key.")
+        case .tlsAuthorities: (.path, nil, "The CAs that issue the nodes' certificates.")
+        case .tlsOptional: (.list, nil, "Ports that take plain connections too: peer,http,redis.")
+        case .adminTokenFile:
+            (.path, nil, "A file with the admin token. With it, requests need a token.")
+        case .authOptional: (.toggle, "false", "Let requests without a token pass, and count them.")
+        case .authOff:
+            (.toggle, "false", "Serve without tokens, although the cluster has required them.")
         case .allowOrigins:
-            (nil, "Other web pages that may use the HTTP port: https://app.example.com,…")
-        case .allowHosts: (nil, "The only names that HTTP requests may have as their Host.")
+            (.list, nil, "Other web pages that may use the HTTP port: https://app.example.com,…")
+        case .allowHosts: (.list, nil, "The only names that HTTP requests may have as their Host.")
         }
     }
 }

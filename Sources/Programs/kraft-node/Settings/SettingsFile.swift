@@ -71,7 +71,7 @@ extension SettingsLayer {
                 let form =
                     field == .peers
                     ? "lines such as '1: host:7001'"
-                    : field.isList ? "a list of texts" : "one value"
+                    : field.declaration.kind == .list ? "a list of texts" : "one value"
                 problems.append("\(file): \(name) has a value of the wrong kind; write \(form)")
             }
         }
@@ -108,7 +108,7 @@ extension SettingsLayer {
 
     private static func text(of node: Node, field: SettingsField) -> String? {
         if let scalar = node.scalar { return scalar.string }
-        guard field.isList else { return nil }
+        guard field.declaration.kind == .list else { return nil }
         let nodes = node.sequence.map(Array.init) ?? [node]
         let items = nodes.compactMap {
             $0.scalar?.string ?? (field == .peers ? peers(in: $0) : nil)

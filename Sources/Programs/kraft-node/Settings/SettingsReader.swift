@@ -18,7 +18,10 @@ final class SettingsReader {
             for (index, layer) in layers.enumerated() {
                 guard var entry = layer.entries[field] else { continue }
                 do throws(SettingsError) {
-                    guard let text = try texts.value(of: entry, isPath: field.isPath) else {
+                    guard
+                        let text = try texts.value(
+                            of: entry, isPath: field.declaration.kind == .path)
+                    else {
                         continue
                     }
                     // Quotes keep the blanks of a cluster's id, so that any cluster can be joined.
@@ -82,7 +85,9 @@ final class SettingsReader {
     func value<Value>(
         _ field: SettingsField, _ expected: String, _ parse: (String) -> Value?
     ) -> Value {
-        guard let value = optional(field, expected, parse) ?? field.manual.standard.flatMap(parse)
+        guard
+            let value = optional(field, expected, parse)
+                ?? field.declaration.standard.flatMap(parse)
         else { preconditionFailure("the default of \(field.rawValue) must be valid") }
         return value
     }
