@@ -48,7 +48,7 @@ struct DiskHealth {
     /// When this node next tries to hand over its leaderships.
     private var shedAt = Instant.never
     /// When to check next whether other nodes' disks prevent this node's groups from committing.
-    private var lookAt = Instant.zero
+    private var reachCheckAt = Instant.zero
 
     init(_ timing: EngineConfiguration.Timing) { self.timing = timing }
 
@@ -200,9 +200,9 @@ struct DiskHealth {
         return true
     }
 
-    mutating func isLookDue(now: Instant) -> Bool {
-        guard now >= lookAt else { return false }
-        lookAt = now + timing.diskFullPause
+    mutating func isReachCheckDue(now: Instant) -> Bool {
+        guard now >= reachCheckAt else { return false }
+        reachCheckAt = now + timing.diskFullPause
         return true
     }
 }

@@ -16,7 +16,7 @@ extension Engine {
         if disk.retriesWrite(now: now) { rare.writesTriedAgain += 1 }
         if disk.stalls(now: now) { diskStalled(now: now) }
         if disk.isShedDue(canWriteOn: canWriteOn, now: now) { shedLeaderships(now: now) }
-        if disk.isLookDue(now: now) { checkReach(now: now) }
+        if disk.isReachCheckDue(now: now) { checkReach(now: now) }
     }
 
     // MARK: Hanging

@@ -15,8 +15,8 @@ extension Engine {
         guard log.waitingBytes < configuration.limits.logQueueBytes / 2 else { return }
         var bytesLeft = reclaim.turnBytes
         let before = log.appendedBytes
-        var isGoingOn = true
-        while isGoingOn { isGoingOn = reclaimStep(&bytesLeft) }
+        var hasNextStep = true
+        while hasNextStep { hasNextStep = reclaimStep(&bytesLeft) }
         reclaim.wrote(log.appendedBytes - before)
     }
 
@@ -38,12 +38,12 @@ extension Engine {
     private mutating func reclaimStep(_ bytesLeft: inout Int) -> Bool {
         switch reclaim.stage {
         case .idle:
-            guard log.usedSegments > reclaimBudget || hasUnseenSegments && isOldestSpent(),
+            guard log.usedSegments > reclaimBudget || hasUnseenSegments && canFreeOldestEarly(),
                 log.isAtRest(log.firstSegment)
             else { return false }
             reclaim.begin(log.firstSegment, logLoad)
             return true
-        case .looking(let start): return look(from: start)
+        case .looking(let start): return scanGroups(from: start)
         case .moving(let start):
             guard !reclaim.mustStopMoving(logLoad) else {
                 reclaim.stopMoving(logLoad)
@@ -63,19 +63,19 @@ extension Engine {
         }
     }
 
-    /// `isOldestSpent` goes through all groups, so it is asked once for each set of segments.
+    /// `canFreeOldestEarly` goes through all groups, so it is asked once for each set of segments.
     var hasUnseenSegments: Bool {
-        log.usedSegments > 2 && reclaim.seen != (log.firstSegment, log.usedSegments)
+        log.usedSegments > 2 && reclaim.checkedSegments != (log.firstSegment, log.usedSegments)
     }
 
     /// Whether the oldest segment is freed before the budget is reached. A restart reads the whole log, and that is
     /// most of what it takes with machines on disk. No group must lose its tail or take a snapshot for this.
     @inline(never)
-    private mutating func isOldestSpent() -> Bool {
+    private mutating func canFreeOldestEarly() -> Bool {
         let victim = log.firstSegment
         // A tight disk limits what may be rewritten.
         guard log.isAtRest(victim), !disk.isTight || log.isSegmentAhead else { return false }
-        reclaim.seen = (victim, log.usedSegments)
+        reclaim.checkedSegments = (victim, log.usedSegments)
         guard hasStubs else { return false }
         var bytesLeft = configuration.log.segmentSizeBytes / 32
         for slot in groups.slots where groups.isLive(slot) && groups[slot].oldestSegment <= victim {
@@ -89,13 +89,13 @@ extension Engine {
 
     // MARK: Looking
 
-    private mutating func look(from start: Int) -> Bool {
-        let end = min(groups.slots.count, start + Reclaim.looksPerTurn)
+    private mutating func scanGroups(from start: Int) -> Bool {
+        let end = min(groups.slots.count, start + Reclaim.groupsPerTurn)
         for slot in groups.slots[start..<max(start, end)] {
             guard groups.isLive(slot), groups[slot].oldestSegment <= reclaim.victim else {
                 continue
             }
-            look(at: slot)
+            scanGroup(at: slot)
             if reclaim.isFull {
                 reclaim.move(then: slot.rawValue + 1)
                 return true
@@ -113,7 +113,7 @@ extension Engine {
         return true
     }
 
-    private mutating func look(at slot: GroupSlot) {
+    private mutating func scanGroup(at slot: GroupSlot) {
         let victim = reclaim.victim
         if min(groups[slot].metadataAt, groups[slot].hardStateAt).segment <= victim {
             rare.checkpointsRewritten += 1

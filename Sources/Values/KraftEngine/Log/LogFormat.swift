@@ -253,15 +253,16 @@ struct BatchHeader: Hashable {
             return false
         }
         let whole = UnsafeRawBufferPointer(rebasing: segment[..<(offset + Int(byteCount))])
-        var index = offset + LogFormat.batchHeaderSize
+        var recordOffset = offset + LogFormat.batchHeaderSize
         for _ in 0..<recordCount {
             guard
-                let record = RecordHeader.decode(whole, at: index, nonce: nonce, offset: index)
+                let record = RecordHeader.decode(
+                    whole, at: recordOffset, nonce: nonce, offset: recordOffset)
             else { return false }
-            records.append((record.header, record.payload, index))
-            index += LogFormat.recordSize(payload: record.header.payloadCount)
+            records.append((record.header, record.payload, recordOffset))
+            recordOffset += LogFormat.recordSize(payload: record.header.payloadCount)
         }
-        return index == whole.count
+        return recordOffset == whole.count
     }
 }
 

@@ -3,14 +3,14 @@ import RaftCore
 
 /// Applies the log's records to the state that is being recovered.
 extension LogRecovery {
-    mutating func take(
+    mutating func replay(
         _ header: RecordHeader, _ payload: UnsafeRawBufferPointer, at position: LogPosition
     ) {
         do throws(RecoveringGroup.Contradiction) {
             guard header.term.rawValue < ByteReader.numberLimit else {
                 throw RecoveringGroup.Contradiction(reason: "a term beyond all limits")
             }
-            try takeChecked(header, payload, at: position)
+            try replayOrThrow(header, payload, at: position)
         } catch {
             note(
                 LogDamage(
@@ -18,13 +18,13 @@ extension LogRecovery {
         }
     }
 
-    private mutating func takeChecked(
+    private mutating func replayOrThrow(
         _ header: RecordHeader, _ payload: UnsafeRawBufferPointer, at position: LogPosition
     ) throws(RecoveringGroup.Contradiction) {
         switch header.kind {
         case .groupCreated:
             let record: GroupRecord = try decode(payload)
-            let known = places[header.group].flatMap { groups[$0] }
+            let known = groupIndexes[header.group].flatMap { groups[$0] }
             if known?.isDamaged == false {
                 note(
                     LogDamage(
@@ -43,7 +43,7 @@ extension LogRecovery {
                     log.lists.note(tombstone: record.incarnation, of: record.name)
                 }
             }
-            if let index = places.removeValue(forKey: header.group) { groups[index] = nil }
+            if let index = groupIndexes.removeValue(forKey: header.group) { groups[index] = nil }
         case .boot:
             let boot: BootRecord = try decode(payload)
             change { $0.lists.note(boot) }
@@ -60,20 +60,20 @@ extension LogRecovery {
         case .hardState:
             let state = HardState(term: header.term, vote: NodeID(UInt32(header.count)))
             try change(header, position) { (group) throws(RecoveringGroup.Contradiction) in
-                try group.take(state, at: position)
+                try group.replay(state, at: position)
             }
         case .entries:
             try change(header, position) { (group) throws(RecoveringGroup.Contradiction) in
-                try group.takeEntries(header, payload, at: position)
+                try group.replayEntries(header, payload, at: position)
             }
         case .rewritten:
             try change(header, position) { (group) throws(RecoveringGroup.Contradiction) in
-                try group.takeRewritten(header, payload, at: position)
+                try group.replayRewritten(header, payload, at: position)
             }
         case .checkpoint:
             let checkpoint: Checkpoint = try decode(payload)
             try change(header, position) { (group) throws(RecoveringGroup.Contradiction) in
-                try group.take(checkpoint, at: position)
+                try group.replay(checkpoint, at: position)
             }
         case .logStart:
             let start = header.index.rawValue
@@ -97,7 +97,9 @@ extension LogRecovery {
     }
 
     private mutating func add(_ group: consuming RecoveringGroup) {
-        if let index = places.updateValue(groups.count, forKey: group.id) { groups[index] = nil }
+        if let index = groupIndexes.updateValue(groups.count, forKey: group.id) {
+            groups[index] = nil
+        }
         groups.append(group)
     }
 
@@ -105,7 +107,7 @@ extension LogRecovery {
         _ header: RecordHeader, _ position: LogPosition,
         _ body: (inout RecoveringGroup) throws(RecoveringGroup.Contradiction) -> Void
     ) throws(RecoveringGroup.Contradiction) {
-        var index: Int? = places[header.group]
+        var index: Int? = groupIndexes[header.group]
         if index == nil {
             // The group's first records are gone, either with freed segments or because of damage.
             guard log.firstSegment > 1 || beginsInMiddle || !log.damages.isEmpty else {
@@ -114,7 +116,7 @@ extension LogRecovery {
             add(
                 RecoveringGroup(
                     id: header.group, isDamaged: !log.damages.isEmpty, at: position))
-            index = places[header.group]
+            index = groupIndexes[header.group]
         }
         if let index { try groups[index]?.change(body) }
     }
@@ -135,7 +137,9 @@ extension LogRecovery {
         }
         // Damage found in this loop also affects the groups that were finished before it.
         for index in settled.indices {
-            guard let group = places[settled[index].id].flatMap({ groups[$0] }) else { continue }
+            guard let group = groupIndexes[settled[index].id].flatMap({ groups[$0] }) else {
+                continue
+            }
             settled[index].isDamaged = group.isDamaged
             settled[index].isMarkedDamaged = group.record?.isDamaged ?? false
         }

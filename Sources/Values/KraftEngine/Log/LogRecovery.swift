@@ -113,7 +113,7 @@ struct LogRecovery {
     private(set) var log: RecoveredLog
     /// In the order of their creation.
     var groups: [RecoveringGroup?] = []
-    var places: [GroupID: Int] = [:]  // ordered: looked up only
+    var groupIndexes: [GroupID: Int] = [:]  // ordered: looked up only
     private var rests: [Rest] = []
     /// The damage before the next batch is already recorded, so a sequence gap is nothing new.
     private var isGapKnown = false
@@ -537,8 +537,8 @@ struct LogRecovery {
         var bootEpoch = batch.bootEpoch
         bootEpoch.firstBatch = batch.sequence
         log.lists.note(bootEpoch)
-        for (header, payload, index) in records {
-            take(header, payload, at: LogPosition(segment: number, offset: index))
+        for (header, payload, recordOffset) in records {
+            replay(header, payload, at: LogPosition(segment: number, offset: recordOffset))
             visit(header, payload)
         }
         log.nextSequence = batch.sequence + 1

@@ -132,7 +132,7 @@ private struct LogReading {
         reading.report.leftovers = numbers.filter { $0 < first }
         for number in numbers where number >= first {
             let (block, _) = try LogMigration.load(number, from: &directory)
-            reading.take(number, block.bytes)
+            reading.addSegment(number, block.bytes)
         }
         return reading
     }
@@ -144,7 +144,7 @@ private struct LogReading {
 
     var restarted: LogRecovery? { recovery.restarted }
 
-    private mutating func take(_ number: UInt64, _ bytes: UnsafeRawBufferPointer) {
+    private mutating func addSegment(_ number: UInt64, _ bytes: UnsafeRawBufferPointer) {
         var segment = LogReport.Segment(number: number, byteCount: bytes.count)
         let header = SegmentHeader.decode(bytes)
         segment.owner = header.map { .init(node: $0.node, clusterID: $0.clusterID) }
@@ -220,19 +220,19 @@ private struct LogReading {
 private struct Shares {
     private(set) var all: [LogReport.Share] = []
     private(set) var recordCount = 0
-    private var places: [GroupID: Int] = [:]  // ordered: looked up only
+    private var shareIndexes: [GroupID: Int] = [:]  // ordered: looked up only
 
     mutating func count(_ header: RecordHeader) {
-        let place = places[header.group] ?? all.count
-        if place == all.count {
-            places[header.group] = place
+        let index = shareIndexes[header.group] ?? all.count
+        if index == all.count {
+            shareIndexes[header.group] = index
             all.append(.init(group: header.group))
         }
-        all[place].recordCount += 1
+        all[index].recordCount += 1
         recordCount += 1
-        all[place].byteCount += LogFormat.recordSize(payload: header.payloadCount)
+        all[index].byteCount += LogFormat.recordSize(payload: header.payloadCount)
         if header.kind == .entries || header.kind == .rewritten {
-            all[place].entryCount += header.count
+            all[index].entryCount += header.count
         }
     }
 }

@@ -48,8 +48,8 @@ struct NodeLists {
     var format = FormatVersion.oldest
 
     // Used while a log is read, because there may be thousands of removed groups.
-    private var placeOfName: [GroupName: Int] = [:]  // ordered: looked up only
-    private var placeOfFormer: [GroupID: Int] = [:]  // ordered: looked up only
+    private var tombstoneIndexes: [GroupName: Int] = [:]  // ordered: looked up only
+    private var formerIndexes: [GroupID: Int] = [:]  // ordered: looked up only
 
     init() {}
 
@@ -86,19 +86,19 @@ struct NodeLists {
     }
 
     mutating func note(tombstone incarnation: UInt64, of name: GroupName) {
-        if let index = placeOfName[name] {
+        if let index = tombstoneIndexes[name] {
             tombstones[index].incarnation = max(tombstones[index].incarnation, incarnation)
         } else {
-            placeOfName[name] = tombstones.count
+            tombstoneIndexes[name] = tombstones.count
             tombstones.append(Tombstone(name: name, incarnation: incarnation))
         }
     }
 
     mutating func note(former replica: ReplicaID, of group: GroupID) {
-        if let index = placeOfFormer[group] {
+        if let index = formerIndexes[group] {
             formers[index].replica = max(formers[index].replica, replica)
         } else {
-            placeOfFormer[group] = formers.count
+            formerIndexes[group] = formers.count
             formers.append(Former(group: group, replica: replica))
         }
     }

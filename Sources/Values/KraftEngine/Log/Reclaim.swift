@@ -38,7 +38,7 @@ struct Reclaim {
     }
 
     /// How many groups are checked per turn.
-    static let looksPerTurn = 4_096
+    static let groupsPerTurn = 4_096
     /// About what the records of a group without entries take.
     static let checkpointBytes = 256
     private static let bytesPerTurn = 256 << 10
@@ -69,11 +69,11 @@ struct Reclaim {
     /// Everything is rewritten, regardless of the group it belongs to.
     private var isUrgent = false
     /// A group has released something since the groups were last checked.
-    private var isLookWorthwhile = false
+    private var isRescanWorthwhile = false
     /// All records about the node itself are in this segment or later ones.
     private var listsSegment: UInt64
     /// The segments that the log had when the engine last looked for one to free early.
-    var seen: (first: UInt64, count: Int) = (0, 0)
+    var checkedSegments: (first: UInt64, count: Int) = (0, 0)
     /// Another turn is needed, and nothing else will trigger it.
     private(set) var wantsTurn = false
 
@@ -98,7 +98,7 @@ struct Reclaim {
     mutating func wrote(_ byteCount: UInt64) { movedBytes += byteCount }
 
     /// A group needs less of the log than before.
-    mutating func groupReleased() { isLookWorthwhile = true }
+    mutating func groupReleased() { isRescanWorthwhile = true }
 
     // MARK: Looking
 
@@ -112,7 +112,7 @@ struct Reclaim {
     mutating func restart(_ load: LogLoad) {
         stage = .looking(0)
         isHeld = false
-        isLookWorthwhile = false
+        isRescanWorthwhile = false
         isUrgent = isUrgent(in: load)
         // The other half is for the records of groups that take a snapshot instead.
         if load.isTight { allowance = min(allowance, load.roomBytes / 2) }
@@ -129,7 +129,7 @@ struct Reclaim {
 
     /// Whether the groups that held the segment may no longer need it, or no longer matter.
     func isLookDue(_ load: LogLoad) -> Bool {
-        isLookWorthwhile || isUrgent(in: load) && !isUrgent
+        isRescanWorthwhile || isUrgent(in: load) && !isUrgent
     }
 
     /// Continues with this slot in the next turn.

@@ -74,7 +74,7 @@ struct RecoveringGroup {
 
     // MARK: Records
 
-    mutating func take(_ state: HardState, at position: LogPosition) throws(Contradiction) {
+    mutating func replay(_ state: HardState, at position: LogPosition) throws(Contradiction) {
         guard state.term >= hardState.term else {
             if isDamaged { return }
             throw Contradiction(reason: "a term falls")
@@ -83,7 +83,7 @@ struct RecoveringGroup {
         hardStateAt = position
     }
 
-    mutating func takeEntries(
+    mutating func replayEntries(
         _ header: RecordHeader, _ payload: UnsafeRawBufferPointer, at position: LogPosition
     ) throws(Contradiction) {
         let found = try check(header, payload)
@@ -114,7 +114,7 @@ struct RecoveringGroup {
         while let last = configurations.last, last.index >= index { configurations.removeLast() }
     }
 
-    mutating func takeRewritten(
+    mutating func replayRewritten(
         _ header: RecordHeader, _ payload: UnsafeRawBufferPointer, at position: LogPosition
     ) throws(Contradiction) {
         let found = try check(header, payload)
@@ -135,7 +135,7 @@ struct RecoveringGroup {
         }
     }
 
-    mutating func take(
+    mutating func replay(
         _ checkpoint: Checkpoint, at position: LogPosition
     ) throws(Contradiction) {
         let isLater = record == nil || checkpoint.base.index >= base.index
@@ -237,7 +237,7 @@ struct RecoveringGroup {
                 continue
             }
             placed.insert(
-                rest, at: RecoveringGroup.place(in: placed, endingAtOrBehind: rest.first))
+                rest, at: RecoveringGroup.firstIndex(in: placed, endingAtOrAfter: rest.first))
         }
         var all = placed
         for piece in pieces {
@@ -253,13 +253,15 @@ struct RecoveringGroup {
     private static func rest(
         of piece: Piece, beside placed: [Piece], _ isBroken: inout Bool
     ) -> Piece? {
-        var place = place(in: placed, endingAtOrBehind: piece.first)
-        guard place < placed.count, placed[place].first <= piece.last else { return piece }
-        let front = placed[place].first
-        while placed[place].last < piece.last {
-            let next = placed[place].last.next
-            place += 1
-            guard place < placed.count, placed[place].first == next else {
+        var pieceIndex = firstIndex(in: placed, endingAtOrAfter: piece.first)
+        guard pieceIndex < placed.count, placed[pieceIndex].first <= piece.last else {
+            return piece
+        }
+        let front = placed[pieceIndex].first
+        while placed[pieceIndex].last < piece.last {
+            let next = placed[pieceIndex].last.next
+            pieceIndex += 1
+            guard pieceIndex < placed.count, placed[pieceIndex].first == next else {
                 isBroken = true
                 break
             }
@@ -267,7 +269,7 @@ struct RecoveringGroup {
         return piece.first < front ? piece.cut(before: front) : nil
     }
 
-    private static func place(in pieces: [Piece], endingAtOrBehind index: LogIndex) -> Int {
+    private static func firstIndex(in pieces: [Piece], endingAtOrAfter index: LogIndex) -> Int {
         var (low, high) = (0, pieces.count)
         while low < high {
             let middle = (low + high) / 2

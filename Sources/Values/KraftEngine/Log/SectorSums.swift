@@ -94,12 +94,13 @@ enum SectorSums {
         let sectors = sectors(for: byteCount)
         var verdict = Verdict.sound
         for table in 0..<sectors.tables {
-            let index = (sectors.content + table) * sectorSize
-            let target = base + index
+            let tableOffset = (sectors.content + table) * sectorSize
+            let target = base + tableOffset
             let first = table * sumsPerTable
             let count = min(sumsPerTable, sectors.content - first)
             let seal = UInt64(littleEndian: target.loadUnaligned(as: UInt64.self))
-            guard seal == SectorSums.seal(of: target, nonce: nonce, offset: offset + index) else {
+            guard seal == SectorSums.seal(of: target, nonce: nonce, offset: offset + tableOffset)
+            else {
                 guard isZero(target) else { return .rotten }
                 verdict = .torn
                 continue

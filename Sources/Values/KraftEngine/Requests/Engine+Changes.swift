@@ -18,7 +18,7 @@ extension Engine {
         guard groups.isValid(slot), groups[slot].isRunning else {
             return refuse(.local(token), .groupNotFound)
         }
-        takeChange(slot, change, origin: .local(token), deadline: deadline, now: now)
+        admitChange(slot, change, origin: .local(token), deadline: deadline, now: now)
     }
 
     /// Gives up a membership change that waits for new members. False if it has gone on already, or if this
@@ -32,7 +32,7 @@ extension Engine {
         return isGivenUp
     }
 
-    private mutating func takeChange(
+    private mutating func admitChange(
         _ slot: GroupSlot, _ change: MembershipChange, origin: Origin, deadline: Instant,
         now: Instant
     ) {
@@ -152,7 +152,7 @@ extension Engine {
             return sendChangeReply(
                 origin, forwarded.group, .refused(.unavailable, leader: leader), .start)
         }
-        takeChange(
+        admitChange(
             slot, forwarded.change, origin: origin,
             deadline: now + configuration.timing.electionTimeout, now: now)
     }

@@ -68,7 +68,7 @@ extension Engine {
             }
             if refusal == .diskFull { return fullDisks(of: slot) }
         }
-        return blockingReason(of: slot) ?? disksInTheWay(slot)
+        return blockingReason(of: slot) ?? blockingDisks(slot)
             ?? ownFault(slot, now: now)
     }
 
@@ -81,7 +81,7 @@ extension Engine {
     }
 
     /// The disks without which the group has no majority.
-    private func disksInTheWay(_ slot: GroupSlot) -> String? {
+    private func blockingDisks(_ slot: GroupSlot) -> String? {
         func isBurdened(_ node: NodeID) -> Bool {
             guard node != configuration.node else { return disk.isBurdened }
             return peers.position(of: node).map { peers[$0].report.isBurdened } ?? false

@@ -82,15 +82,15 @@ struct StagingBuffer {
         target.storeBytes(of: UInt32(payload).littleEndian, as: UInt32.self)
         let kind = proposal.route == 0 ? proposal.kind : .routedCommand
         target.storeBytes(of: kind.rawValue, toByteOffset: 4, as: UInt8.self)
-        var index = target + LogFormat.entryHeaderSize
+        var cursor = target + LogFormat.entryHeaderSize
         if proposal.route != 0 {
-            index.storeBytes(of: proposal.route.littleEndian, as: UInt64.self)
-            index += 8
+            cursor.storeBytes(of: proposal.route.littleEndian, as: UInt64.self)
+            cursor += 8
         }
-        index.copyMemory(from: bytes.base + proposal.offset, byteCount: proposal.count)
-        if kind.isOfSession { EntryStamp.write(stamp, to: index) }
-        if kind == .keyRange { RangeOrder.stamp(index, count: proposal.count, stamp) }
-        return index + proposal.count
+        cursor.copyMemory(from: bytes.base + proposal.offset, byteCount: proposal.count)
+        if kind.isOfSession { EntryStamp.write(stamp, to: cursor) }
+        if kind == .keyRange { RangeOrder.stamp(cursor, count: proposal.count, stamp) }
+        return cursor + proposal.count
     }
 
     /// Empties the buffer for the next turn. Frees memory beyond the usual size.

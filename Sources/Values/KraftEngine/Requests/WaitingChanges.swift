@@ -12,7 +12,7 @@ struct WaitingChanges {
     var count: Int { changes.count }
     var isFull: Bool { changes.count >= WaitingChanges.limit }
 
-    subscript(place: Int) -> WaitingChange { changes[place] }
+    subscript(index: Int) -> WaitingChange { changes[index] }
 
     func contains(where matches: (MembershipChange) -> Bool) -> Bool {
         changes.contains { matches($0.change) }

@@ -90,7 +90,7 @@ extension Engine {
     /// Logs how far a peer's log is durable, if that has changed.
     mutating func recordDurable(of index: Int, now: Instant) {
         guard formats.inUse >= .withDurableBatches, hasLogRoom, !disk.isBurdened,
-            let update = roster.recordDurableUpdate(at: index)
+            let update = roster.takeUnloggedDurable(at: index)
         else { return }
         peers[index].nextDurableRecord = now + .seconds(1)
         var lists = NodeLists()
@@ -127,12 +127,12 @@ extension Engine {
     /// they came back empty, they could bootstrap a second cluster. They wouldn't know this node,
     /// which joined later, so this node must dial them while they listen at startup.
     func mayBeginAgain(_ index: Int) -> Bool {
-        let first = peers.indices.filter { isFirst(roster[$0].node) }
-        guard !isFirst(configuration.node), first.contains(index) else { return false }
-        return first.count { $0 == index || !peers[$0].isReady } * 2 > first.count
+        let founders = peers.indices.filter { isFounder(roster[$0].node) }
+        guard !isFounder(configuration.node), founders.contains(index) else { return false }
+        return founders.count { $0 == index || !peers[$0].isReady } * 2 > founders.count
     }
 
-    private func isFirst(_ node: NodeID) -> Bool {
+    private func isFounder(_ node: NodeID) -> Bool {
         let founding = bootEpochs.record.founding
         return founding.isKnown ? founding.members.contains(node) : roster.generation(of: node) == 0
     }

@@ -76,7 +76,7 @@ extension Engine {
     // MARK: Learning
 
     mutating func restoreRoster(_ lists: NodeLists, now: Instant) {
-        for entry in lists.roster { take(entry, now: now) }
+        for entry in lists.roster { applyRosterEntry(entry, now: now) }
         roster.hadFolder(Succession(of: configuration.node, in: lists))
         for neighbour in lists.neighbours {
             guard let index = roster.position(of: neighbour.node) else { continue }
@@ -94,7 +94,7 @@ extension Engine {
     mutating func learn(_ entry: RosterEntry, now: Instant) -> UInt64? {
         guard let update = roster.update(in: entry) else { return nil }
         let wasSuccessor = roster.isSuccessor
-        take(update, now: now)
+        applyRosterEntry(update, now: now)
         // The replicas here may have promised something in the old folder. That is logged before the
         // entry, so that no crash leaves them sound.
         if roster.isSuccessor, !wasSuccessor { doubtReplicas(now: now) }
@@ -102,7 +102,7 @@ extension Engine {
         return writeRecord(.roster, roster.record(of: entry.node))
     }
 
-    private mutating func take(_ entry: RosterEntry, now: Instant) {
+    private mutating func applyRosterEntry(_ entry: RosterEntry, now: Instant) {
         switch roster.take(entry, isConnected: peers.isReady(entry.node)) {
         case .own:
             guard roster.hasLeft else { return }
@@ -193,7 +193,7 @@ extension Engine {
                 continue
             }
             let dialled = roster[index].reachableAddress
-            guard roster.isSeen(index, at: entry.movedTo) else { continue }
+            guard roster.noteSeen(index, at: entry.movedTo) else { continue }
             redial(index, insteadOf: dialled, now: now)
         }
     }

@@ -24,7 +24,7 @@ struct Roster {
         fileprivate(set) var folder = AdmittedFolder.unnamed
         fileprivate(set) var identity = PeerIdentity()
         /// `identity.durable` has risen since it was logged.
-        fileprivate var isDurableUpdate = false
+        fileprivate var hasUnloggedDurable = false
         /// The address that the node itself announced first; empty before the first handshake.
         fileprivate var announcedAddress = ""
         /// Where the node says that it is, if it has moved.
@@ -84,7 +84,7 @@ struct Roster {
         /// The node wasn't known before. It gets the next index.
         case added
         /// - `isBack`: the node had left the cluster before.
-        case changed(place: Int, isBack: Bool, isMoved: Bool)
+        case changed(index: Int, isBack: Bool, isMoved: Bool)
         /// Nothing but details about a known node.
         case details
     }
@@ -124,7 +124,7 @@ struct Roster {
     var isShutOut: Bool { succession.formerStore != 0 && !namesLaterFolder }
 
     var count: Int { members.count }
-    subscript(place: Int) -> Member { members[place] }
+    subscript(index: Int) -> Member { members[index] }
 
     func position(of node: NodeID) -> Int? { members.firstIndex { $0.node == node } }
 
@@ -224,7 +224,7 @@ struct Roster {
         members[index].attempt = 0
         members[index].hasLeft = entry.hasLeft
         members[index].needsRemovalNotice = entry.hasLeft && !isConnected
-        return .changed(place: index, isBack: isBack, isMoved: isMoved)
+        return .changed(index: index, isBack: isBack, isMoved: isMoved)
     }
 
     // MARK: Leaving
@@ -356,7 +356,7 @@ struct Roster {
     }
 
     /// Another node is connected to this one at `address`. Returns whether that changes anything.
-    mutating func isSeen(_ index: Int, at address: String) -> Bool {
+    mutating func noteSeen(_ index: Int, at address: String) -> Bool {
         guard ![members[index].address, members[index].newAddress].contains(address) else {
             return false
         }
@@ -418,13 +418,13 @@ struct Roster {
     mutating func heard(durable: UInt64, at index: Int) {
         guard durable > members[index].identity.durable else { return }
         members[index].identity.durable = durable
-        members[index].isDurableUpdate = true
+        members[index].hasUnloggedDurable = true
     }
 
     /// The node's identity, if what it has said about its log isn't logged yet.
-    mutating func recordDurableUpdate(at index: Int) -> NodeLists.Neighbour? {
-        guard members[index].isDurableUpdate else { return nil }
-        members[index].isDurableUpdate = false
+    mutating func takeUnloggedDurable(at index: Int) -> NodeLists.Neighbour? {
+        guard members[index].hasUnloggedDurable else { return nil }
+        members[index].hasUnloggedDurable = false
         return .init(node: members[index].node, identity: members[index].identity)
     }
 

@@ -110,7 +110,7 @@ struct BriefSessions: Sendable {
         while count > BriefSessions.limit { horizon = entries.removeFirst().key }
     }
 
-    mutating func extendBootEpochs(by span: UInt64) {
+    mutating func delayExpiry(by span: UInt64) {
         for index in entries.indices { entries[index].session.lastUse += span }
     }
 

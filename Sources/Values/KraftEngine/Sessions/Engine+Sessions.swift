@@ -105,7 +105,7 @@ extension Engine {
                 return
             }
             let ticket = sessions.table.record(command.tag, at: index)
-            note = .carriedOut(ticket, position: applyScratch.count)
+            note = .executed(ticket, position: applyScratch.count)
             collect(slot, index, command.bytes)
         case .repeated(let first, let reply):
             rare.sessionRepeats += 1
@@ -162,11 +162,11 @@ extension Engine {
         guard let sessions = groups[slot].sessions, !sessions.notes.isEmpty else { return }
         for note in sessions.notes where note.isSettled(by: replies.count, upTo: last) {
             switch note {
-            case .carriedOut(let ticket, let position) where replies.isRefusal(position):
+            case .executed(let ticket, let position) where replies.isRefusal(position):
                 sessions.table.finish(ticket, reply: nil)
             case .repeats(let index, _, let position) where replies.isRefusal(position):
                 end(slot, index, .refused(.malformed))
-            case .carriedOut(let ticket, let position):
+            case .executed(let ticket, let position):
                 replies.writer.bytes[replies.reply(position)].withUnsafeBytes {
                     sessions.table.finish(ticket, reply: $0)
                 }

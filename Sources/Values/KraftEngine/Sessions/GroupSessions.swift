@@ -10,7 +10,7 @@ final class GroupSessions {
 
     enum Note {
         /// The command at `position` in the batch. Its reply must be stored.
-        case carriedOut(SessionTable.Ticket, position: Int)
+        case executed(SessionTable.Ticket, position: Int)
         /// The entry at `index` repeats the command at `position` in the batch.
         case repeats(index: LogIndex, first: LogIndex, position: Int)
         /// The outcome of the entry at `index` is known.
@@ -20,7 +20,7 @@ final class GroupSessions {
         /// `replyCount` replies and has applied the entries up to `last`.
         func isSettled(by replyCount: Int, upTo last: LogIndex) -> Bool {
             switch self {
-            case .carriedOut(_, let position): position < replyCount
+            case .executed(_, let position): position < replyCount
             case .repeats(let index, _, let position): position < replyCount && index <= last
             case .ended(let index, _): index <= last
             }
@@ -38,7 +38,7 @@ final class GroupSessions {
     /// The position in the batch of a command that has no reply yet.
     func position(of tag: SessionTag) -> Int? {
         for note in notes.reversed() {
-            if case .carriedOut(let ticket, let position) = note, ticket.tag == tag {
+            if case .executed(let ticket, let position) = note, ticket.tag == tag {
                 return position
             }
         }

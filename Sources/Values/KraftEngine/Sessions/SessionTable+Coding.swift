@@ -59,7 +59,7 @@ extension SessionTable {
             brief = try BriefSessions(from: &reader, clock: clock)
         }
         guard !isRenewalDue || !isEmpty else { throw ByteReader.Malformed() }
-        findQuietTime()
+        updateEarliestExpiry()
     }
 }
 

@@ -34,7 +34,7 @@ extension SessionTable {
         upgrade()
         catchUp(to: time.milliseconds)
         clock += lag
-        extendBootEpochs(by: lag)
+        delayExpiry(by: lag)
     }
 
     /// Merges in the sessions that arrived with a key range. Both tables must have jumped to the
@@ -48,7 +48,7 @@ extension SessionTable {
         clock = max(clock, other.clock)
         add(other)
         for index in ids.indices where !own.contains(ids[index]) { sessions[index].lastUse = clock }
-        findQuietTime()
+        updateEarliestExpiry()
     }
 
     /// Merges the tables. A session that has ended in either group has ended in the result.
@@ -58,10 +58,10 @@ extension SessionTable {
             brief?.unite(with: theirs)
         }
         let known = Set(ended)  // ordered: only for look-ups
-        let update = other.ended.filter { !known.contains($0) }
-        let over = known.union(update)  // ordered: only for look-ups
+        let addedEnded = other.ended.filter { !known.contains($0) }
+        let allEnded = known.union(addedEnded)  // ordered: only for look-ups
         // Neither group's ended ids may push out all of the other group's.
-        ended.append(contentsOf: update.suffix(SessionTable.endedLimit / 2))
+        ended.append(contentsOf: addedEnded.suffix(SessionTable.endedLimit / 2))
         var united: [(id: SessionID, session: Session)] = []
         var (mine, theirs) = (0, 0)
         while mine < ids.count || theirs < other.ids.count {
@@ -74,7 +74,7 @@ extension SessionTable {
             if isMine, isTheirs { session.unite(with: other.sessions[theirs]) }
             if isMine { mine += 1 }
             if isTheirs { theirs += 1 }
-            if !over.contains(id) { united.append((id, session)) }
+            if !allEnded.contains(id) { united.append((id, session)) }
         }
         if united.count > SessionTable.sessionLimit {
             // The least recently used sessions end.

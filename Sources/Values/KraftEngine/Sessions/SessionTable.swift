@@ -44,7 +44,7 @@ struct SessionTable: Sendable {
     /// The ids of the sessions that ended most recently, oldest first. At most `endedLimit`.
     var ended = Deque<SessionID>()
     /// A lower bound of the open sessions' expiry times. It saves `advance` a scan.
-    private var quietUntil: UInt64 = .max
+    private var earliestExpiry: UInt64 = .max
     /// The leader has changed since the last session entry.
     var isRenewalDue = false
     /// Nil until the group applies an entry that needs format 4 for its sessions. While this is
@@ -111,15 +111,15 @@ struct SessionTable: Sendable {
     mutating func advance(to time: UInt64) -> Int {
         catchUp(to: time)
         brief?.expire(at: clock)
-        guard clock > quietUntil else { return 0 }
+        guard clock > earliestExpiry else { return 0 }
         var kept = 0
-        quietUntil = .max
+        earliestExpiry = .max
         for index in ids.indices {
             guard clock <= sessions[index].expiry else {
                 remember(ended: ids[index])
                 continue
             }
-            quietUntil = min(quietUntil, sessions[index].expiry)
+            earliestExpiry = min(earliestExpiry, sessions[index].expiry)
             if kept < index {
                 ids[kept] = ids[index]
                 sessions.swapAt(kept, index)
@@ -146,25 +146,25 @@ struct SessionTable: Sendable {
         guard isRenewalDue else { return }
         guard brief != nil else { return renewAll() }
         isRenewalDue = false
-        extendBootEpochs(by: clock - before)
+        delayExpiry(by: clock - before)
     }
 
     /// Delays every session's expiry by `span`. The caller has advanced `clock` by at least `span`.
-    mutating func extendBootEpochs(by span: UInt64) {
+    mutating func delayExpiry(by span: UInt64) {
         guard span > 0 else { return }
         for index in sessions.indices { sessions[index].lastUse += span }
-        brief?.extendBootEpochs(by: span)
-        findQuietTime()
+        brief?.delayExpiry(by: span)
+        updateEarliestExpiry()
     }
 
     mutating func renewAll() {
         isRenewalDue = false
         for index in sessions.indices { sessions[index].lastUse = clock }
-        findQuietTime()
+        updateEarliestExpiry()
     }
 
-    mutating func findQuietTime() {
-        quietUntil = sessions.reduce(.max) { min($0, $1.expiry) }
+    mutating func updateEarliestExpiry() {
+        earliestExpiry = sessions.reduce(.max) { min($0, $1.expiry) }
     }
 
     private mutating func remember(ended id: SessionID) {
@@ -197,7 +197,7 @@ struct SessionTable: Sendable {
         let session = Session(openedAt: index, ttl: ttl, lastUse: clock)
         ids.insert(id, at: position)
         sessions.insert(session, at: position)
-        quietUntil = min(quietUntil, session.expiry)
+        earliestExpiry = min(earliestExpiry, session.expiry)
         return .opened(index)
     }
 

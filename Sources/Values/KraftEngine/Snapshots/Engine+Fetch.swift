@@ -252,7 +252,7 @@ extension Engine {
                 if snapshots.fetches.indices.count == count { number += 1 }
                 continue
             }
-            snapshots.fetches[number].look(now: now)
+            snapshots.fetches[number].retryOverdue(now: now)
             continueFetch(number, now: now)
             number += 1
         }

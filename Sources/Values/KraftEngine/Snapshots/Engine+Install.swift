@@ -235,8 +235,8 @@ extension Engine {
 
     /// When the next tick for snapshots is due.
     var snapshotDeadline: Instant {
-        let shapes = min(pendingSplits.deadline, handOvers.deadline)
-        let transfers = min(serveDeadline, min(snapshots.fetches.deadline, shapes))
+        let rangeChanges = min(pendingSplits.deadline, handOvers.deadline)
+        let transfers = min(serveDeadline, min(snapshots.fetches.deadline, rangeChanges))
         return min(
             transfers, min(snapshots.retired.deadline(upTo: log.completed), bulkDeadline))
     }

@@ -66,12 +66,12 @@ public struct SnapshotDecoder {
     /// Takes the next `wanted` bytes of the file. Pass fewer only if the file ends early.
     public mutating func take(_ part: UnsafeRawBufferPointer) throws(Damage) -> Item {
         guard part.count == wanted else { throw damage("the file ends too early") }
-        let item = try takeWhole(part)
+        let item = try decodePart(part)
         offset += UInt64(part.count)
         return item
     }
 
-    private mutating func takeWhole(_ part: UnsafeRawBufferPointer) throws(Damage) -> Item {
+    private mutating func decodePart(_ part: UnsafeRawBufferPointer) throws(Damage) -> Item {
         switch stage {
         case .preamble:
             guard part.elementsEqual(SnapshotFormat.preamble(name)) else {
@@ -80,19 +80,19 @@ public struct SnapshotDecoder {
             }
             stage = .header
             return .none
-        case .header: return try takeHeader(part)
+        case .header: return try decodeHeader(part)
         case .payload(let kind, let head, let checksum):
             let start = offset - UInt64(SnapshotFormat.frameHeaderSize)
             guard
                 checksum
                     == SnapshotFormat.checksum(part, head: head, nonce: name.nonce, offset: start)
             else { throw damage("wrong checksum") }
-            return try takePayload(kind, part)
+            return try decodePayload(kind, part)
         case .ended: throw damage("there is more after the end")
         }
     }
 
-    private mutating func takeHeader(_ part: UnsafeRawBufferPointer) throws(Damage) -> Item {
+    private mutating func decodeHeader(_ part: UnsafeRawBufferPointer) throws(Damage) -> Item {
         let head = UInt64(littleEndian: part.loadUnaligned(as: UInt64.self))
         let checksum = part.loadUnaligned(fromByteOffset: 8, as: UInt64.self)
         let count = Int(head & 0xFFFF_FFFF)
@@ -104,10 +104,10 @@ public struct SnapshotDecoder {
         guard count == 0 else { return .none }
         offset += UInt64(SnapshotFormat.frameHeaderSize)
         defer { offset -= UInt64(SnapshotFormat.frameHeaderSize) }
-        return try takeWhole(UnsafeRawBufferPointer(start: nil, count: 0))
+        return try decodePart(UnsafeRawBufferPointer(start: nil, count: 0))
     }
 
-    private mutating func takePayload(
+    private mutating func decodePayload(
         _ kind: SnapshotFormat.FrameKind, _ part: UnsafeRawBufferPointer
     ) throws(Damage) -> Item {
         stage = .header

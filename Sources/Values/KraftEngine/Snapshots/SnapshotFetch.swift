@@ -155,7 +155,7 @@ struct SnapshotFetch {
     func isTimedOut(now: Instant) -> Bool { now >= lastProgress + SnapshotFetch.timeout }
 
     /// Called at `nextCheck`. Requests again whatever is overdue.
-    mutating func look(now: Instant) {
+    mutating func retryOverdue(now: Instant) {
         nextCheck = now + SnapshotFetch.partTimeout
         if now >= lastProgress + SnapshotFetch.partTimeout, writing == nil { requested = received }
     }

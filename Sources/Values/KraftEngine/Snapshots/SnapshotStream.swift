@@ -26,7 +26,7 @@ struct SnapshotStream {
         while !rest.isEmpty {
             let wanted = decoder.wanted
             if held.isEmpty, rest.count >= wanted, wanted > 0 {
-                try take(UnsafeRawBufferPointer(rebasing: rest[..<wanted]), visit)
+                try decode(UnsafeRawBufferPointer(rebasing: rest[..<wanted]), visit)
                 rest = UnsafeRawBufferPointer(rebasing: rest[wanted...])
                 continue
             }
@@ -40,14 +40,14 @@ struct SnapshotStream {
             var damage: SnapshotDecoder.Damage?
             whole.withUnsafeBytes { part in
                 do throws(SnapshotDecoder.Damage) {
-                    try take(part, visit)
+                    try decode(part, visit)
                 } catch { damage = error }
             }
             if let damage { throw damage }
         }
     }
 
-    private mutating func take(
+    private mutating func decode(
         _ part: UnsafeRawBufferPointer, _ visit: (SnapshotDecoder.Item) -> Void
     ) throws(SnapshotDecoder.Damage) {
         let item = try decoder.take(part)

@@ -4,10 +4,10 @@ import RaftCore
 extension Group {
     /// After this many advances for the same deadline, each further one waits for a pause. Either
     /// the machine has much to do, or it never does what is due.
-    private static let hurriedAdvances = 1_000
+    private static let unthrottledAdvances = 1_000
 
     /// The length of that pause.
-    private static let hurriedPause = Nanoseconds.milliseconds(5)
+    private static let throttlePause = Nanoseconds.milliseconds(5)
 
     /// Stores the machine's next deadline. `hasAdvanced` is true if the machine has just been
     /// advanced.
@@ -17,8 +17,8 @@ extension Group {
             advance.repeats = 0
         } else if hasAdvanced, deadline <= time {
             advance.repeats += 1
-            if advance.repeats > Group.hurriedAdvances {
-                advance.nextTry = now + Group.hurriedPause
+            if advance.repeats > Group.unthrottledAdvances {
+                advance.nextTry = now + Group.throttlePause
             }
         }
         self.deadline = deadline
