@@ -114,32 +114,32 @@ final class GroupAdapters: Sendable {
 
 extension NodeDriver {
     func claim(_ name: GroupName) throws(KraftError) {
-        try places?.claim(name, at: place)
+        try groupAdapters?.claim(name, at: adapterIndex)
     }
 
     /// Whether this adapter owns a group that this node was invited into. A leader may invite it
     /// although the name is in use. Then this replica votes and stores entries, but must not be
     /// opened.
-    func keeps(_ name: GroupName) -> Bool {
-        guard let places, !places.holds(name, at: place) else { return true }
+    func tryClaim(_ name: GroupName) -> Bool {
+        guard let groupAdapters, !groupAdapters.holds(name, at: adapterIndex) else { return true }
         reportStray(name)
         return false
     }
 
     /// Claims the names of the groups that were recovered from disk.
     func claimRecovered() {
-        guard let places else { return }
+        guard let groupAdapters else { return }
         for slot in engine.slots {
             let name = engine.status(of: slot).name
-            if !places.recovered(name, at: place) { reportStray(name) }
+            if !groupAdapters.recovered(name, at: adapterIndex) { reportStray(name) }
         }
     }
 
     /// Shares with the other adapters whether this adapter has users' data. A bootstrap conflict is
     /// decided by the data of the whole node.
     func exchangeHoldings() {
-        guard let places else { return }
-        let others = places.exchange(engine.holdingOfGroups, at: place)
+        guard let groupAdapters else { return }
+        let others = groupAdapters.exchange(engine.holdingOfGroups, at: adapterIndex)
         engine.setHoldingOfOtherLoops(others)
     }
 
@@ -150,6 +150,8 @@ extension NodeDriver {
 
     /// Releases a name if this adapter's engine has no such group.
     func releaseIfGone(_ name: GroupName) {
-        if let places, engine.slot(of: name) == nil { places.release(name, from: place) }
+        if let groupAdapters, engine.slot(of: name) == nil {
+            groupAdapters.release(name, from: adapterIndex)
+        }
     }
 }

@@ -10,15 +10,15 @@ final class RunningNode: Sendable {
     /// The shared adapter, then the dedicated ones.
     let runtimes: [NodeRuntime]
     let fence: Fence
-    private let places: GroupAdapters?
+    private let groupAdapters: GroupAdapters?
     /// The node founds no cluster before this time.
     let listensUntil: ContinuousClock.Instant
     private let isBegun = Atomic(false)
 
     var shared: NodeRuntime { runtimes[0] }
 
-    private init(_ runtimes: [NodeRuntime], _ indexes: GroupAdapters?, _ fence: Fence) {
-        (self.runtimes, self.places, self.fence) = (runtimes, indexes, fence)
+    private init(_ runtimes: [NodeRuntime], _ groupAdapters: GroupAdapters?, _ fence: Fence) {
+        (self.runtimes, self.groupAdapters, self.fence) = (runtimes, groupAdapters, fence)
         listensUntil = .now + (runtimes.first?.configuration.listeningTime ?? .zero)
     }
 
@@ -41,10 +41,10 @@ final class RunningNode: Sendable {
         try configuration.refuseForgottenAdapters()
         try configuration.refuseEmptiedAdapters()
         let parts = configuration.fittedToMemory.parts
-        let places = parts.count > 1 ? GroupAdapters(parts.map(\.adapter)) : nil
+        let groupAdapters = parts.count > 1 ? GroupAdapters(parts.map(\.adapter)) : nil
         // Must come before the first work on any loop. `FileSnapshots` leaves one of four threads
         // to its own loop's log, but doesn't know about other loops.
-        if places != nil { EventLoop.wantPool(threadCount: 4 * parts.count) }
+        if groupAdapters != nil { EventLoop.wantPool(threadCount: 4 * parts.count) }
         let (fence, memory) = (Fence(), MemoryWatch(configuration))
         var runtimes: [NodeRuntime] = []
         do throws(KraftError) {
@@ -53,15 +53,15 @@ final class RunningNode: Sendable {
                 runtimes.append(
                     try await NodeRuntime.start(
                         part.configuration, adapter: part.adapter,
-                        place: places.map { ($0, index) }, hub: hub, keyspaces: keyspaces,
+                        location: groupAdapters.map { ($0, index) }, hub: hub, keyspaces: keyspaces,
                         memory: memory, whenFenced: fence.raise))
             }
             try configuration.markAdapters()
         } catch {
-            await RunningNode(runtimes, places, fence).end()
+            await RunningNode(runtimes, groupAdapters, fence).end()
             throw error
         }
-        return RunningNode(runtimes, places, fence)
+        return RunningNode(runtimes, groupAdapters, fence)
     }
 
     /// Hands over leadership, flushes and closes, on all adapters at once. Takes at most ten
@@ -99,7 +99,7 @@ final class RunningNode: Sendable {
     /// The adapter that a group is on; the shared one if the group isn't here. Throws `conflict` if
     /// several hold it and none owns it.
     func runtime(of group: GroupName) throws(KraftError) -> NodeRuntime {
-        runtimes[try places?.find(group) ?? 0]
+        runtimes[try groupAdapters?.find(group) ?? 0]
     }
 
     /// The adapter with this name; nil is the shared one. Throws `badRequest` if there is none.

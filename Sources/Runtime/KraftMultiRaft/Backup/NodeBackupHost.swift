@@ -79,7 +79,7 @@ private struct NodeBackupHost: BackupHost {
 
     func pause(for length: Duration) async {
         _ = await node.all { driver in
-            driver.noteUpdate()
+            driver.noteInput()
             let end = driver.now + Nanoseconds(length)
             for slot in slots(driver) { driver.engine.pause(slot, until: end) }
         }
@@ -102,7 +102,7 @@ private struct NodeBackupHost: BackupHost {
 
     func endPause() async {
         _ = await node.all { driver in
-            driver.noteUpdate()
+            driver.noteInput()
             for slot in slots(driver) { driver.engine.endPause(slot, now: driver.now) }
         }
     }

@@ -13,7 +13,7 @@ extension NodeDriver {
             return call.fail(KraftError(.conflict, "a witness holds no data", group: name))
         }
         guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
-        noteUpdate()
+        noteInput()
         // All of its keys are wanted, whichever they are.
         engine.read(
             slot, .linearizable, route: engine.status(of: slot).epoch, token: token,
@@ -63,7 +63,7 @@ extension NodeDriver {
         guard isServing else { throw .notRunning(name) }
         guard let slot = engine.slot(of: name) else { throw .noSuchGroup(name) }
         try checkEmpty(name, slot, try emptyMachine(name))
-        noteUpdate()
+        noteInput()
         try engine.adopt(slot, work.adoption, byteCount: work.byteCount, now: now)
         logger.notice(
             "the group adopted the state of a backup",

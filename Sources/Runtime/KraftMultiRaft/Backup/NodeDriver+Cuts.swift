@@ -47,7 +47,7 @@ extension NodeDriver {
         guard let token = calls.add(call) else {
             return call.fail(.tooManyCalls(engine.name(of: slot)))
         }
-        noteUpdate()
+        noteInput()
         engine.order(order, slot, token: token, deadline: deadline)
     }
 }

@@ -6,7 +6,7 @@
 struct CallTable {
     /// The limit of commands in one call.
     static let positionLimit = 1 << 20
-    private static let placeLimit = 1 << 24
+    private static let entryLimit = 1 << 24
     private static let generationMask: UInt64 = 0x7_FFFF
 
     private struct Entry {
@@ -37,7 +37,7 @@ struct CallTable {
         if let last = free.popLast() {
             index = last
         } else {
-            guard entries.count < CallTable.placeLimit else { return nil }
+            guard entries.count < CallTable.entryLimit else { return nil }
             index = entries.count
             entries.append(Entry())
         }
@@ -48,7 +48,7 @@ struct CallTable {
 
     /// The call and position of a token whose request has ended; nil if it had already ended.
     mutating func take(_ token: RequestToken) -> (call: Call, position: Int)? {
-        let index = Int(token >> 20) & (CallTable.placeLimit - 1)
+        let index = Int(token >> 20) & (CallTable.entryLimit - 1)
         let position = Int(token) & (CallTable.positionLimit - 1)
         precondition(index < entries.count, "an unknown token")
         guard entries[index].generation == token >> 44 else { return nil }

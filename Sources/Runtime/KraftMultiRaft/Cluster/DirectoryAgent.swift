@@ -119,7 +119,9 @@ package final class DirectoryAgent: Sendable {
             await kraft.openDirectory()
             await awaitProgram(kraft)
             while !Task.isCancelled, kraft.running != nil {
-                if state.withLock({ $0.nodeAgent.needsSummaries }) { await summary(at: kraft) }
+                if state.withLock({ $0.nodeAgent.needsSummaries }) {
+                    await submitSummary(of: kraft)
+                }
                 if await isDue(kraft) {
                     if await kraft.cluster.hasDirectory() { await DirectoryRound(kraft).run() }
                     state.withLock { $0.rounds.ended += 1 }
@@ -151,7 +153,7 @@ package final class DirectoryAgent: Sendable {
 
     /// Passes a cheap summary of the node to the node agent, which uses it to decide when a round
     /// is due.
-    private func summary(at kraft: KraftMultiRaft) async {
+    private func submitSummary(of kraft: KraftMultiRaft) async {
         let loops = await kraft.running?.all { driver in
             (
                 groups: driver.engine.groupCount, led: driver.engine.groupsLed,

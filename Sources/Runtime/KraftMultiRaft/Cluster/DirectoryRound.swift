@@ -20,7 +20,7 @@ struct DirectoryRound {
         let status = await kraft.status()
         guard !status.hasLeft, kraft.running != nil else { return }
         let observation = await observe(status)
-        var effects = conduct { $0.look(observation, at: .loopClock) }[...]
+        var effects = withNodeAgent { $0.look(observation, at: .loopClock) }[...]
         while let effect = effects.popFirst(), !Task.isCancelled {
             do throws(KraftError) {
                 effects += try await perform(effect, after: observation)
@@ -30,10 +30,12 @@ struct DirectoryRound {
         }
         let plans = kraft.agent.office?.directory.plans.filter(\.isRunning) ?? []
         kraft.ownPlans.times.begun(plans.map { .init(.directory($0.id)) }, in: cluster)
-        await enterPlaced(status)
+        await registerPlaced(status)
     }
 
-    private func conduct(_ body: (inout NodeAgent) -> [NodeAgent.Effect]) -> [NodeAgent.Effect] {
+    private func withNodeAgent(
+        _ body: (inout NodeAgent) -> [NodeAgent.Effect]
+    ) -> [NodeAgent.Effect] {
         kraft.agent.state.withLock { body(&$0.nodeAgent) }
     }
 
@@ -84,10 +86,10 @@ struct DirectoryRound {
         switch effect {
         case .report(let bytes):
             let answer = await send(.report(bytes))
-            return conduct { $0.take(answer: answer) }
+            return withNodeAgent { $0.take(answer: answer) }
         case .readDirectory:
             let found = try? await directory.read()
-            return conduct { $0.take(found, at: .loopClock) }
+            return withNodeAgent { $0.take(found, at: .loopClock) }
         case .propose(let command): try await directory.propose(command)
         case .expel(let node, let command):
             try await cluster.expel(node)
@@ -150,7 +152,7 @@ struct DirectoryRound {
     }
 
     /// Asks the directory to list what the program has given to placement.
-    private func enterPlaced(_ status: NodeStatus) async {
+    private func registerPlaced(_ status: NodeStatus) async {
         let table = kraft.agent.table
         guard table.version > Epoch(0) else { return }
         let all = kraft.agent.state.withLock { $0.placed }

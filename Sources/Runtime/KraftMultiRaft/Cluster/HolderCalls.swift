@@ -146,7 +146,7 @@ struct HolderCalls {
                     return .retry(after: error)
                 }
                 guard error.code == .badRequest else { throw error }
-                id = try await earlier(change, name)
+                id = try await earlierChange(change, name)
             }
             let members = ((try? await kraft.status(of: name.string)) ?? before).members
             let count = change.copies(after: members)
@@ -174,7 +174,7 @@ struct HolderCalls {
     /// Handles a refused change that may be a repeat. If the group already has the requested
     /// members, returns the change that made it so. Otherwise throws the reason for the refusal, as
     /// far as this node knows it.
-    private func earlier(
+    private func earlierChange(
         _ change: MembershipChange, _ name: GroupName
     ) async throws(KraftError) -> ChangeID {
         let (group, peers) = (try await kraft.status(of: name.string), await kraft.peers())

@@ -22,7 +22,7 @@ extension KraftCluster {
             return []
         }
         guard await hasDirectory() else {
-            try await leaveByHand(node, deadline)
+            try await leaveWithoutDirectory(node, deadline)
             return []
         }
         let plan = try await drain(node, timeout: timeout)
@@ -50,7 +50,7 @@ extension KraftCluster {
     /// Removes a node from a cluster without a directory. Each live node removes it from the groups
     /// that it holds. The progress is stored in the groups themselves, so a retry continues where
     /// this call stopped.
-    private func leaveByHand(
+    private func leaveWithoutDirectory(
         _ node: NodeID, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) {
         let peers = await kraft.peers()

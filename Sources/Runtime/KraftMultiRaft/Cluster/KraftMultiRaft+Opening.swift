@@ -197,7 +197,7 @@ extension KraftMultiRaft {
         try opened?.get()
         let (table, isNew) = try keyspaces.enter(
             KeyedKeyspace<Machine>(
-                fresh, adapterIndex: runtime.driver.place,
+                fresh, adapterIndex: runtime.driver.adapterIndex,
                 attachment: KeyspaceAttachment(fresh, dormancy: dormancy)))
         // `isNew` is true only in the first call. So nothing may fail before the provider is
         // installed, unless the node is stopping.

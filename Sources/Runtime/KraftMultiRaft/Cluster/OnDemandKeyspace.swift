@@ -49,15 +49,15 @@ public final class OnDemandKeyspace<Schema: KeyspaceSchema>: Sendable {
 final class Dormancy: Sendable {
     /// Opens the first groups, if this node is a founder of a cluster without a directory. Returns
     /// the number of founders, or 0 if the node opens nothing.
-    typealias Found = @Sendable (KraftMultiRaft, Dormancy) async throws(KraftError) -> Int
+    typealias Bootstrap = @Sendable (KraftMultiRaft, Dormancy) async throws(KraftError) -> Int
 
     let wanted: NewKeyspace
-    private let found: Found
+    private let bootstrap: Bootstrap
     private let hasEnded = Atomic(false)
     private let hasReplica = Atomic(false)
 
-    init(_ wanted: NewKeyspace, found: @escaping Found) {
-        (self.wanted, self.found) = (wanted, found)
+    init(_ wanted: NewKeyspace, bootstrap: @escaping Bootstrap) {
+        (self.wanted, self.bootstrap) = (wanted, bootstrap)
     }
 
     /// Whether enough nodes have the keyspace's groups. Once true, it stays true.
@@ -69,7 +69,7 @@ final class Dormancy: Sendable {
     func noteReplica() { hasReplica.store(true, ordering: .releasing) }
 
     /// Executes a `begin` request. The answer is empty if the keyspace's groups are running.
-    /// Otherwise it is one byte, with the result of `found`.
+    /// Otherwise it is one byte, with the result of `bootstrap`.
     func answer(on kraft: KraftMultiRaft, _ table: KeyspaceTable) async throws(KraftError)
         -> [UInt8]
     {
@@ -78,7 +78,7 @@ final class Dormancy: Sendable {
         }) {
             end()
         }
-        return isOver ? [] : [UInt8(clamping: try await found(kraft, self))]
+        return isOver ? [] : [UInt8(clamping: try await bootstrap(kraft, self))]
     }
 }
 

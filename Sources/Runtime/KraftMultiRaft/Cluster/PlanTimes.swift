@@ -5,7 +5,7 @@ import Synchronization
 /// they are lost when the node restarts.
 final class PlanTimes: Sendable {
     private static let limit = 4_096
-    private static let lookPause = Duration.milliseconds(500)
+    private static let pollInterval = Duration.milliseconds(500)
 
     private struct State {
         var times: [ClusterPlan.ID: (begun: UInt64, ended: UInt64?)] = [:]
@@ -37,7 +37,7 @@ final class PlanTimes: Sendable {
                     state.isWatched = isRunning || state.times.values.contains { $0.begun >= asked }
                     return state.isWatched
                 }
-                if isWatched { try? await Task.sleep(for: PlanTimes.lookPause) }
+                if isWatched { try? await Task.sleep(for: PlanTimes.pollInterval) }
             }
         }
     }

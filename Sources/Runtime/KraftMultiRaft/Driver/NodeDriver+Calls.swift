@@ -3,8 +3,7 @@ import KraftLoop
 extension LoopTimer: RepeatingTimer {}
 
 extension NodeDriver: CallHost {
-    package var adapterIndex: Int { place }
-    package var hasAdapters: Bool { places != nil }
+    package var hasAdapters: Bool { groupAdapters != nil }
     package var hasLivingPeer: Bool { peersSeen.values.contains { $0.isAlive } }
     package var format: FormatVersion { engine.format }
 
@@ -32,7 +31,7 @@ extension NodeDriver: CallHost {
         _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, session: SessionTag?, route: Epoch,
         token: RequestToken, deadline: Instant
     ) {
-        noteUpdate()
+        noteInput()
         let token = token | NodeDriver.localBit
         if let session {
             engine.propose(
@@ -46,7 +45,7 @@ extension NodeDriver: CallHost {
     package func changeSessions(
         _ slot: GroupSlot, _ change: SessionChange, token: RequestToken, deadline: Instant
     ) {
-        noteUpdate()
+        noteInput()
         engine.changeSessions(
             slot, change, token: token | NodeDriver.localBit, deadline: deadline, now: now)
     }

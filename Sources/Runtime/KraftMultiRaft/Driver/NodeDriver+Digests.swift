@@ -46,6 +46,6 @@ extension NodeDriver {
         guard !digests.ready.isEmpty else { return }
         let ready = digests.ready
         digests.ready.removeAll(keepingCapacity: true)
-        for one in ready { step(.digested(one.group, one.index, one.digest)) }
+        for item in ready { step(.digested(item.group, item.index, item.digest)) }
     }
 }

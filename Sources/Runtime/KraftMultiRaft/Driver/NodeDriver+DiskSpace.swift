@@ -27,7 +27,7 @@ extension NodeDriver {
         } then: { [self] space in
             diskWatch.isUnderWay = false
             guard isServing, let space else { return }
-            noteUpdate()
+            noteInput()
             engine.setDiskSpace(space, now: now) { [groups] slot in
                 guard groups.indices.contains(slot.rawValue), let box = groups[slot.rawValue]?.box,
                     box.readiness == .ready

@@ -104,7 +104,7 @@ extension NodeDriver {
             }
             return
         }
-        guard let (call, position) = take(completion.token) else { return }
+        guard let (call, position) = takeCall(completion.token) else { return }
         if completion.outcome.mayBeHindered { explain(completion.outcome, to: call) }
         call.completed(position, completion.outcome, reply: reply)
     }
@@ -144,7 +144,7 @@ extension NodeDriver {
 
     /// The call that a token belongs to. A fenced node has already ended all calls.
     @inline(__always)
-    private func take(_ token: RequestToken) -> (call: Call, position: Int)? {
+    private func takeCall(_ token: RequestToken) -> (call: Call, position: Int)? {
         let taken = calls.take(token)
         precondition(taken != nil || isFenced, "the engine completed a token twice")
         return taken
@@ -159,7 +159,7 @@ extension NodeDriver {
             }
             return
         }
-        guard let (call, _) = take(token) else { return }
+        guard let (call, _) = takeCall(token) else { return }
         answer(call, slot)
     }
 

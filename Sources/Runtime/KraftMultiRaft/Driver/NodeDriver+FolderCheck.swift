@@ -57,7 +57,7 @@ extension NodeDriver {
         } then: { [self] missing in
             folderCheck.next = nextSlot == 0 ? now + FolderCheck.interval : now
             guard isServing else { return }
-            if !missing.snapshots.isEmpty || !missing.folders.isEmpty { noteUpdate() }
+            if !missing.snapshots.isEmpty || !missing.folders.isEmpty { noteInput() }
             for (state, path) in missing.folders { engine.folderDeleted(path, of: state, now: now) }
             for state in missing.snapshots { engine.snapshotDeleted(of: state) }
             // The log may have given a segment up meanwhile.
@@ -66,7 +66,7 @@ extension NodeDriver {
                 let path = segment.map(directory.path(of:))
                     ?? missing.marks.first(where: folderCheck.marks.contains)
             else { return folderCheck.marks.formUnion(Set(marks).subtracting(missing.marks)) }
-            noteUpdate()
+            noteInput()
             engine.fileDeleted(path, now: now)
         }
     }

@@ -19,7 +19,7 @@ extension NodeDriver {
             }
             stopOpening(name, in: slot)
         }
-        noteUpdate()
+        noteInput()
         let opener = OpenCall(call, group: name, driver: self)
         do throws(KraftError) {
             guard let token = calls.add(opener) else { throw .tooManyCalls(name) }
@@ -108,7 +108,7 @@ extension NodeDriver {
         dropMachine(of: slot)
         traps.forget(engine.id(of: slot))
         registry.remove(name)
-        noteUpdate()
+        noteInput()
         engine.removeGroup(slot, isReplaced: isReplaced, token: token, now: now)
     }
 
@@ -116,7 +116,7 @@ extension NodeDriver {
     func setStopped(_ name: GroupName, _ isStopped: Bool) throws(KraftError) {
         guard isServing else { throw .notRunning(name) }
         guard let slot = engine.slot(of: name) else { throw .noSuchGroup(name) }
-        noteUpdate()
+        noteInput()
         if isStopped {
             engine.stopGroup(slot, now: now)
         } else {
@@ -128,14 +128,14 @@ extension NodeDriver {
     func stepDown(_ name: GroupName) throws(KraftError) {
         guard isServing else { throw .notRunning(name) }
         guard let slot = engine.slot(of: name) else { throw .noSuchGroup(name) }
-        noteUpdate()
+        noteInput()
         engine.stepDown(slot, now: now)
     }
 
     func forceElection(_ name: GroupName) throws(KraftError) {
         guard isServing else { throw .notRunning(name) }
         guard let slot = engine.slot(of: name) else { throw .noSuchGroup(name) }
-        noteUpdate()
+        noteInput()
         guard engine.forceElection(slot, now: now) else {
             throw KraftError(.conflict, "this node can't lead the group", group: name)
         }
@@ -145,7 +145,7 @@ extension NodeDriver {
         guard isServing else { return call.fail(.notRunning(name)) }
         guard let slot = engine.slot(of: name) else { return call.fail(.noSuchGroup(name)) }
         guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
-        noteUpdate()
+        noteInput()
         engine.transfer(slot, to: node, token: token, deadline: deadline, now: now)
     }
 

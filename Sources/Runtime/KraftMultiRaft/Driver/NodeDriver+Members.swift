@@ -10,7 +10,7 @@ extension NodeDriver {
         guard isServing else { return call.fail(.notRunning(name)) }
         guard let slot = engine.slot(of: name) else { return call.fail(.noSuchGroup(name)) }
         guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
-        noteUpdate()
+        noteInput()
         call.whenBegun = { [self] change in
             begunChanges.append(change)
             if begunChanges.count > NodeDriver.begunLimit { begunChanges.removeFirst() }
@@ -25,7 +25,7 @@ extension NodeDriver {
     func cancel(_ change: ChangeID) throws(KraftError) {
         guard isServing else { throw .notRunning(change.group) }
         guard let slot = engine.slot(of: change.group) else { throw .noSuchGroup(change.group) }
-        noteUpdate()
+        noteInput()
         guard engine.giveUp(change.position, in: slot, now: now) else {
             throw KraftError(
                 .conflict, "only a change whose new members are catching up can be cancelled",
@@ -67,13 +67,13 @@ extension NodeDriver {
     }
 
     func join(_ node: NodeID, address: String, call: DoneCall) {
-        roster(call) { token throws(KraftError) in
+        changeRoster(call) { token throws(KraftError) in
             try engine.join(node, address: address, token: token, now: now)
         }
     }
 
     func readmit(_ node: NodeID, _ unknownPeer: UnknownPeer, call: DoneCall) {
-        roster(call) { token throws(KraftError) in
+        changeRoster(call) { token throws(KraftError) in
             try engine.readmit(
                 node, address: unknownPeer.address, store: unknownPeer.store, token: token, now: now
             )
@@ -81,22 +81,22 @@ extension NodeDriver {
     }
 
     func leave(_ node: NodeID, call: DoneCall) {
-        roster(call) { token throws(KraftError) in
+        changeRoster(call) { token throws(KraftError) in
             try engine.leave(node, token: token, now: now)
         }
     }
 
     func setInfo(_ info: String) throws(KraftError) {
-        noteUpdate()
+        noteInput()
         try engine.setInfo(info)
     }
 
-    private func roster(_ call: DoneCall, _ body: (RequestToken) throws(KraftError) -> Void) {
+    private func changeRoster(_ call: DoneCall, _ body: (RequestToken) throws(KraftError) -> Void) {
         guard isServing else { return call.fail(.notRunning()) }
         guard let token = calls.add(call) else {
             return call.fail(KraftError(.overloaded, "too many requests are under way"))
         }
-        noteUpdate()
+        noteInput()
         do throws(KraftError) { try body(token) } catch {
             _ = calls.take(token)
             call.fail(error)

@@ -11,7 +11,7 @@ extension NodeDriver {
         case .groupCreated(let slot, let name):
             logger.info("group created", metadata: ["group": "\(name)"])
             hub.publish(.groupCreated(group: name))
-            if keeps(name) { openInvited(slot, name) }
+            if tryClaim(name) { openInvited(slot, name) }
         case .groupRemoved(let slot, let name, let id, _):
             logger.info("group removed", metadata: ["group": "\(name)"])
             hub.publish(.groupRemoved(group: name))
@@ -81,7 +81,7 @@ extension NodeDriver {
             let isDue = dials.mayLog("\(peer) \(address ?? "") \(reason)", at: now)
             logger.log(level: isDue ? .warning : .debug, "connection refused", metadata: metadata)
             if isDue { remember(.refusal, "a connection was refused: \(reason)") }
-            hub.publish(.connectionRefused(peer: peer, reason: words(reason)))
+            hub.publish(.connectionRefused(peer: peer, reason: withAdapterName(reason)))
         case .foundingConflict(let node, let reason, let isOutvoted):
             logger.error(
                 isOutvoted
@@ -102,14 +102,15 @@ extension NodeDriver {
                 metadata: [
                     "segment": "\(segment)", "offset": "\(offset)", "reason": "\(reason)",
                 ])
-            hub.publish(.logDamaged(segment: segment, offset: offset, reason: words(reason)))
+            hub.publish(
+                .logDamaged(segment: segment, offset: offset, reason: withAdapterName(reason)))
         case .snapshotTaken, .snapshotInstalled, .snapshotFailed, .replicaDamaged, .restoreFailed:
             reportSnapshot(notice)
         case .memberDamaged, .replacementBegun, .replacementDone: reportRepair(notice)
         case .fenced(let reason):
             (isFenced, fenceReason) = (true, reason)
             logger.critical("node fenced", metadata: ["reason": "\(reason)"])
-            hub.publish(.fenced(reason: words(reason)))
+            hub.publish(.fenced(reason: withAdapterName(reason)))
             // This turn's completions have been delivered. Calls that still wait for the disk would
             // never end.
             for call in calls.removeAll() { call.abandon() }
@@ -137,7 +138,7 @@ extension NodeDriver {
     }
 
     /// Adds the adapter's name, unless it is the shared one.
-    private func words(_ reason: String) -> String {
+    private func withAdapterName(_ reason: String) -> String {
         adapter.map { "adapter \($0): \(reason)" } ?? reason
     }
 
@@ -181,7 +182,7 @@ extension NodeDriver {
         guard now >= meter.due else { return }
         if adapter == nil { hub.roundTime.store(roundTime.rawValue, ordering: .relaxed) }
         watch(isRoutine: true)
-        tellStory()
+        logLeadersAndQuorum()
         meter.publish(
             nodeMetrics, log: engine.logStatus, groups: engine.groupCount,
             groupsLed: engine.groupsLed, peersConnected: peersSeen.values.count { $0.isConnected })

@@ -28,7 +28,7 @@ extension NodeDriver {
             return call.fail(
                 KraftError(.overloaded, "too many requests are under way", group: call.group))
         }
-        noteUpdate()
+        noteInput()
         let command = UnsafeRawBufferPointer(
             rebasing: bytes[submission.start..<submission.start + submission.count])
         switch submission.kind {
@@ -101,7 +101,7 @@ extension NodeDriver {
         _ slot: GroupSlot, _ command: UnsafeRawBufferPointer, token: RequestToken,
         deadline: Instant
     ) {
-        noteUpdate()
+        noteInput()
         engine.propose(
             slot, command, token: token | NodeDriver.localBit, deadline: deadline, now: now)
     }
@@ -111,7 +111,7 @@ extension NodeDriver {
         _ slot: GroupSlot, _ freshness: ReadFreshness, route: Epoch? = nil, token: RequestToken,
         deadline: Instant
     ) {
-        noteUpdate()
+        noteInput()
         engine.read(
             slot, freshness, route: route, token: token | NodeDriver.localBit, deadline: deadline,
             now: now)

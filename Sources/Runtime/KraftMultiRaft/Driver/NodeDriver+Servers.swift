@@ -48,7 +48,7 @@ extension NodeDriver {
     /// Sends a message to another node's server. False if there is no connection or no room.
     package func sendToServer(of node: NodeID, _ message: [UInt8]) -> Bool {
         guard shutdown != .done else { return false }
-        noteUpdate()
+        noteInput()
         return message.withUnsafeBytes { engine.sendToServer(of: node, $0) }
     }
 

@@ -37,7 +37,7 @@ extension NodeDriver {
             until: now + Shutdown.handOverTimeLimit, requests: now + Shutdown.requestTimeLimit)
         snapshots.abandon()
         files.giveUp()
-        noteUpdate()
+        noteInput()
         engine.handOver(now: now)
     }
 

@@ -47,9 +47,9 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// The name of a dedicated adapter; nil means the shared one.
     let adapter: String?
     /// Which group is on which adapter. Nil if the node has only the shared adapter.
-    let places: GroupAdapters?
+    let groupAdapters: GroupAdapters?
     /// This adapter's index among the node's adapters.
-    let place: Int
+    package let adapterIndex: Int
     var logger: Logger
     /// Called when the engine fences itself.
     let whenFenced: @Sendable () -> Void
@@ -79,7 +79,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     var caches: CacheKeeper?
     var memory: MemoryWatch?
     var diskWatch = DiskWatch()
-    @exclusivity(unchecked) var memoryLooks = MemoryLooks()
+    @exclusivity(unchecked) var memoryChecks = MemoryChecks()
     @exclusivity(unchecked) var folderCheck = FolderCheck()
     package var isFenced = false
     var fenceReason: String?
@@ -98,7 +98,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     var refusalReason: String?
     private var inbound = SubmissionQueue.Batch()
     /// Whether the engine has received any input since its last turn ended.
-    private var hasUpdate = false
+    private var hasInput = false
     /// The latest reading of the clock, in nanoseconds.
     private var latest: UInt64 = 0
     private var nextWallReport: UInt64 = 0
@@ -113,7 +113,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         engine: consuming Engine, loop: EventLoop, transport: any Transport, files: LogFiles,
         snapshots: FileSnapshots, states: StateFolders, traps: TrappedGroups,
         queue: SubmissionQueue, hub: EventHub, adapter: String?,
-        place: (all: GroupAdapters, number: Int)?, logger: Logger, node: NodeID,
+        location: (all: GroupAdapters, index: Int)?, logger: Logger, node: NodeID,
         machines: MachineProvider?,
         whenFenced: @escaping @Sendable () -> Void
     ) {
@@ -129,12 +129,12 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         self.queue = queue
         self.hub = hub
         self.adapter = adapter
-        (places, self.place) = (place?.all, place?.number ?? 0)
+        (groupAdapters, adapterIndex) = (location?.all, location?.index ?? 0)
         self.logger = logger
         self.whenFenced = whenFenced
-        meter = NodeMeter(node: node, adapter: adapter ?? (place == nil ? nil : ""))
+        meter = NodeMeter(node: node, adapter: adapter ?? (location == nil ? nil : ""))
         if adapter == nil { hub.recent.add(.node, "it has started") }
-        files.whenShort = { error in
+        files.whenOutOfFiles = { error in
             guard let error else { return logger.notice("the log has file descriptors again") }
             logger.warning(
                 "the log waits for a file descriptor; raise the limit of open files",
@@ -158,12 +158,12 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
 
     @inline(__always)
     func step(_ event: Event) {
-        hasUpdate = true
+        hasInput = true
         engine.step(event, now: now)
     }
 
     /// Call this after using the engine other than through `step`, so that the turn is ended.
-    func noteUpdate() { hasUpdate = true }
+    func noteInput() { hasInput = true }
 
     // MARK: Turns
 
@@ -183,18 +183,18 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         var rounds = 0
         repeat {
             repeat {
-                hasUpdate = false
+                hasInput = false
                 engine.endTurn(now: now) { work, replies in apply(work, &replies) }
-                takeCaptures()
+                captureStates()
                 reportDigests()
                 performEffects()
                 rounds += 1
-            } while hasUpdate && rounds < NodeDriver.roundLimit
+            } while hasInput && rounds < NodeDriver.roundLimit
             // One write per peer for all rounds.
             transport.flush()
-        } while hasUpdate && rounds < NodeDriver.roundLimit
+        } while hasInput && rounds < NodeDriver.roundLimit
         for server in servers { server.turnEnds() }
-        if hasUpdate { loop.requestTurn() }
+        if hasInput { loop.requestTurn() }
         files.wake(isAwaited: engine.isWaitingForSegment)
         if !states.leftovers.isEmpty { removeLeftoverFolders() }
         advanceShutdown()
@@ -253,7 +253,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     }
 
     private func armTimer() {
-        var due = min(engine.nextWakeUp, meter.due, memoryLooks.wakeUp)
+        var due = min(engine.nextWakeUp, meter.due, memoryChecks.wakeUp)
         if let deadline = shutdown.deadline { due = min(due, deadline) }
         if let wakeUp = snapshots.nextWakeUp { due = min(due, Instant(nanoseconds: wakeUp)) }
         if let wakeUp = files.nextWakeUp { due = min(due, Instant(nanoseconds: wakeUp)) }
@@ -284,7 +284,7 @@ struct DrivenGroup {
 
     /// Records that keys are moving between this group and `other`. Returns whether a move has
     /// begun, as opposed to continuing: a large part moves in many slices, in quick succession.
-    mutating func meets(_ other: GroupID, now: Instant) -> Bool {
+    mutating func noteKeyMove(_ other: GroupID, now: Instant) -> Bool {
         defer { partner = (other, now) }
         guard let partner, partner.group == other else { return true }
         return now >= partner.since + .seconds(10)

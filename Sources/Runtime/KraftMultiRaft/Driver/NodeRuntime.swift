@@ -39,7 +39,7 @@ final class NodeRuntime: Sendable {
     /// Starts a loop and the adapter on it.
     static func start(
         _ configuration: KraftConfiguration, adapter: String?,
-        place: (GroupAdapters, Int)?, hub: EventHub, keyspaces: Keyspaces, memory: MemoryWatch?,
+        location: (GroupAdapters, Int)?, hub: EventHub, keyspaces: Keyspaces, memory: MemoryWatch?,
         whenFenced: @escaping @Sendable () -> Void
     ) async throws(KraftError) -> NodeRuntime {
         let loop: EventLoop
@@ -54,8 +54,9 @@ final class NodeRuntime: Sendable {
                 continuation.resume(
                     returning: Result { () throws(KraftError) in
                         try NodeRuntime.boot(
-                            configuration, adapter: adapter, place: place, loop: loop, hub: hub,
-                            keyspaces: keyspaces, memory: memory, whenFenced: whenFenced)
+                            configuration, adapter: adapter, location: location, loop: loop,
+                            hub: hub, keyspaces: keyspaces, memory: memory,
+                            whenFenced: whenFenced)
                     })
             }
         }
@@ -69,7 +70,7 @@ final class NodeRuntime: Sendable {
     /// Locks the folder, recovers and listens. Blocks the loop's thread, on which nothing else runs
     /// yet.
     private static func boot(
-        _ configuration: KraftConfiguration, adapter: String?, place: (GroupAdapters, Int)?,
+        _ configuration: KraftConfiguration, adapter: String?, location: (GroupAdapters, Int)?,
         loop: EventLoop, hub: EventHub, keyspaces: Keyspaces, memory: MemoryWatch?,
         whenFenced: @escaping @Sendable () -> Void
     ) throws(KraftError) -> NodeRuntime {
@@ -79,17 +80,17 @@ final class NodeRuntime: Sendable {
         let folder = Folder(configuration.dataDirectory)
         var directory = try FileLogDirectory(dataFolder: folder)
         let isEarly = try LogFolder.earlyOwner(configuration.dataDirectory) != nil
-        var dice = SystemRandomNumberGenerator()
-        let bootID = UInt64.random(in: 1...(.max), using: &dice)
+        var generator = SystemRandomNumberGenerator()
+        let bootID = UInt64.random(in: 1...(.max), using: &generator)
         var settings = configuration.engine
         if let size = folder.fileSystemSizeBytes {
             // The logs of all adapters share the disk.
             settings.log = settings.log.fitted(
-                diskSizeBytes: size / (place?.0.count ?? 1),
+                diskSizeBytes: size / (location?.0.count ?? 1),
                 commandSizeBytes: settings.limits.commandSizeBytes)
         }
         let engine = try Engine(
-            settings, directory: &directory, boot: bootID, seed: dice.next(),
+            settings, directory: &directory, boot: bootID, seed: generator.next(),
             now: Instant(nanoseconds: EventLoop.clock), wire: configuration.wireFormat)
         if isEarly {
             logger.notice("the log was converted from format 2; the old version can't open it now")
@@ -110,8 +111,8 @@ final class NodeRuntime: Sendable {
             snapshots: FileSnapshots(
                 loop, directory.snapshots,
                 bytesPerSecond: configuration.snapshotWriteBytesPerSecond),
-            states: states, traps: traps, queue: queue, hub: hub, adapter: adapter, place: place,
-            logger: logger,
+            states: states, traps: traps, queue: queue, hub: hub, adapter: adapter,
+            location: location, logger: logger,
             node: configuration.node, machines: configuration.machines, whenFenced: whenFenced)
         driver.memory = memory
         (transport as? TCPTransport)?.whenUnreached = driver.reportUnreached

@@ -81,7 +81,7 @@ final class SubmissionQueue: Sendable {
     private func submit(
         _ submission: Submission, _ command: UnsafeRawBufferPointer
     ) -> KraftError? {
-        let taken = state.withLock { state -> Taken in
+        let admission = state.withLock { state -> Admission in
             guard !state.isClosed else { return .closed }
             guard state.batch.requestCount + submission.requestCount <= requestLimit,
                 state.batch.bytes.count + command.count <= sizeLimitBytes
@@ -94,11 +94,11 @@ final class SubmissionQueue: Sendable {
             state.batch.bytes.write(raw: command)
             state.batch.requestCount += submission.requestCount
             state.batch.submissions.append(submission)
-            return wasEmpty ? .first : .taken
+            return wasEmpty ? .first : .queued
         }
         var group: GroupName? { submission.call.takeUnretainedValue().group }
-        switch taken {
-        case .taken: return nil
+        switch admission {
+        case .queued: return nil
         case .first:
             loop.wake()
             return nil
@@ -114,8 +114,8 @@ final class SubmissionQueue: Sendable {
         }
     }
 
-    private enum Taken {
-        case taken
+    private enum Admission {
+        case queued
         /// The queue was empty, so the loop must be woken.
         case first
         case closed

@@ -6,7 +6,7 @@ final class TrappedGroups {
     static let fileName = "traps"
 
     /// The meaning of the numbers in the note.
-    private enum Place {
+    private enum Offset {
         /// The group and entry that are being applied.
         static let group = 0
         static let index = 1
@@ -19,7 +19,7 @@ final class TrappedGroups {
         static let first = 5
     }
     /// If more groups trap, the oldest is forgotten and may trap again.
-    static let limit = (TrapNote.count - Place.first) / 2
+    static let limit = (TrapNote.count - Offset.first) / 2
 
     private let note: TrapNote
 
@@ -30,21 +30,21 @@ final class TrappedGroups {
             throw KraftError(storage: error)
         }
         guard note.hasTrapped else { return }
-        if note[Place.isNaming] == 1 {
-            (note[Place.isNaming], note[Place.isUnnameable]) = (0, 1)
+        if note[Offset.isNaming] == 1 {
+            (note[Offset.isNaming], note[Offset.isUnnameable]) = (0, 1)
         } else {
-            add(GroupID(note[Place.group]), LogIndex(note[Place.index]))
+            add(GroupID(note[Offset.group]), LogIndex(note[Offset.index]))
         }
         note.save()
     }
 
     private var count: Int {
-        get { min(Int(clamping: note[Place.count]), TrappedGroups.limit) }
-        set { note[Place.count] = UInt64(newValue) }
+        get { min(Int(clamping: note[Offset.count]), TrappedGroups.limit) }
+        set { note[Offset.count] = UInt64(newValue) }
     }
 
     private func find(_ group: GroupID) -> Int? {
-        (0..<count).map { Place.first + 2 * $0 }.first { note[$0] == group.rawValue }
+        (0..<count).map { Offset.first + 2 * $0 }.first { note[$0] == group.rawValue }
     }
 
     /// The entry of a group at which the process trapped.
@@ -52,15 +52,15 @@ final class TrappedGroups {
 
     private func add(_ group: GroupID, _ index: LogIndex) {
         remove(group)
-        if count == TrappedGroups.limit { remove(GroupID(note[Place.first])) }
-        let position = Place.first + 2 * count
+        if count == TrappedGroups.limit { remove(GroupID(note[Offset.first])) }
+        let position = Offset.first + 2 * count
         (note[position], note[position + 1]) = (group.rawValue, index.rawValue)
         count += 1
     }
 
     private func remove(_ group: GroupID) {
-        guard let index = find(group) else { return }
-        for next in stride(from: index, to: Place.first + 2 * (count - 1), by: 2) {
+        guard let position = find(group) else { return }
+        for next in stride(from: position, to: Offset.first + 2 * (count - 1), by: 2) {
             (note[next], note[next + 1]) = (note[next + 2], note[next + 3])
         }
         count -= 1
@@ -70,7 +70,7 @@ final class TrappedGroups {
     func forget(_ group: GroupID) {
         guard find(group) != nil else { return }
         remove(group)
-        note[Place.isUnnameable] = 0
+        note[Offset.isUnnameable] = 0
         note.save()
     }
 
@@ -82,23 +82,23 @@ final class TrappedGroups {
         TrappedGroups.apply(work, of: group, note, body)
     }
 
-    func noteForWorker() -> TrapNote { TrapNote(first: Place.index + 1, of: note) }
+    func noteForWorker() -> TrapNote { TrapNote(first: Offset.index + 1, of: note) }
 
     @inline(__always)
     static func apply<Result>(
         _ work: ApplyWork, of group: GroupID, _ note: TrapNote, _ body: (ApplyWork) -> Result
     ) -> Result {
-        note[Place.group] = group.rawValue
+        note[Offset.group] = group.rawValue
         let first = work.versionBase == 0 ? work.advance?.index : nil
-        note[Place.index] = (first ?? work.lastIndex).rawValue
-        return note.watch { body(work.noting(in: note.pointer(to: Place.index))) }
+        note[Offset.index] = (first ?? work.lastIndex).rawValue
+        return note.watch { body(work.noting(in: note.pointer(to: Offset.index))) }
     }
 
     /// Finds the name of a command that made the machine trap. Decoding it may trap as well.
     func name(_ body: () -> String) -> String? {
-        guard note[Place.isUnnameable] == 0 else { return nil }
-        note[Place.isNaming] = 1
-        defer { note[Place.isNaming] = 0 }
+        guard note[Offset.isUnnameable] == 0 else { return nil }
+        note[Offset.isNaming] = 1
+        defer { note[Offset.isNaming] = 0 }
         return note.watch(body)
     }
 }

@@ -74,9 +74,9 @@ final class ClientPort: LoopServer, @unchecked Sendable {
 
     func turnEnds() {
         while !touched.isEmpty {
-            let now = touched
+            let pending = touched
             touched.removeAll(keepingCapacity: true)
-            for client in now { client.flush() }
+            for client in pending { client.flush() }
         }
     }
 
@@ -130,9 +130,9 @@ final class ServedClient: TCPConnectionDelegate {
     /// The client's token is unknown. Reading pauses until the token has been looked up again.
     private var isPausing = false
     /// When the client connected, or was last seen to be authenticated.
-    private var lastWelcome: UInt64
-    private var underWayCount = 0
-    private var underWayBytes = 0
+    private var lastAuthenticated: UInt64
+    private var inFlightCount = 0
+    private var inFlightBytes = 0
     private var isAdvancing = false
     private var isReading = true
     private var isClosed = false
@@ -140,17 +140,18 @@ final class ServedClient: TCPConnectionDelegate {
 
     init(_ port: ClientPort, _ socket: TCPConnection) {
         (self.port, self.socket, lastUse) = (port, socket, port.driver.loop.now)
-        (lastWelcome, socket.isUnauthenticated) = (lastUse, true)
+        (lastAuthenticated, socket.isUnauthenticated) = (lastUse, true)
     }
 
     /// Tells a client that waits for answers, or still sends a request, that the node is alive. Closes an idle
     /// connection.
     func beat() {
         let isIdle = port.driver.loop.now - lastUse > ClientPort.idleLimitNanoseconds
-        if isGreeted, identity?.isValid != false { lastWelcome = port.driver.loop.now }
-        let isLate = port.driver.loop.now - lastWelcome > AccessGate.unauthenticatedLimitNanoseconds
-        if underWayCount == 0 && isIdle || isLate { return close() }
-        if underWayCount > 0 || frames.isWaitingForMore { write(0, []) }
+        if isGreeted, identity?.isValid != false { lastAuthenticated = port.driver.loop.now }
+        let isLate =
+            port.driver.loop.now - lastAuthenticated > AccessGate.unauthenticatedLimitNanoseconds
+        if inFlightCount == 0 && isIdle || isLate { return close() }
+        if inFlightCount > 0 || frames.isWaitingForMore { write(0, []) }
     }
 
     func close() {
@@ -196,32 +197,32 @@ final class ServedClient: TCPConnectionDelegate {
         guard !isAdvancing else { return }
         isAdvancing = true
         defer { isAdvancing = false }
-        while !isClosed, mayTakeMore {
+        while !isClosed, mayReadMore {
             do throws(ByteReader.Malformed) {
                 guard let message = try frames.next() else { break }
                 if isGreeted {
-                    take(message.number, message.content)
+                    handleRequest(message.number, message.content)
                 } else {
-                    greet(message.number, message.content)
+                    handleHello(message.number, message.content)
                 }
             } catch {
                 return close()
             }
         }
-        guard !isClosed, mayTakeMore != isReading else { return }
-        isReading = mayTakeMore
+        guard !isClosed, mayReadMore != isReading else { return }
+        isReading = mayReadMore
         socket.setReading(isReading)
     }
 
     private var backlogBytes: Int { socket.queuedBytes + output.count }
 
-    private var mayTakeMore: Bool {
-        !isPausing && underWayCount < ServedClient.requestLimit
-            && underWayBytes < ServedClient.requestLimitBytes
+    private var mayReadMore: Bool {
+        !isPausing && inFlightCount < ServedClient.requestLimit
+            && inFlightBytes < ServedClient.requestLimitBytes
             && backlogBytes < ServedClient.outputLimitBytes
     }
 
-    private func greet(_ number: UInt64, _ content: [UInt8]) {
+    private func handleHello(_ number: UInt64, _ content: [UInt8]) {
         let found = ByteReader.value(ClientHello.self, of: content, as: .reply)
         guard let hello = found, hello.version == ClientHello.currentVersion,
             hello.clusterID == port.clusterID
@@ -261,7 +262,7 @@ final class ServedClient: TCPConnectionDelegate {
         send(number, NodeAnswer(.done(ByteWriter.bytes(of: welcome) ?? [])))
     }
 
-    private func take(_ number: UInt64, _ content: [UInt8]) {
+    private func handleRequest(_ number: UInt64, _ content: [UInt8]) {
         guard port.driver.acceptsRequests,
             var request = ByteReader.value(KeyspaceRequest.self, of: content, as: .command)
         else {
@@ -269,14 +270,14 @@ final class ServedClient: TCPConnectionDelegate {
         }
         request.timeoutMilliseconds = min(
             request.timeoutMilliseconds, ServedClient.timeLimitMilliseconds)
-        underWayCount += 1
-        underWayBytes += content.count
+        inFlightCount += 1
+        inFlightBytes += content.count
         port.serve(request, identity) {
             [self, byteCount = content.count, start = port.driver.loop.now] answer in
             port.driver.requestMeter("client").count(
                 answer.content.ending, nanoseconds: port.driver.loop.now - start)
-            underWayCount -= 1
-            underWayBytes -= byteCount
+            inFlightCount -= 1
+            inFlightBytes -= byteCount
             lastUse = port.driver.loop.now
             send(number, answer)
             advance()

@@ -1,7 +1,7 @@
 import KraftLoop
 
 /// Schedules one adapter's checks of the node's memory.
-struct MemoryLooks {
+struct MemoryChecks {
     fileprivate var next = Instant.zero
     /// The time of the next check if nothing else wakes the loop.
     fileprivate(set) var wakeUp = Instant.never
@@ -18,14 +18,14 @@ extension NodeDriver {
 
     @inline(__always)
     func watchMemory() {
-        if let memory, now >= memoryLooks.next { look(at: memory) }
+        if let memory, now >= memoryChecks.next { checkMemory(memory) }
     }
 
-    private func look(at memory: MemoryWatch) {
+    private func checkMemory(_ memory: MemoryWatch) {
         let (now, last) = (now, memory.status)
         let isNear = last.residentBytes > last.limitBytes / 4
-        let pause = memoryLooks.count.took.rawValue * (isNear ? 100 : 2_000)
-        if now >= memoryLooks.count.at + Nanoseconds(pause) {
+        let pause = memoryChecks.count.took.rawValue * (isNear ? 100 : 2_000)
+        if now >= memoryChecks.count.at + Nanoseconds(pause) {
             let start = EventLoop.clock
             var bytes = 0
             for case let group? in groups where group.box.readiness == .ready {
@@ -33,25 +33,27 @@ extension NodeDriver {
             }
             // The thread may have lost its core meanwhile.
             let took = min(EventLoop.clock - start, 500 * UInt64(groups.count))
-            memoryLooks.count = (bytes, now, Nanoseconds(took))
+            memoryChecks.count = (bytes, now, Nanoseconds(took))
         }
-        let status = memory.measure(dataBytes: memoryLooks.count.bytes, at: place, now: now)
+        let status = memory.measure(dataBytes: memoryChecks.count.bytes, at: adapterIndex, now: now)
         engine.setMemory(status.level, now: now)
-        memoryLooks.next = now + .milliseconds(isNear ? 10 : 25)
-        memoryLooks.wakeUp = now + .milliseconds(status.level.isShort ? 20 : 1_000)
+        memoryChecks.next = now + .milliseconds(isNear ? 10 : 25)
+        memoryChecks.wakeUp = now + .milliseconds(status.level.isShort ? 20 : 1_000)
 
         let entryCount = engine.nodeMetrics.entriesAppended
         // The directory and expiring keys write a little all the time.
-        if entryCount > memoryLooks.quiet.entryCount + 100 {
-            memoryLooks.quiet = (entryCount, now)
-        } else if now >= memoryLooks.quiet.since + NodeDriver.quietTime {
-            memoryLooks.quiet = (entryCount, now)
+        if entryCount > memoryChecks.quiet.entryCount + 100 {
+            memoryChecks.quiet = (entryCount, now)
+        } else if now >= memoryChecks.quiet.since + NodeDriver.quietTime {
+            memoryChecks.quiet = (entryCount, now)
             if engine.releaseLogCache() { memory.noteFreed() }
         }
 
         // A cache is full for moments whenever clients write faster than it evicts.
-        guard place == 0, !status.evicts, status.isFull != memoryLooks.wasFull else { return }
-        memoryLooks.wasFull = status.isFull
+        guard adapterIndex == 0, !status.evicts, status.isFull != memoryChecks.wasFull else {
+            return
+        }
+        memoryChecks.wasFull = status.isFull
         remember(
             .node, status.isFull ? "its memory is full" : "it has memory again",
             isProblem: status.isFull)

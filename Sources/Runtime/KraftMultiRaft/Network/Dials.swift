@@ -20,7 +20,7 @@ public struct DialFailure: Hashable, Sendable, CustomStringConvertible {
 /// errors.
 struct Dials {
     /// Dialling is repeated within this time, so an older failure is over.
-    private static let memory = Nanoseconds.seconds(20)
+    private static let retention = Nanoseconds.seconds(20)
     private static let logPause = Nanoseconds.seconds(30)
     /// The limit of different lines in one pause.
     private static let lineLimit = 256
@@ -40,7 +40,7 @@ struct Dials {
         _ connection: ConnectionID, _ reason: String, isRefusal: Bool = false, at now: Instant
     ) -> String? {
         guard let address = addresses[connection] else { return nil }
-        reasons = reasons.filter { now < $0.value.at + Dials.memory }
+        reasons = reasons.filter { now < $0.value.at + Dials.retention }
         reasons[address] = (reason, isRefusal, now)
         return address
     }
@@ -49,7 +49,7 @@ struct Dials {
     mutating func succeeded() { reasons = [:] }
 
     func failures(at now: Instant) -> [DialFailure] {
-        reasons.filter { now < $0.value.at + Dials.memory }.sorted { $0.key < $1.key }
+        reasons.filter { now < $0.value.at + Dials.retention }.sorted { $0.key < $1.key }
             .map {
                 DialFailure(address: $0.key, reason: $0.value.text, isRefusal: $0.value.isRefusal)
             }

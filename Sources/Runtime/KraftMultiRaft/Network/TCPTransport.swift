@@ -10,7 +10,7 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
     private var recheckTimer: LoopTimer?
     private var connections: [UInt64: TCPConnection] = [:]
     /// Connections that couldn't even be dialled. Their failure has yet to be reported.
-    private var hopeless: Set<UInt64> = []
+    private var failedDials: Set<UInt64> = []
     /// When the connections were dialled on which nothing has arrived yet.
     private var unanswered: [UInt64: UInt64] = [:]
     /// Called with the reason when an unanswered connection ends.
@@ -85,13 +85,13 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
             unanswered[connection.rawValue] = loop.now
         } else {
             // The delegate must not be called from inside this call.
-            hopeless.insert(connection.rawValue)
-            loop.execute { [box = LoopBox(self)] in box.value.failHopeless(connection) }
+            failedDials.insert(connection.rawValue)
+            loop.execute { [box = LoopBox(self)] in box.value.reportFailedDial(connection) }
         }
     }
 
-    private func failHopeless(_ connection: ConnectionID) {
-        guard hopeless.remove(connection.rawValue) != nil else { return }
+    private func reportFailedDial(_ connection: ConnectionID) {
+        guard failedDials.remove(connection.rawValue) != nil else { return }
         delegate?.transportClosed(connection)
     }
 
@@ -109,7 +109,7 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
     }
 
     func close(_ connection: ConnectionID) {
-        hopeless.remove(connection.rawValue)
+        failedDials.remove(connection.rawValue)
         // The engine also gives up a dial when the other node's comes first.
         if let since = unanswered.removeValue(forKey: connection.rawValue), let loop,
             loop.now > since + 2_000_000_000

@@ -3,7 +3,7 @@ import Logging
 /// Executes the engine's snapshot effects: capturing, sending, receiving, restoring and removing.
 extension NodeDriver {
     /// Captures the states that the engine asked for, before anything more is applied to them.
-    func takeCaptures() {
+    func captureStates() {
         guard !engine.effects.snapshotCaptures.isEmpty else { return }
         for capture in engine.effects.snapshotCaptures {
             guard let box = groups[capture.slot.rawValue]?.box else {
@@ -115,7 +115,7 @@ extension NodeDriver {
             return call.fail(KraftError(.conflict, "a witness holds no data", group: name))
         }
         guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
-        noteUpdate()
+        noteInput()
         engine.snapshot(slot, token: token, deadline: deadline, now: now)
     }
 
@@ -126,26 +126,28 @@ extension NodeDriver {
                 "state persisted",
                 metadata: ["group": "\(engine.name(of: slot))", "index": "\(index)"])
         case .snapshotTaken(let slot, let index, let byteCount):
-            tell(slot, .info, "snapshot taken", ["index": "\(index)", "bytes": "\(byteCount)"]) {
+            logAndPublish(
+                slot, .info, "snapshot taken", ["index": "\(index)", "bytes": "\(byteCount)"]
+            ) {
                 .snapshotTaken(group: $0, index: index, byteCount: byteCount)
             }
         case .snapshotInstalled(let slot, let index, let byteCount):
-            tell(
+            logAndPublish(
                 slot, .notice, "snapshot installed",
                 ["index": "\(index)", "bytes": "\(byteCount)"]
             ) {
                 .snapshotInstalled(group: $0, index: index, byteCount: byteCount)
             }
         case .snapshotFailed(let slot, let reason):
-            tell(slot, .warning, "a snapshot failed", ["reason": "\(reason)"]) {
+            logAndPublish(slot, .warning, "a snapshot failed", ["reason": "\(reason)"]) {
                 .snapshotFailed(group: $0, reason: reason)
             }
         case .replicaDamaged(let slot, let reason):
-            tell(slot, .error, "the group's state is lost here", ["reason": "\(reason)"]) {
+            logAndPublish(slot, .error, "the group's state is lost here", ["reason": "\(reason)"]) {
                 .replicaDamaged(group: $0, reason: reason)
             }
         case .restoreFailed(let slot, let reason):
-            tell(
+            logAndPublish(
                 slot, .error, "the group's state can't be restored here", ["reason": "\(reason)"]
             ) {
                 .restoreFailed(group: $0, reason: reason)
@@ -155,22 +157,24 @@ extension NodeDriver {
     }
 
     private func isStub(_ slot: GroupSlot) -> Bool {
-        working(slot) != nil && engine.slots.contains(slot)
+        boxAndWorker(slot) != nil && engine.slots.contains(slot)
             && engine.status(of: slot).snapshot?.name.isStub == true
     }
 
     func reportRepair(_ notice: Notice) {
         switch notice {
         case .memberDamaged(let slot, let node):
-            tell(slot, .warning, "a replica of the group is damaged", ["peer": "\(node)"]) {
+            logAndPublish(slot, .warning, "a replica of the group is damaged", ["peer": "\(node)"])
+            {
                 .memberDamaged(group: $0, node: node)
             }
         case .replacementBegun(let slot, let node):
-            tell(slot, .notice, "a damaged replica is replaced", ["peer": "\(node)"]) {
+            logAndPublish(slot, .notice, "a damaged replica is replaced", ["peer": "\(node)"]) {
                 .replicaReplaced(group: $0, node: node, isDone: false)
             }
         case .replacementDone(let slot, let node):
-            tell(slot, .notice, "a damaged replica has been replaced", ["peer": "\(node)"]) {
+            logAndPublish(slot, .notice, "a damaged replica has been replaced", ["peer": "\(node)"])
+            {
                 .replicaReplaced(group: $0, node: node, isDone: true)
             }
         default: preconditionFailure("not news of a repair")
@@ -180,21 +184,21 @@ extension NodeDriver {
     func reportProblem(_ notice: Notice) {
         switch notice {
         case .groupDivided(let slot, let node, let reason):
-            tell(
+            logAndPublish(
                 slot, .error, "two groups have this name; neither serves until one is removed",
                 ["peer": "\(node)", "reason": "\(reason)"]
             ) {
                 .groupDivided(group: $0, node: node, reason: reason)
             }
         case .halted(let slot, let halt):
-            tell(
+            logAndPublish(
                 slot, .error, "the group's commands can't be applied here any more",
                 ["index": "\(halt.index)", "command": "\(halt.command)", "reason": "\(halt)"]
             ) {
                 .groupHalted(group: $0, halt)
             }
         case .diverged(let slot, let divergence):
-            tell(
+            logAndPublish(
                 slot, .error, "the states of the group's replicas differ",
                 ["index": "\(divergence.index)", "nodes": "\(divergence.nodes)"]
             ) {
@@ -205,7 +209,7 @@ extension NodeDriver {
     }
 
     /// The group may not be open here, or may be gone already.
-    private func tell(
+    private func logAndPublish(
         _ slot: GroupSlot, _ level: Logger.Level, _ words: String,
         _ metadata: Logger.Metadata, _ event: (GroupName) -> KraftEvent
     ) {

@@ -90,7 +90,7 @@ final class SnapshotFileReader {
                     throw Failure(description: "the node shuts down", kind: .unreadable)
                 }
                 let part = try read(decoder.wanted)
-                switch try take(part) {
+                switch try decode(part) {
                 case .none: break
                 case .engineState(let bytes): engineState.append(contentsOf: bytes)
                 case .piece(let bytes): return bytes
@@ -114,7 +114,7 @@ final class SnapshotFileReader {
         while try next() != nil {}
     }
 
-    private func take(_ part: UnsafeRawBufferPointer) throws(Failure) -> SnapshotDecoder.Item {
+    private func decode(_ part: UnsafeRawBufferPointer) throws(Failure) -> SnapshotDecoder.Item {
         do throws(SnapshotDecoder.Damage) {
             return try decoder.take(part)
         } catch {

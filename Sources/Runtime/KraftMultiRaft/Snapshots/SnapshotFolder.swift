@@ -24,7 +24,7 @@ struct SnapshotFolder: Sendable {
     }
 
     /// Opens the folder for reading only: creates and removes nothing.
-    init(lookingBeside log: Folder) {
+    init(besideLog log: Folder) {
         // If `wal` is a symbolic link, `..` leads elsewhere.
         let isNamed = log.path.split(separator: "/").last == Substring(FileLogDirectory.folderName)
         let parent = Folder(isNamed ? log.parentPath : log.path(of: ".."))

@@ -17,13 +17,13 @@ public final class KeyMove: Sendable {
         case failed(KraftError)
     }
 
-    private let now = Mutex(State.running(percent: 0, waitsFor: nil))
+    private let current = Mutex(State.running(percent: 0, waitsFor: nil))
     private let task = Mutex<Task<Void, Never>?>(nil)
 
     /// The move's current state.
-    public var state: State { now.withLock { $0 } }
+    public var state: State { current.withLock { $0 } }
 
-    func set(_ state: State) { now.withLock { $0 = state } }
+    func set(_ state: State) { current.withLock { $0 = state } }
 
     func run(_ body: @escaping @Sendable (KeyMove) async -> State) {
         let running = Task { set(await body(self)) }

@@ -14,26 +14,26 @@ extension NodeDriver {
         case .splitEnded(let child):
             log(
                 .info, "the split has ended: a majority has the new group", name, nil,
-                ["new": words(for: child)])
+                ["new": label(for: child)])
         case .leaving(let part, let receiver):
             log(
-                isNew(receiver, to: slot) ? .info : .debug, "keys go to another group", name, part,
-                ["to": words(for: receiver)])
+                beginsMove(receiver, to: slot) ? .info : .debug, "keys go to another group", name,
+                part, ["to": label(for: receiver)])
         case .left(let part, let receiver):
-            _ = isNew(receiver, to: slot)
+            _ = beginsMove(receiver, to: slot)
             let isLast = engine.owned(slot)?.part.isEmpty ?? false
             log(
                 isLast ? .info : .debug,
                 isLast ? "all keys have gone to another group" : "keys have gone to another group",
-                name, isLast ? nil : part, ["to": words(for: receiver)])
+                name, isLast ? nil : part, ["to": label(for: receiver)])
         case .returned(let part, let receiver, let reason):
             log(
                 .info, "another group didn't take the keys, and this one keeps them", name, part,
-                ["to": words(for: receiver), "reason": "\(reason)"])
+                ["to": label(for: receiver), "reason": "\(reason)"])
         case .arrived(let part, let giver):
             log(
-                isNew(giver, to: slot) ? .info : .debug, "keys have come from another group", name,
-                part, ["from": words(for: giver)])
+                beginsMove(giver, to: slot) ? .info : .debug, "keys have come from another group",
+                name, part, ["from": label(for: giver)])
         }
     }
 
@@ -50,13 +50,13 @@ extension NodeDriver {
         logger.log(level: level, message, metadata: metadata)
     }
 
-    private func isNew(_ other: GroupID, to slot: GroupSlot) -> Bool {
+    private func beginsMove(_ other: GroupID, to slot: GroupSlot) -> Bool {
         guard groups.indices.contains(slot.rawValue) else { return true }
-        return groups[slot.rawValue]?.meets(other, now: now) ?? true
+        return groups[slot.rawValue]?.noteKeyMove(other, now: now) ?? true
     }
 
     /// The other group's name if it is on this node, else its id.
-    private func words(for group: GroupID) -> Logger.MetadataValue {
+    private func label(for group: GroupID) -> Logger.MetadataValue {
         engine.slot(of: group).map { "\(engine.name(of: $0))" } ?? "\(group)"
     }
 }

@@ -53,7 +53,7 @@ extension NodeDriver {
     private func openChild(_ slot: GroupSlot, _ part: MachineBox) {
         let name = engine.name(of: slot)
         guard box(of: engine.id(of: slot), in: slot) == nil, engine.slot(of: name) == slot,
-            keeps(name)
+            tryClaim(name)
         else { return }
         openGroup(
             name, voters: [], options: GroupOptions(), box: part, call: OpeningCall(group: name))
@@ -138,7 +138,7 @@ extension NodeDriver {
                     group: name))
         }
         guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
-        noteUpdate()
+        noteInput()
         body(slot, token)
     }
 

@@ -51,9 +51,9 @@ struct FileLogDirectory: LogDirectory {
     /// Opens the folder for reading only: creates and removes nothing.
     ///
     /// - `folder`: the one with the segments.
-    init(lookingAt folder: Folder) {
+    init(logFolder folder: Folder) {
         self.folder = folder
-        snapshots = SnapshotFolder(lookingBeside: folder)
+        snapshots = SnapshotFolder(besideLog: folder)
     }
 
     static func name(of number: UInt64) -> String {

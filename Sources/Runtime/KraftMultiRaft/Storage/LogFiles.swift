@@ -26,7 +26,7 @@ final class LogFiles {
     /// The number of operations that have found no descriptor, and haven't ended yet.
     private var postponedCount = 0
     /// Called with the error when operations begin to wait for descriptors, and with nil at the end.
-    var whenShort: (LoopError?) -> Void = { _ in }
+    var whenOutOfFiles: (LoopError?) -> Void = { _ in }
 
     /// A segment that is being prepared.
     private struct Preparing {
@@ -200,13 +200,13 @@ final class LogFiles {
             guard case .failure(let error) = result, error.isOutOfFiles else {
                 if isRepeated {
                     postponedCount -= 1
-                    if postponedCount == 0 { whenShort(nil) }
+                    if postponedCount == 0 { whenOutOfFiles(nil) }
                 }
                 return then(result)
             }
             if !isRepeated {
                 postponedCount += 1
-                if postponedCount == 1 { whenShort(error) }
+                if postponedCount == 1 { whenOutOfFiles(error) }
             }
             var timer: LoopTimer?
             timer = LoopTimer(loop, everyMilliseconds: LogFiles.retryMilliseconds) { [self] in

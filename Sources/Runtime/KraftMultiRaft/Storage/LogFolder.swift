@@ -4,7 +4,7 @@ import KraftLoop
 package enum LogFolder {
     /// Reading while a node writes can look like damage. Damage is reported only if it is still
     /// there at this attempt.
-    private static let lookLimit = 4
+    private static let attemptLimit = 4
 
     /// Reads the log of a data folder, or of its subfolder `wal`. Nil if there is none.
     ///
@@ -14,19 +14,19 @@ package enum LogFolder {
         of path: String, pause: () -> Void
     ) throws(KraftError) -> LogReport? {
         guard let folder = find(path) else { return nil }
-        try FileLogDirectory(lookingAt: folder).checkedHeaders()
-        var looks = 1
+        try FileLogDirectory(logFolder: folder).checkedHeaders()
+        var attempt = 1
         while true {
-            var directory = FileLogDirectory(lookingAt: folder)
+            var directory = FileLogDirectory(logFolder: folder)
             do throws(KraftError) {
                 var report = try LogReport.read(&directory)
                 check(&report, directory.snapshots)
-                if report.isSound || looks == lookLimit { return report }
+                if report.isSound || attempt == attemptLimit { return report }
             } catch {
                 // A segment may have been freed since the folder was listed.
-                if looks == lookLimit { throw error }
+                if attempt == attemptLimit { throw error }
             }
-            looks += 1
+            attempt += 1
             pause()
         }
     }
@@ -79,7 +79,7 @@ package enum LogFolder {
     /// owner's next start converts it. Throws `storage` if a newer version has written it.
     package static func earlyOwner(_ path: String) throws(KraftError) -> LogReport.Owner? {
         let folder = Folder(Folder(path).path(of: FileLogDirectory.folderName))
-        let headers = try FileLogDirectory(lookingAt: folder).checkedHeaders()
+        let headers = try FileLogDirectory(logFolder: folder).checkedHeaders()
         return headers.compactMap(FormatVersion.earlyOwner).first
     }
 

@@ -32,19 +32,19 @@ package struct History: Sendable {
         let current = unixMilliseconds / History.stepMilliseconds * History.stepMilliseconds
         defer { step = current }
         guard let step, step != current else { return }
-        let now = totals()
-        let durations = now.durations.combined(with: last.durations, &-)
+        let latest = totals()
+        let durations = latest.durations.combined(with: last.durations, &-)
         samples =
             samples.suffix(History.sampleLimit - 1) + [
                 Sample(
-                    unixMilliseconds: step, requests: now.requests &- last.requests,
-                    errors: now.errors &- last.errors,
-                    elections: now.elections &- last.elections,
+                    unixMilliseconds: step, requests: latest.requests &- last.requests,
+                    errors: latest.errors &- last.errors,
+                    elections: latest.elections &- last.elections,
                     p50: durations.milliseconds(quantile: 0.5),
                     p99: durations.milliseconds(quantile: 0.99),
-                    sync: now.syncs.combined(with: last.syncs, &-).milliseconds(quantile: 0.99))
+                    sync: latest.syncs.combined(with: last.syncs, &-).milliseconds(quantile: 0.99))
             ]
-        last = now
+        last = latest
     }
 }
 

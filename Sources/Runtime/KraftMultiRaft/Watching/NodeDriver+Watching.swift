@@ -62,7 +62,7 @@ extension NodeDriver {
 
     // MARK: The log
 
-    func tellStory() {
+    func logLeadersAndQuorum() {
         if let summary = watching.story.summary { remember(.leaders, summary, isProblem: false) }
         rememberFailures()
         for line in watching.story.take() {

@@ -1,20 +1,20 @@
 /// How a client's request has ended, for metrics.
 public struct RequestEnding: Hashable, Sendable {
-    let place: Int
+    let index: Int
 
-    public static let ok = RequestEnding(place: 0)
+    public static let ok = RequestEnding(index: 0)
     /// The request was wrong or not allowed, or what it names isn't there or is in its way.
-    public static let clientError = RequestEnding(place: 1)
+    public static let clientError = RequestEnding(index: 1)
     /// The cluster couldn't serve it, and it had no effect.
-    public static let refused = RequestEnding(place: 2)
+    public static let refused = RequestEnding(index: 2)
     /// It may or may not have taken effect.
-    public static let unknown = RequestEnding(place: 3)
+    public static let unknown = RequestEnding(index: 3)
     /// Any other failure.
-    public static let error = RequestEnding(place: 4)
+    public static let error = RequestEnding(index: 4)
 
     static let names = ["ok", "client_error", "refused", "unknown", "error"]
 
-    private init(place: Int) { self.place = place }
+    private init(index: Int) { self.index = index }
 
     package init(status: Int) {
         self =
@@ -55,8 +55,8 @@ package struct Durations: Sendable {
 
     func combined(with other: Durations, _ combine: (UInt64, UInt64) -> UInt64) -> Durations {
         var result = self
-        for place in buckets.indices {
-            result.buckets[place] = combine(buckets[place], other.buckets[place])
+        for bucket in buckets.indices {
+            result.buckets[bucket] = combine(buckets[bucket], other.buckets[bucket])
         }
         result.sumNanoseconds = combine(sumNanoseconds, other.sumNanoseconds)
         return result
@@ -65,9 +65,9 @@ package struct Durations: Sendable {
     /// Interpolated within a bucket. Nil if nothing was counted.
     func milliseconds(quantile: Double) -> Double? {
         var rest = quantile * Double(count)
-        for place in buckets.indices where buckets[place] > 0 {
-            let here = Double(buckets[place])
-            if rest <= here { return Double(1 << place) * (1 + rest / here) / 2_000 }
+        for bucket in buckets.indices where buckets[bucket] > 0 {
+            let here = Double(buckets[bucket])
+            if rest <= here { return Double(1 << bucket) * (1 + rest / here) / 2_000 }
             rest -= here
         }
         return nil
@@ -81,13 +81,13 @@ package struct RequestCounts: Sendable {
 
     var total: UInt64 { endings.indices.reduce(0) { $0 + endings[$1] } }
     var failures: UInt64 {
-        total - endings[RequestEnding.ok.place] - endings[RequestEnding.clientError.place]
+        total - endings[RequestEnding.ok.index] - endings[RequestEnding.clientError.index]
     }
 
     fileprivate mutating func count(
         _ ending: RequestEnding, _ nanoseconds: UInt64?, _ times: UInt64
     ) {
-        endings[ending.place] &+= times
+        endings[ending.index] &+= times
         if let nanoseconds { durations.record(nanoseconds, times: times) }
     }
 }

@@ -37,14 +37,14 @@ final class CacheKeeper: @unchecked Sendable {
         guard timer == nil else { return }
         timer = LoopTimer(driver.loop, everyMilliseconds: CacheKeeper.tickMilliseconds) {
             [unowned self] in
-            for name in entries.keys { tend(name) }
+            for name in entries.keys { updateIfDue(name) }
             if entries.isEmpty { timer.take()?.stop() }
         }
         let held = Set(driver.engine.slots.map { driver.engine.name(of: $0).string })
         _ = Workers.caches.run { [files] in files.removeAll(but: held) }
     }
 
-    private func tend(_ name: GroupName) {
+    private func updateIfDue(_ name: GroupName) {
         guard driver.isServing, let entry = entries[name], !entry.isRunning else { return }
         guard let slot = driver.engine.slot(of: name) else {
             entries[name] = nil
@@ -62,7 +62,7 @@ final class CacheKeeper: @unchecked Sendable {
             loop.execute { [self] in
                 entries[name]?.isRunning = false
                 entries[name]?.due = pause.map { driver.now + Nanoseconds($0) } ?? .never
-                if pause == .zero { tend(name) }
+                if pause == .zero { updateIfDue(name) }
             }
         }
     }

@@ -36,14 +36,14 @@ extension NodeDriver {
             switch job {
             case .apply(let work): apply(work)
             case .begin(let slot):
-                guard let (box, worker) = working(slot) else { continue }
+                guard let (box, worker) = boxAndWorker(slot) else { continue }
                 worker.change(box, { try worker.begin(box) }, then: { _ in })
             case .open(let slot, let name): open(slot, name)
             }
         }
     }
 
-    func working(_ slot: GroupSlot) -> (box: MachineBox, worker: MachineWorker)? {
+    func boxAndWorker(_ slot: GroupSlot) -> (box: MachineBox, worker: MachineWorker)? {
         guard groups.indices.contains(slot.rawValue), let box = groups[slot.rawValue]?.box,
             let worker = box.worker
         else { return nil }
@@ -54,7 +54,7 @@ extension NodeDriver {
     private func onLoop(_ body: @escaping @Sendable () -> Void) {
         loop.execute { [self] in
             guard shutdown != .done else { return }
-            noteUpdate()
+            noteInput()
             body()
         }
     }
@@ -88,7 +88,7 @@ extension NodeDriver {
 
     private func apply(_ detached: DetachedWork) {
         let slot = detached.work.slot
-        guard let (box, worker) = working(slot), let id = groups[slot.rawValue]?.id else {
+        guard let (box, worker) = boxAndWorker(slot), let id = groups[slot.rawValue]?.id else {
             return engine.dropped(detached)
         }
         worker.change(box) {
@@ -165,7 +165,7 @@ extension NodeDriver {
     }
 
     private func open(_ slot: GroupSlot, _ name: SnapshotName) {
-        guard let (box, worker) = working(slot) else { return }
+        guard let (box, worker) = boxAndWorker(slot) else { return }
         replaceState(of: slot, box, worker) {
             try worker.open(box)
         } then: { [self] found, deadline in
