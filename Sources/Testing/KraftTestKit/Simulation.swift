@@ -258,19 +258,19 @@ public final class Simulation<Machine: StateMachine> {
     private func describe(_ group: Int, _ log: (String) -> Void) {
         let name = groupNames[group]
         for node in nodes {
-            guard let look = look(group, node) else {
+            guard let sample = sample(group, node) else {
                 log("  \(name) on node \(node.id): not open")
                 continue
             }
             let slot = node.replica(of: group)?.slot
-            let bootEpoch = slot.flatMap { node.box?.engine.status(of: $0).incarnation } ?? 0
+            let incarnation = slot.flatMap { node.box?.engine.status(of: $0).incarnation } ?? 0
             log(
                 """
-                  \(name) on node \(node.id), life \(bootEpoch): \(look.role) in term \(look.term), \
-                leader \(look.leader), commit \(look.commit), applied \(look.applied), \
-                last \(look.last)\(node.isPaused ? ", paused" : "")
+                  \(name) on node \(node.id), life \(incarnation): \(sample.role) in term \(sample.term), \
+                leader \(sample.leader), commit \(sample.commit), applied \(sample.applied), \
+                last \(sample.last)\(node.isPaused ? ", paused" : "")
                 """)
-            guard look.role == .leader, let box = node.box, let slot else { continue }
+            guard sample.role == .leader, let box = node.box, let slot else { continue }
             let replicas = box.engine.status(of: slot).replicas
                 .map { "\($0.node): \($0.state) to \($0.matchIndex)" }
             log("    \(replicas.joined(separator: ", "))")

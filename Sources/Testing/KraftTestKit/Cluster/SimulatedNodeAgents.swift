@@ -107,12 +107,12 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
         simulation.after(Nanoseconds(random.number(in: pause...pause * 2))) { [self] in
             // What a dead node had in memory is gone.
             if !simulation.isRunning(node) { agents[Int(node.rawValue) - 1] = Agent(node) }
-            look(agent(of: node))
+            startRound(agent(of: node))
             tick(node)
         }
     }
 
-    private func look(_ agent: Agent) {
+    private func startRound(_ agent: Agent) {
         let node = agent.node
         let replica = simulation.machine(of: Self.directory, on: node)?.directory
         guard let format = simulation.format(on: node), !agent.isBusy, !simulation.isPaused(node),
@@ -166,9 +166,9 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
                 return
             }
             return record(command, agent) { next() }
-        case .readmit(let unknownPeer):
+        case .readmit(let refused):
             counts.count("readmissions")
-            simulation.readmit(unknownPeer.node, store: unknownPeer.store, on: node)
+            simulation.readmit(refused.node, store: refused.store, on: node)
         case .order(let orders):
             for order in orders where !give(order, on: node) { break }
         case .found(let name, _, let voters): simulation.found(name, voters: voters, on: node)
@@ -270,8 +270,8 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
             return execute(run, agent, then: then)
         case .change(let change):
             request = simulation.changeMembers(of: name, change, on: node, timeout: time)
-        case .transfer(let heir):
-            request = simulation.transfer(name, to: heir, on: node, timeout: time)
+        case .transfer(let target):
+            request = simulation.transfer(name, to: target, on: node, timeout: time)
         case .own(let part, let epoch, let least):
             request = simulation.own(
                 part, by: name, at: epoch, atLeast: least, on: node, timeout: time)

@@ -63,7 +63,7 @@ public struct History<Model: SequentialModel>: Sendable {
     }
 
     /// Identifies an operation that has been invoked.
-    public struct Ticket: Hashable, Sendable { let place: Int }
+    public struct Ticket: Hashable, Sendable { let index: Int }
 
     public private(set) var entries: [Entry]
 
@@ -91,12 +91,12 @@ public struct History<Model: SequentialModel>: Sendable {
             process: process, object: object, operation: operation, invoked: time, outcome: .open)
         entry.consistency = consistency
         append(entry)
-        return Ticket(place: entries.count - 1)
+        return Ticket(index: entries.count - 1)
     }
 
     /// Records how an operation ended.
     public mutating func end(_ ticket: Ticket, _ outcome: Outcome, by server: Server = Server()) {
-        var entry = entries[ticket.place]
+        var entry = entries[ticket.index]
         precondition(entry.outcome == .open, "an operation ends twice: \(entry)")
         entry.outcome = outcome
         entry.server = server
@@ -105,7 +105,7 @@ public struct History<Model: SequentialModel>: Sendable {
             precondition(time >= entry.invoked, "an operation ends before it begins: \(entry)")
         case .open: break
         }
-        entries[ticket.place] = entry
+        entries[ticket.index] = entry
     }
 
     /// The entries of each object: objects sorted by name, entries by invocation.
@@ -113,18 +113,18 @@ public struct History<Model: SequentialModel>: Sendable {
         var indexes: [String: Int] = [:]
         var parts: [(object: String, entries: [Entry])] = []
         for entry in entries {
-            if let place = indexes[entry.object] {
-                parts[place].entries.append(entry)
+            if let index = indexes[entry.object] {
+                parts[index].entries.append(entry)
             } else {
                 indexes[entry.object] = parts.count
                 parts.append((entry.object, [entry]))
             }
         }
         parts.sort { $0.object < $1.object }
-        for place in parts.indices {
+        for index in parts.indices {
             // Stable, so that entries of the same instant keep the order in which they were
             // recorded.
-            parts[place].entries = parts[place].entries.enumerated()
+            parts[index].entries = parts[index].entries.enumerated()
                 .sorted { ($0.element.invoked, $0.offset) < ($1.element.invoked, $1.offset) }
                 .map(\.element)
         }

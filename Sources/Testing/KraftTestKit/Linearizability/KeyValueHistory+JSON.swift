@@ -20,7 +20,7 @@ extension History where Model == KeyValueModel {
     }
 
     private struct Event {
-        var place: Int
+        var entryIndex: Int
         var isInvocation: Bool
         var time: UInt64
     }
@@ -28,25 +28,27 @@ extension History where Model == KeyValueModel {
     private var events: [Event] {
         let last = entries.reduce(0) { max($0, $1.invoked, $1.isOpen ? 0 : $1.returned) }
         var events: [Event] = []
-        for (place, entry) in entries.enumerated() {
-            events.append(Event(place: place, isInvocation: true, time: entry.invoked))
+        for (entryIndex, entry) in entries.enumerated() {
+            events.append(Event(entryIndex: entryIndex, isInvocation: true, time: entry.invoked))
             let time = entry.isOpen ? last : entry.returned
-            events.append(Event(place: place, isInvocation: false, time: time))
+            events.append(Event(entryIndex: entryIndex, isInvocation: false, time: time))
         }
         // At the same instant, ends come first, since a process may invoke its next operation at
         // once. Open operations come last.
-        return events.sorted { ($0.time, order($0), $0.place) < ($1.time, order($1), $1.place) }
+        return events.sorted {
+            ($0.time, order($0), $0.entryIndex) < ($1.time, order($1), $1.entryIndex)
+        }
     }
 
     private func order(_ event: Event) -> Int {
-        let entry = entries[event.place]
+        let entry = entries[event.entryIndex]
         if event.isInvocation { return 1 }
         if entry.isOpen { return 2 }
         return entry.returned > entry.invoked ? 0 : 1
     }
 
     private func line(_ event: Event) -> JSONLine {
-        let entry = entries[event.place]
+        let entry = entries[event.entryIndex]
         var line = JSONLine()
         line.add("process", Int64(entry.process))
         line.add("type", event.isInvocation ? "invoke" : entry.ending)
@@ -89,7 +91,7 @@ extension History where Model == KeyValueModel {
             number += 1
             if part.allSatisfy({ $0 == 0x20 || $0 == 0x09 || $0 == 0x0D }) { continue }
             do throws(JSONLine.Malformed) {
-                try reader.take(JSONLine(parsing: part))
+                try reader.read(JSONLine(parsing: part))
             } catch {
                 throw HistoryFormatError(line: number, message: error.message)
             }
@@ -104,7 +106,7 @@ private struct HistoryReader {
     var entries: [Entry] = []
     private var running: [Int64: Int] = [:]
 
-    mutating func take(_ line: JSONLine) throws(JSONLine.Malformed) {
+    mutating func read(_ line: JSONLine) throws(JSONLine.Malformed) {
         let process = try line.signed("process")
         let time = try line.unsigned("time")
         let type = try line.string("type")
@@ -120,28 +122,28 @@ private struct HistoryReader {
             entries.append(entry)
             return
         }
-        guard let place = running.removeValue(forKey: process) else {
+        guard let entryIndex = running.removeValue(forKey: process) else {
             throw JSONLine.Malformed(message: "process \(process) ends what it never invoked")
         }
-        guard time >= entries[place].invoked else {
+        guard time >= entries[entryIndex].invoked else {
             throw JSONLine.Malformed(message: "time: before the invocation")
         }
-        let operation = entries[place].operation
+        let operation = entries[entryIndex].operation
         guard try line.string("f") == operation.name else {
             throw JSONLine.Malformed(message: "f: not what process \(process) has invoked")
         }
         switch type {
-        case "ok": entries[place].outcome = .answered(try line.answer(to: operation), at: time)
+        case "ok": entries[entryIndex].outcome = .answered(try line.answer(to: operation), at: time)
         case "fail":
             let isConflict = line["error"] == .string("conflict")
-            entries[place].outcome =
+            entries[entryIndex].outcome =
                 isConflict
                 ? .answered(.conflict(version: try line.met()), at: time)
                 : .refused(at: time)
         case "info": break
         default: throw JSONLine.Malformed(message: "type: not invoke, ok, fail or info")
         }
-        entries[place].server = line.server
+        entries[entryIndex].server = line.server
     }
 }
 

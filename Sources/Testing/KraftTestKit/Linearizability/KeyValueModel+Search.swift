@@ -22,7 +22,7 @@ extension KeyValueModel {
 
     public func isPositionNamed(after state: State, before position: UInt64) -> Bool {
         guard versionsRise else { return false }
-        let next = unheardVersions.firstPlace(from: end(of: state) + 1)
+        let next = unheardVersions.lowerBound(of: end(of: state) + 1)
         return next < unheardVersions.count && unheardVersions[next] <= position
     }
 

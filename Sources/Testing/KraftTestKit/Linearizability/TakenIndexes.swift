@@ -29,36 +29,36 @@ struct TakenIndexes: Sendable {
     }
 
     func contains(_ index: UInt64) -> Bool {
-        let position = named.firstPlace(from: index)
+        let position = named.lowerBound(of: index)
         guard position < named.count, named[position] == index else { return false }
-        let ownPlace = own.firstPlace(from: index)
-        return ownPlace == own.count || own[ownPlace] != index
+        let ownPosition = own.lowerBound(of: index)
+        return ownPosition == own.count || own[ownPosition] != index
     }
 
     /// The first free index after this one.
     func free(after index: UInt64) -> UInt64 {
         guard index < .max else { return .max }
         var free = index + 1
-        let position = named.firstPlace(from: free)
+        let position = named.lowerBound(of: free)
         if position < named.count, named[position] == free {
             free = max(free, runEnds[position] &+ 1)
         }
-        let ownPlace = own.firstPlace(from: index + 1)
-        return ownPlace < own.count ? min(free, own[ownPlace]) : free
+        let ownPosition = own.lowerBound(of: index + 1)
+        return ownPosition < own.count ? min(free, own[ownPosition]) : free
     }
 
     /// How many indexes are free after `index` and before `end`.
     func freeCount(after index: UInt64, before end: UInt64) -> UInt64 {
         guard end > index + 1 else { return 0 }
-        let taken = named.firstPlace(from: end) - named.firstPlace(from: index + 1)
-        let own = own.firstPlace(from: end) - own.firstPlace(from: index + 1)
+        let taken = named.lowerBound(of: end) - named.lowerBound(of: index + 1)
+        let own = own.lowerBound(of: end) - own.lowerBound(of: index + 1)
         return end - index - 1 - UInt64(taken - own)
     }
 }
 
 extension [UInt64] {
     /// In a sorted array: the position of the first element that isn't less than this one.
-    func firstPlace(from wanted: UInt64) -> Int {
+    func lowerBound(of wanted: UInt64) -> Int {
         var (low, high) = (0, count)
         while low < high {
             let middle = (low + high) / 2

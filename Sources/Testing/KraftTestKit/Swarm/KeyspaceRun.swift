@@ -141,7 +141,7 @@ package final class KeyspaceRun {
     }
 
     /// An answer came. A node that refused the route may know a newer one.
-    private func goOn(_ refusal: Completion.Refusal?, _ node: NodeID) {
+    private func continueClient(_ refusal: Completion.Refusal?, _ node: NodeID) {
         if refusal == .staleRoute { learn(from: node) }
         act()
     }
@@ -170,7 +170,7 @@ package final class KeyspaceRun {
             if let problem = retries.ended(attempt, outcome) {
                 simulation.report((.sessions, problem))
             }
-            goOn(KeyspaceRun.refusal(outcome), node)
+            continueClient(KeyspaceRun.refusal(outcome), node)
         }
     }
 
@@ -183,7 +183,7 @@ package final class KeyspaceRun {
             route: route.epoch
         ) { [self] outcome in
             if outcome.isDone { acknowledged.append(id) }
-            goOn(KeyspaceRun.refusal(outcome), node)
+            continueClient(KeyspaceRun.refusal(outcome), node)
         }
     }
 
@@ -198,7 +198,7 @@ package final class KeyspaceRun {
                 simulation.report(
                     (.acknowledgement, "a read of \(route.group) on node \(node) misses \(id)"))
             }
-            goOn(KeyspaceRun.refusal(outcome), node)
+            continueClient(KeyspaceRun.refusal(outcome), node)
         }
     }
 

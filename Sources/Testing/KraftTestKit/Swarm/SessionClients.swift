@@ -99,7 +99,7 @@ final class SessionClients {
 
     /// A node that holds the same incarnation of the session's group. Usually the one that was
     /// asked before.
-    private func place(_ client: Int, _ session: ClientSession) -> NodeID? {
+    private func pickNode(_ client: Int, _ session: ClientSession) -> NodeID? {
         let nodes = simulation.nodeIDs.filter {
             simulation.track(of: session.group, on: $0) == session.track
         }
@@ -133,7 +133,7 @@ final class SessionClients {
 
     /// Tries to open a session until it is known whether it is open.
     private func open(_ client: Int, _ session: ClientSession, triesLeft: Int) {
-        guard triesLeft > 0, let node = place(client, session) else {
+        guard triesLeft > 0, let node = pickNode(client, session) else {
             session.state = .over
             return
         }
@@ -157,7 +157,7 @@ final class SessionClients {
     }
 
     private func close(_ client: Int, _ session: ClientSession) {
-        guard let node = place(client, session) else { return }
+        guard let node = pickNode(client, session) else { return }
         session.mayBeClosed = true
         simulation.changeSessions(
             on: node, group: names[session.group], .close(session.id), timeout: timeout(client)
@@ -167,7 +167,8 @@ final class SessionClients {
     }
 
     private func touch(_ client: Int) {
-        guard let session = clients[client].sessions.last, let node = place(client, session) else {
+        guard let session = clients[client].sessions.last, let node = pickNode(client, session)
+        else {
             return
         }
         let all = clients[client].sessions.filter { $0.track == session.track }
@@ -196,11 +197,11 @@ final class SessionClients {
             attempt(client, command, session, triesLeft: 1)
         }
         guard clients[client].random.chance(30) else { return }
-        let strange = clients[client].random.below(plan.groups)
-        guard strange != session.group else { return }
+        let otherGroup = clients[client].random.below(plan.groups)
+        guard otherGroup != session.group else { return }
         propose(
-            command, of: session, to: strange,
-            on: clients[client].random.pick(simulation.holders(of: names[strange])),
+            command, of: session, to: otherGroup,
+            on: clients[client].random.pick(simulation.holders(of: names[otherGroup])),
             route: nil, timeout: timeout(client)
         ) { _ in }
     }
@@ -208,7 +209,7 @@ final class SessionClients {
     private func attempt(
         _ client: Int, _ command: ClientSession.Command, _ session: ClientSession, triesLeft: Int
     ) {
-        guard let node = place(client, session) else {
+        guard let node = pickNode(client, session) else {
             // The group's incarnation is gone, or all its nodes are down.
             if clients[client].random.chance(100) { session.state = .over }
             return

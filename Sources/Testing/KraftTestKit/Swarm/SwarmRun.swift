@@ -113,18 +113,18 @@ public final class SwarmRun {
         let healed = simulation.run(atMost: .seconds(300), lookingEvery: .milliseconds(20)) {
             names.allSatisfy { simulation.isHealed($0) }
         }
-        let ill = names.filter { !simulation.isHealed($0) }
-        require(healed, "damaged replicas aren't replaced: \(ill)")
+        let unhealed = names.filter { !simulation.isHealed($0) }
+        require(healed, "damaged replicas aren't replaced: \(unhealed)")
         awaitMembers()
         let configurations = simulation.coverage[.configurationsCommitted]
         // With a window of one entry, the clients' last requests may take a while.
         _ = simulation.run(atMost: .seconds(60), lookingEvery: .milliseconds(50)) {
             names.allSatisfy { simulation.isInStep($0) }
         }
-        insist { [workload] in workload.write($0, on: $1, timeout: $2, then: $3) }
+        askAllNodes { [workload] in workload.write($0, on: $1, timeout: $2, then: $3) }
         judgeSessions()
         awaitSameState()
-        insist { [simulation, workload] group, node, timeout, then in
+        askAllNodes { [simulation, workload] group, node, timeout, then in
             let track = simulation.track(of: group, on: node)
             workload.read(group, on: node, track: track, id: nil, timeout: timeout, then: then)
         }
@@ -183,7 +183,9 @@ public final class SwarmRun {
         // A new leader gives all sessions their time again.
         for _ in 0..<5 {
             let elections = simulation.coverage[.leadersElected]
-            insist { [sessionClients] in sessionClients.probe($0, on: $1, timeout: $2, then: $3) }
+            askAllNodes { [sessionClients] in
+                sessionClients.probe($0, on: $1, timeout: $2, then: $3)
+            }
             simulation.run(for: sessionClients.longestShortTimeToLive)
             if simulation.coverage[.leadersElected] == elections { break }
         }
@@ -228,7 +230,7 @@ public final class SwarmRun {
     /// Sends a new request to each group through each of its nodes, all at once. A change of
     /// leaders may cost a few attempts. A node that leaves the group meanwhile needn't answer, and
     /// a node that joins it is asked too.
-    private func insist(
+    private func askAllNodes(
         _ request: @escaping (Int, NodeID, Nanoseconds, @escaping (Bool) -> Void) -> Void
     ) {
         let timeout = Nanoseconds(4 * electionTimeout)

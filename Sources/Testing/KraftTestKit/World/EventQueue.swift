@@ -14,21 +14,21 @@ struct EventQueue<Element> {
 
     mutating func add(_ element: consuming Element, at time: UInt64) {
         sequence += 1
-        let place: Int
+        let index: Int
         if free.isEmpty {
-            place = elements.count
+            index = elements.count
             elements.append(element)
         } else {
-            place = free.removeLast()
-            elements[place] = element
+            index = free.removeLast()
+            elements[index] = element
         }
-        keys.insert(EventKeys.Key(time: time, sequence: sequence, place: place))
+        keys.insert(EventKeys.Key(time: time, sequence: sequence, index: index))
     }
 
     mutating func removeFirst() -> (time: UInt64, element: Element)? {
         guard let first: EventKeys.Key = keys.removeFirst() else { return nil }
-        free.append(first.place)
-        guard let element: Element = elements[first.place].take() else { return nil }
+        free.append(first.index)
+        guard let element: Element = elements[first.index].take() else { return nil }
         return (first.time, element)
     }
 }
@@ -39,7 +39,7 @@ private struct EventKeys {
         var time: UInt64
         var sequence: UInt64
         /// The element's position in the queue's `elements`.
-        var place: Int
+        var index: Int
 
         /// One wide comparison needs no branch, and the outcome is hard to predict.
         func isBefore(_ other: Key) -> Bool { rank < other.rank }

@@ -94,20 +94,20 @@ final class SimulatedDisk: LogDirectory {
     func copy(random: SeededRandom) -> SimulatedDisk {
         let copy = SimulatedDisk(random: random)
         (copy.sizeBytes, copy.foreignBytes) = (sizeBytes, foreignBytes)
-        copy.takeFiles(of: self)
+        copy.copyFiles(of: self)
         (copy.isDecayed, copy.mark) = (isDecayed, mark)
         return copy
     }
 
     /// Puts an older copy in the place of everything on the disk.
     func rollBack(to copy: SimulatedDisk) {
-        takeFiles(of: copy)
+        copyFiles(of: copy)
         (isDecayed, wasRolledBack) = (true, true)
     }
 
     func erase() { (segments, ghosts, snapshots, unfinished) = ([], [], [], []) }
 
-    private func takeFiles(of other: SimulatedDisk) {
+    private func copyFiles(of other: SimulatedDisk) {
         (snapshots, unfinished) = (other.snapshots, other.unfinished)
         (segments, ghosts) = (other.segments, other.ghosts)
         (firstNeeded, lastSync, folderMarks) = (
@@ -421,7 +421,7 @@ final class SimulatedDisk: LogDirectory {
     }
 
     /// A node has started on the damaged log and continues it at `mark`.
-    func wentOn(at mark: LogMark) {
+    func continueLog(at mark: LogMark) {
         isDecayed = false
         self.mark = mark
         blankSegment = nil

@@ -55,7 +55,7 @@ final class Replica<Machine: StateMachine> {
     /// The disk of its machine has failed, or will at its next use.
     var isFailing = false
     /// The replica's state when the oracles last saw it in this boot epoch of the node.
-    @exclusivity(unchecked) var lastLook: GroupSample?
+    @exclusivity(unchecked) var lastSample: GroupSample?
     @exclusivity(unchecked) var lastMark: Engine.GroupMark?
     /// The last command that was applied in this boot epoch of the node.
     @exclusivity(unchecked) var appliedIndex = LogIndex.zero

@@ -28,7 +28,7 @@ extension Simulation {
         }
         if let context = work.advance.map(inLog) {
             checkTime(context, command: nil, replica, node)
-            let isNew = watch(context.index, Simulation.advanceCommand, replica, node)
+            let isNew = checkApplied(context.index, Simulation.advanceCommand, replica, node)
             if isNew { pastCoverage.count(.machinesAdvanced) }
         }
         let known = work.upTo(countKnown(work.batch, on: node))
@@ -36,7 +36,7 @@ extension Simulation {
             let context = inLog(entry)
             let command = TraceHash.of(bytes)
             checkTime(context, command: command, replica, node)
-            guard watch(context.index, command, replica, node) else { continue }
+            guard checkApplied(context.index, command, replica, node) else { continue }
             report(oracles.requests.apply(command: command, index: context.index))
             report(
                 oracles.sessions.apply(replica.track, command: command, index: context.index))
@@ -70,7 +70,7 @@ extension Simulation {
     private static var advanceCommand: UInt64 { 1 }
 
     /// Returns whether no other replica has applied it before.
-    func watch(
+    func checkApplied(
         _ index: LogIndex, _ command: UInt64, _ replica: Replica<Machine>,
         _ node: SimulatedNode<Machine>
     ) -> Bool {
@@ -102,7 +102,7 @@ extension Simulation {
             let mark = box.engine.mark(of: replica.slot)
             if replica.lastMark == mark { continue }
             replica.lastMark = mark
-            observe(EngineView.look(box.engine, replica.slot), replica, node, box)
+            observe(EngineView.sample(box.engine, replica.slot), replica, node, box)
             guard violations.isEmpty else {
                 (node.unobserved, box.invariants) = (.all, InvariantCache())
                 return
@@ -121,62 +121,62 @@ extension Simulation {
     }
 
     private func observe(
-        _ look: GroupSample, _ replica: Replica<Machine>, _ node: SimulatedNode<Machine>,
+        _ sample: GroupSample, _ replica: Replica<Machine>, _ node: SimulatedNode<Machine>,
         _ box: EngineBox
     ) {
         // Ignore damaged replicas.
-        if look.isDamaged {
-            replica.lastLook = nil
+        if sample.isDamaged {
+            replica.lastSample = nil
             return
         }
-        let (track, before, slot) = (replica.track, replica.lastLook, replica.slot)
-        replica.lastLook = look
+        let (track, before, slot) = (replica.track, replica.lastSample, replica.slot)
+        replica.lastSample = sample
         let terms: LogOracle.Terms = { EngineView.term(box.engine, $0, slot) }
         let (committed, finding) = oracles.logs.look(
-            track, node: node.id, before: before, now: look, terms: terms)
+            track, node: node.id, before: before, now: sample, terms: terms)
         report(finding)
         // The configurations that were in force before the turn, and those that came into force in
         // it.
         func memberships() -> [Membership] {
             var all: [Membership] = []
-            all.reserveCapacity(look.configurations.count + 1)
-            for configuration in look.configurations { all.append(configuration.membership) }
+            all.reserveCapacity(sample.configurations.count + 1)
+            for configuration in sample.configurations { all.append(configuration.membership) }
             if let held = before?.configurations.last?.membership { all.append(held) }
             return all
         }
         if committed > 0 {
             pastCoverage.count(.entriesCommitted, committed)
-            let last = look.commit.rawValue
+            let last = sample.commit.rawValue
             report(
                 oracles.durability.checkCommit(
                     track, last - UInt64(committed) + 1...last, by: memberships()
                 ) { oracles.logs.committedTerm(track, $0) })
-            noteMembership(of: replica, look)
+            noteMembership(of: replica, sample)
         }
-        if before?.role == .leader, look.role != .leader {
+        if before?.role == .leader, sample.role != .leader {
             pastCoverage.count(.leadersDeposed)
             note("node \(node.id) leads \(groupNames[replica.group]) no more")
         }
-        guard look.role == .leader else { return }
-        let (isNew, breach) = oracles.leaders.see(track, node: node.id, term: look.term)
+        guard sample.role == .leader else { return }
+        let (isNew, breach) = oracles.leaders.see(track, node: node.id, term: sample.term)
         report(breach)
         guard isNew else { return }
         pastCoverage.count(.leadersElected)
-        note("node \(node.id) leads \(groupNames[replica.group]) in term \(look.term)")
+        note("node \(node.id) leads \(groupNames[replica.group]) in term \(sample.term)")
         report(
             oracles.logs.checkCompleteness(
-                track, leader: node.id, term: look.term,
-                base: look.base.index, isThorough: pastCoverage[.leadersElected] % 16 == 0,
+                track, leader: node.id, term: sample.term,
+                base: sample.base.index, isThorough: pastCoverage[.leadersElected] % 16 == 0,
                 terms: terms))
         report(
             oracles.durability.checkVotes(
-                track, leader: node.id, term: look.term, by: memberships()))
-        checkLeases(against: node, replica, look)
+                track, leader: node.id, term: sample.term, by: memberships()))
+        checkLeases(against: node, replica, sample)
     }
 
     /// Remembers the newest configuration that any node knows to be committed.
-    private func noteMembership(of replica: Replica<Machine>, _ look: GroupSample) {
-        guard let newest = look.configurations.last(where: { $0.index <= look.commit }) else {
+    private func noteMembership(of replica: Replica<Machine>, _ sample: GroupSample) {
+        guard let newest = sample.configurations.last(where: { $0.index <= sample.commit }) else {
             return
         }
         while memberships.count <= replica.track { memberships.append(nil) }
@@ -189,7 +189,7 @@ extension Simulation {
 
     /// A leader was elected: no other node may hold a lease on the group now.
     private func checkLeases(
-        against leader: SimulatedNode<Machine>, _ replica: Replica<Machine>, _ look: GroupSample
+        against leader: SimulatedNode<Machine>, _ replica: Replica<Machine>, _ sample: GroupSample
     ) {
         guard options.timing.leaseDuration > .zero else { return }
         for node in nodes where node !== leader {
@@ -198,12 +198,12 @@ extension Simulation {
             else { continue }
             let summary = box.engine.summary(at: other.slot, now: instant(node))
             pastCoverage.count(.leasesChecked)
-            guard summary.holdsLease, summary.term < look.term else { continue }
+            guard summary.holdsLease, summary.term < sample.term else { continue }
             report(
                 (
                     .linearizability,
                     """
-                    node \(leader.id) leads \(groupNames[replica.group]) in term \(look.term), \
+                    node \(leader.id) leads \(groupNames[replica.group]) in term \(sample.term), \
                     while node \(node.id) holds the lease of term \(summary.term)
                     """
                 ))
@@ -244,7 +244,7 @@ extension Simulation {
             sides.removeAll(keepingCapacity: true)
             for node in nodes {
                 guard let box = node.box, let replica = node.replica(of: group),
-                    let last: LogIndex = replica.lastLook?.last
+                    let last: LogIndex = replica.lastSample?.last
                 else { continue }
                 // If the node's turn hasn't ended, its log may have been compacted since the last
                 // look.
@@ -319,7 +319,7 @@ extension Simulation {
 
 /// Everything that the simulation reads from an engine beyond its public interface.
 enum EngineView {
-    static func look(_ engine: borrowing Engine, _ slot: GroupSlot) -> GroupSample {
+    static func sample(_ engine: borrowing Engine, _ slot: GroupSlot) -> GroupSample {
         let summary = engine.summary(at: slot)
         return GroupSample(
             id: summary.id, role: summary.role, term: summary.term, leader: summary.leader,

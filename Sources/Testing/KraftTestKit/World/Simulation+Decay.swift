@@ -58,7 +58,7 @@ extension Simulation {
             guard let box = node.box, let slot = box.engine.slot(of: groupNames[index]) else {
                 return true
             }
-            return !EngineView.look(box.engine, slot).isDamaged && rolledBack != node.position
+            return !EngineView.sample(box.engine, slot).isDamaged && rolledBack != node.position
         }
     }
 
@@ -100,13 +100,13 @@ extension Simulation {
     /// A node has started on a log that had decayed.
     func noteDecay(of node: SimulatedNode<Machine>) {
         guard let box = node.box else { return }
-        node.disk.wentOn(at: box.engine.bootStart)
+        node.disk.continueLog(at: box.engine.bootStart)
         if box.engine.isForgetful { pastCoverage.count(.decaysNoticed) }
-        let glances = box.engine.slots.map { box.engine.summary(at: $0) }
+        let summaries = box.engine.slots.map { box.engine.summary(at: $0) }
         let ids = oracles.ids
         report(
             oracles.durability.damage(node: node.position) { track in
-                glances.first { $0.id == ids[track] }.map {
+                summaries.first { $0.id == ids[track] }.map {
                     (
                         $0.replica.id, $0.state == .damaged || rolledBack != nil, $0.lastIndex,
                         HardState(term: $0.term, vote: $0.vote)

@@ -52,7 +52,7 @@ extension Simulation {
         (decayingNode, rolledBack) = (node.position, node.position)
         note("node \(id) gets an older copy of its folder")
         trace(node, 48, 1)
-        letIn(node)
+        readmitWhenRefused(node)
         return true
     }
 
@@ -73,13 +73,13 @@ extension Simulation {
     }
 
     /// One node lets another one in again, with this data folder.
-    package func readmit(_ unknownPeer: NodeID, store: UInt64, on id: NodeID) {
+    package func readmit(_ peer: NodeID, store: UInt64, on id: NodeID) {
         let node = nodes[position(of: id)]
         guard node.isUp, !node.isPaused, !node.isFenced else { return }
         let token = begin(.readmission, on: node, group: 0)
         do throws(KraftError) {
             try node.box?.engine.readmit(
-                unknownPeer, address: "", store: store, token: token, now: instant(node))
+                peer, address: "", store: store, token: token, now: instant(node))
         } catch {
             end(Int(token) - 1, .unknown)
         }
@@ -99,24 +99,24 @@ extension Simulation {
 
     /// Lets a node in again as soon as another one has refused it, as the directory does. That may
     /// be needed again if damage to its log makes it forget the id that it has taken.
-    private func letIn(_ node: SimulatedNode<Machine>) {
+    private func readmitWhenRefused(_ node: SimulatedNode<Machine>) {
         after(.milliseconds(300)) { [self] in
             let peers = node.box?.engine.peerStatus(now: instant(node)) ?? []
             guard !peers.contains(where: \.isConnected) else {
                 rolledBack = nil
-                return letIn(node)
+                return readmitWhenRefused(node)
             }
             for other in nodes where !other.isPaused && !other.isFenced {
                 let seen = other.box?.engine.peerStatus(now: instant(other))
-                guard let unknownPeer = seen?.first(where: { $0.node == node.id })?.unknownPeer
+                guard let refused = seen?.first(where: { $0.node == node.id })?.unknownPeer
                 else {
                     continue
                 }
                 rolledBack = node.position
-                readmit(node.id, store: unknownPeer.store, on: other.id)
+                readmit(node.id, store: refused.store, on: other.id)
                 break
             }
-            letIn(node)
+            readmitWhenRefused(node)
         }
     }
 }

@@ -222,7 +222,7 @@ extension Simulation {
                 now: now)
         case .unknownPeer(let step, let id):
             trace(node, 11, id.rawValue)
-            guard meet(step, id, node, box) else { return }
+            guard handleUnknownPeer(step, id, node, box) else { return }
         case .digested(let group, let index, let digest):
             trace(node, 14, digest)
             box.engine.step(.digested(group, index, digest), now: now)
@@ -338,10 +338,10 @@ extension Simulation {
             complete(node, completion, replies: effects.replyBytes.bytes)
         }
         node.host?.perform(effects)
-        for notice in effects.notices { hear(notice, from: node) }
+        for notice in effects.notices { handleNotice(notice, from: node) }
     }
 
-    private func hear(_ notice: Notice, from node: SimulatedNode<Machine>) {
+    private func handleNotice(_ notice: Notice, from node: SimulatedNode<Machine>) {
         switch notice {
         case .groupCreated(let slot, let name):
             // The group may have been removed since.

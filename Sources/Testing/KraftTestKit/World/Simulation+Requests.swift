@@ -4,7 +4,7 @@ import RaftCore
 
 /// A client's handle for one request.
 public struct RequestID: Hashable, Sendable {
-    let place: Int
+    let index: Int
 }
 
 /// The state of a request.
@@ -78,21 +78,21 @@ extension Simulation {
         command.encode(into: &writer)
         let hash = TraceHash.of(writer.bytes)
         let token = begin(.propose, on: node, group: group, timeout: timeout)
-        let place = Int(token) - 1
-        requests[place].command = hash
+        let requestIndex = Int(token) - 1
+        requests[requestIndex].command = hash
         detail("request \(token): propose \(hash) on node \(node.id), \(groupNames[group])")
-        requests[place].repliedThen = then
+        requests[requestIndex].repliedThen = then
         pastCoverage.count(.proposals)
         guard let (box, replica) = usable(node, group: group) else {
-            end(place, .refused(.nodeStopped))
-            return RequestID(place: place)
+            end(requestIndex, .refused(.nodeStopped))
+            return RequestID(index: requestIndex)
         }
-        if !mayMove { requests[place].ticket = oracles.requests.begin(replica.track) }
+        if !mayMove { requests[requestIndex].ticket = oracles.requests.begin(replica.track) }
         if options.checks.commandsAreUnique { oracles.times.propose(hash, now: wallClock) }
         if let session {
-            if !mayMove { beginTry(place, of: session, command: hash, track: replica.track) }
+            if !mayMove { beginTry(requestIndex, of: session, command: hash, track: replica.track) }
         } else if options.checks.commandsAreUnique {
-            oracles.requests.remember(command: hash, request: place)
+            oracles.requests.remember(command: hash, request: requestIndex)
         }
         trace(node, 50, hash)
         let now = instant(node)
@@ -108,7 +108,7 @@ extension Simulation {
             }
         }
         touch(node)
-        return RequestID(place: place)
+        return RequestID(index: requestIndex)
     }
 
     /// Reads on a node; linearizable by default.
@@ -121,22 +121,22 @@ extension Simulation {
         let node = nodes[position(of: node)]
         let group = position(of: group)
         let token = begin(.read, on: node, group: group, timeout: timeout)
-        let place = Int(token) - 1
-        requests[place].query = query
+        let requestIndex = Int(token) - 1
+        requests[requestIndex].query = query
         detail("request \(token): read on node \(node.id), \(groupNames[group])")
-        requests[place].answeredThen = then
+        requests[requestIndex].answeredThen = then
         pastCoverage.count(.reads)
         guard let (box, replica) = usable(node, group: group) else {
-            end(place, .refused(.nodeStopped))
-            return RequestID(place: place)
+            end(requestIndex, .refused(.nodeStopped))
+            return RequestID(index: requestIndex)
         }
-        requests[place].ticket = ticket(replica.track, freshness)
+        requests[requestIndex].ticket = ticket(replica.track, freshness)
         trace(node, 51, token)
         let now = instant(node)
         box.engine.read(
             replica.slot, freshness, route: route, token: token, deadline: now + timeout, now: now)
         touch(node)
-        return RequestID(place: place)
+        return RequestID(index: requestIndex)
     }
 
     /// What a read must return at least. The staleness bound allows for a clock that runs a tenth
@@ -161,10 +161,10 @@ extension Simulation {
     ) -> RequestID {
         let node = nodes[position(of: node)]
         let token = begin(.transfer, on: node, group: position(of: group), timeout: timeout)
-        let place = RequestID(place: Int(token) - 1)
+        let request = RequestID(index: Int(token) - 1)
         guard let (box, replica) = usable(node, group: position(of: group)) else {
-            end(place.place, .refused(.nodeStopped))
-            return place
+            end(request.index, .refused(.nodeStopped))
+            return request
         }
         pastCoverage.count(.transfersAsked)
         trace(node, 52, UInt64(target.rawValue))
@@ -172,7 +172,7 @@ extension Simulation {
         box.engine.transfer(
             replica.slot, to: target, token: token, deadline: now + timeout, now: now)
         touch(node)
-        return place
+        return request
     }
 
     /// Asks a node to change a group's members. The request is done when the change has begun; the
@@ -184,10 +184,10 @@ extension Simulation {
     ) -> RequestID {
         let node = nodes[position(of: node)]
         let token = begin(.change, on: node, group: position(of: group), timeout: timeout)
-        let place = RequestID(place: Int(token) - 1)
+        let request = RequestID(index: Int(token) - 1)
         guard let (box, replica) = usable(node, group: position(of: group)) else {
-            end(place.place, .refused(.nodeStopped))
-            return place
+            end(request.index, .refused(.nodeStopped))
+            return request
         }
         trace(node, 58, token)
         pastCoverage.count(.changesAsked)
@@ -197,7 +197,7 @@ extension Simulation {
         box.engine.changeMembers(
             replica.slot, change, token: token, deadline: now + timeout, now: now)
         touch(node)
-        return place
+        return request
     }
 
     /// Asks a node to take a snapshot of a group.
@@ -207,17 +207,17 @@ extension Simulation {
     ) -> RequestID {
         let node = nodes[position(of: node)]
         let token = begin(.snapshot, on: node, group: position(of: group), timeout: timeout)
-        let place = RequestID(place: Int(token) - 1)
+        let request = RequestID(index: Int(token) - 1)
         guard let (box, replica) = usable(node, group: position(of: group)) else {
-            end(place.place, .refused(.nodeStopped))
-            return place
+            end(request.index, .refused(.nodeStopped))
+            return request
         }
         pastCoverage.count(.snapshotsAsked)
         trace(node, 59, token)
         let now = instant(node)
         box.engine.snapshot(replica.slot, token: token, deadline: now + timeout, now: now)
         touch(node)
-        return place
+        return request
     }
 
     /// Removes a group from one node for good. Refused while another group may need this replica, see
@@ -232,14 +232,14 @@ extension Simulation {
         let node = nodes[position(of: node)]
         let group = position(of: group)
         let token = begin(.remove, on: node, group: group)
-        let place = RequestID(place: Int(token) - 1)
+        let request = RequestID(index: Int(token) - 1)
         guard let (box, replica) = usable(node, group: group) else {
-            end(place.place, .refused(.nodeStopped))
-            return place
+            end(request.index, .refused(.nodeStopped))
+            return request
         }
         guard box.engine.mayRemove(replica.slot, isReplaced: isReplaced) else {
-            end(place.place, .refused(.conflict))
-            return place
+            end(request.index, .refused(.conflict))
+            return request
         }
         node.forget(replica)
         node.removedGroups.append(group)
@@ -248,27 +248,27 @@ extension Simulation {
         box.engine.removeGroup(
             replica.slot, isReplaced: isReplaced, token: token, now: instant(node))
         touch(node)
-        return place
+        return request
     }
 
     // MARK: Outcomes
 
     /// The state of a proposal.
     public func outcome(of request: RequestID) -> RequestOutcome<Machine.Reply> {
-        requests[request.place].reply
+        requests[request.index].reply
     }
 
     /// The state of a read.
     public func answer(of request: RequestID) -> RequestOutcome<Machine.Answer> {
-        requests[request.place].answer
+        requests[request.index].answer
     }
 
     /// Whether a request of any kind has ended, successfully or not.
-    public func isEnded(_ request: RequestID) -> Bool { requests[request.place].isEnded }
+    public func isEnded(_ request: RequestID) -> Bool { requests[request.index].isEnded }
 
     /// Whether a transfer or removal succeeded.
     public func isDone(_ request: RequestID) -> Bool {
-        requests[request.place].isEnded && requests[request.place].ticket.isDone
+        requests[request.index].isEnded && requests[request.index].ticket.isDone
     }
 
     // MARK: The driver's part
@@ -303,30 +303,31 @@ extension Simulation {
 
     /// Answers a read from the state machine as it is now.
     func answer(_ node: SimulatedNode<Machine>, token: RequestToken, slot: GroupSlot) {
-        guard let place = pending(token, node), let query = requests[place].query else { return }
+        guard let requestIndex = pending(token, node), let query = requests[requestIndex].query
+        else { return }
         guard let replica = node.replica(at: slot) else {
             // The group was removed in the very turn in which the read could be answered.
-            return end(place, .refused(.groupNotFound))
+            return end(requestIndex, .refused(.groupNotFound))
         }
         trace(node, 54, token)
-        let index = replica.lastLook?.applied ?? .zero
+        let index = replica.lastSample?.applied ?? .zero
         let applied = max(index, replica.appliedIndex)
         oracles.requests.now = time
         report(
             oracles.requests.read(
-                requests[place].ticket, node: node.id, applied: replica.appliedIndex))
+                requests[requestIndex].ticket, node: node.id, applied: replica.appliedIndex))
         pastCoverage.count(.readsAnswered)
-        close(place)
-        requests[place].answer = .done(index: applied, replica.machine.answer(query))
-        detail("request \(place + 1): answered at \(applied)")
-        requests[place].answeredThen?(requests[place].answer)
-        requests[place].answeredThen = nil
+        close(requestIndex)
+        requests[requestIndex].answer = .done(index: applied, replica.machine.answer(query))
+        detail("request \(requestIndex + 1): answered at \(applied)")
+        requests[requestIndex].answeredThen?(requests[requestIndex].answer)
+        requests[requestIndex].answeredThen = nil
     }
 
     func complete(
         _ node: SimulatedNode<Machine>, _ completion: Completion, replies: [UInt8]
     ) {
-        guard let place = pending(completion.token, node) else { return }
+        guard let requestIndex = pending(completion.token, node) else { return }
         switch completion.outcome {
         case .done(let index, let start, let count):
             trace(node, 55, completion.token)
@@ -334,14 +335,14 @@ extension Simulation {
                 report((.interface, "node \(node.id) names a reply outside the reply bytes"))
                 return
             }
-            finish(place, index: index, reply: replies[start..<start + count])
+            finish(requestIndex, index: index, reply: replies[start..<start + count])
         case .refused(let reason, _):
             trace(node, 56, UInt64(reason.rawValue))
-            end(place, .refused(reason))
+            end(requestIndex, .refused(reason))
         case .unknown, .forgotten:
             trace(node, 57, completion.token)
-            if case .forgotten = completion.outcome { refuseTries(place, reason: nil) }
-            end(place, .unknown)
+            if case .forgotten = completion.outcome { refuseTries(requestIndex, reason: nil) }
+            end(requestIndex, .unknown)
         }
     }
 
@@ -351,14 +352,14 @@ extension Simulation {
             report((.interface, "node \(node.id) ends request \(token), which nobody made"))
             return nil
         }
-        let place = Int(token) - 1
-        let request = requests[place]
+        let requestIndex = Int(token) - 1
+        let request = requests[requestIndex]
         guard request.node == node.position, request.bootEpoch == node.bootEpoch, !request.isEnded
         else {
             report((.interface, "node \(node.id) ends request \(token) twice or for another"))
             return nil
         }
-        return place
+        return requestIndex
     }
 
     private func finish(_ position: Int, index: LogIndex, reply bytes: ArraySlice<UInt8>) {
@@ -447,7 +448,7 @@ extension Simulation {
 
     /// A node has died. The outcome of its requests is unknown.
     func abandonRequests(of node: SimulatedNode<Machine>) {
-        for place in openRequests(of: node) { end(place, .unknown) }
+        for requestIndex in openRequests(of: node) { end(requestIndex, .unknown) }
     }
 
     func openRequests(of node: SimulatedNode<Machine>) -> [Int] {

@@ -9,17 +9,17 @@ extension Simulation {
         let group = position(of: group)
         var best: (term: Term, node: NodeID)?
         for node in nodes {
-            guard let look = look(group, node), look.role == .leader else { continue }
-            if best.map({ look.term > $0.term }) ?? true { best = (look.term, node.id) }
+            guard let sample = sample(group, node), sample.role == .leader else { continue }
+            if best.map({ sample.term > $0.term }) ?? true { best = (sample.term, node.id) }
         }
         return best?.node
     }
 
-    func look(_ group: Int, _ node: SimulatedNode<Machine>) -> GroupSample? {
+    func sample(_ group: Int, _ node: SimulatedNode<Machine>) -> GroupSample? {
         guard let box = node.box, let replica = node.replica(of: group), replica.isOpen else {
             return nil
         }
-        return EngineView.look(box.engine, replica.slot)
+        return EngineView.sample(box.engine, replica.slot)
     }
 
     /// A group's status on a running node; nil if the group isn't open there.
@@ -60,12 +60,14 @@ extension Simulation {
         var first: (index: LogIndex, digest: UInt64, sessions: UInt64)?
         for id in members(of: group) where !absent.contains(id) {
             let node = nodes[position(of: id)]
-            guard let look = look(index, node), look.last == look.commit else { return false }
-            if look.role == .witness { continue }
-            guard look.applied == look.commit, let replica = node.replica(of: index),
+            guard let sample = sample(index, node), sample.last == sample.commit else {
+                return false
+            }
+            if sample.role == .witness { continue }
+            guard sample.applied == sample.commit, let replica = node.replica(of: index),
                 let sessions = node.box?.engine.sessionDigest(of: replica.slot)
             else { return false }
-            let here = (look.applied, replica.machine.digest(), sessions)
+            let here = (sample.applied, replica.machine.digest(), sessions)
             if let first, first != here { return false }
             first = here
         }
@@ -139,9 +141,9 @@ extension Simulation {
     public func isChanging(_ group: String) -> Bool {
         let index = position(of: group)
         return members(of: group).contains { node in
-            guard let look = look(index, nodes[position(of: node)]) else { return false }
-            return look.configurations.count > 1
-                || look.configurations.contains { $0.membership.goal != nil }
+            guard let sample = sample(index, nodes[position(of: node)]) else { return false }
+            return sample.configurations.count > 1
+                || sample.configurations.contains { $0.membership.goal != nil }
         }
     }
 

@@ -18,7 +18,7 @@ extension Simulation {
         detail("request \(token): \(change) on node \(node.id), \(groupNames[group])")
         guard let (box, replica) = usable(node, group: group) else {
             end(index, .refused(.nodeStopped))
-            return RequestID(place: index)
+            return RequestID(index: index)
         }
         requests[index].change = change
         requests[index].sessionTickets = oracles.sessions.begin(replica.track, change, now: time)
@@ -27,12 +27,12 @@ extension Simulation {
         box.engine.changeSessions(
             replica.slot, change, token: token, deadline: now + timeout, now: now)
         touch(node)
-        return RequestID(place: index)
+        return RequestID(index: index)
     }
 
     /// The state of a session change or snapshot request, with its reply.
     public func sessionOutcome(of request: RequestID) -> RequestOutcome<[UInt8]> {
-        requests[request.place].sessions
+        requests[request.index].sessions
     }
 
     // MARK: The oracle

@@ -206,7 +206,7 @@ extension Simulation {
             box.engine.step(.snapshotWriteFailed(id, reason: "simulated failure"), now: now)
         case .restored(let restore, let replica, let isUnreadable):
             endRestore(restore, replica, isUnreadable: isUnreadable, node, box, now)
-        case .partTaken(let restore): takePart(restore, node, box, now)
+        case .partTaken(let restore): restorePart(restore, node, box, now)
         default: break
         }
     }
@@ -214,11 +214,11 @@ extension Simulation {
     /// Restores the state machine, unless the replica is gone. Another replica in its slot, even of
     /// the same group, has its own state machine.
     private func endRestore(
-        _ restore: SnapshotRestore, _ meant: AnyObject, isUnreadable: Bool,
+        _ restore: SnapshotRestore, _ intended: AnyObject, isUnreadable: Bool,
         _ node: SimulatedNode<Machine>, _ box: EngineBox, _ now: Instant
     ) {
         trace(node, 81, restore.name.nonce)
-        guard let replica = node.replica(at: restore.slot), replica === meant else { return }
+        guard let replica = node.replica(at: restore.slot), replica === intended else { return }
         guard !replica.isFailing else { return machineFailed(replica, node, box, now) }
         var engineState: [UInt8] = []
         do throws(RestoreFailure) {
@@ -241,7 +241,7 @@ extension Simulation {
         }
     }
 
-    private func takePart(
+    private func restorePart(
         _ restore: SnapshotRestore, _ node: SimulatedNode<Machine>, _ box: EngineBox, _ now: Instant
     ) {
         trace(node, 82, restore.name.nonce)

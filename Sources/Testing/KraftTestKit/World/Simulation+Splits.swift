@@ -63,12 +63,12 @@ extension Simulation {
         let index = Int(token) - 1
         guard let (box, replica) = usable(node, group: position(of: group)) else {
             end(index, .refused(.nodeStopped))
-            return RequestID(place: index)
+            return RequestID(index: index)
         }
         trace(node, 61, token)
         body(&box.engine, replica.slot, token, instant(node))
         touch(node)
-        return RequestID(place: index)
+        return RequestID(index: index)
     }
 
     /// The keys that a group owns and its epoch, as far as a node has applied its log. Nil if the group
@@ -104,7 +104,7 @@ extension Simulation {
         switch division {
         case .split(let parting): return split(replica, parting, at: index, node)
         case .exchange(let exchange):
-            _ = watch(index, Simulation.exchangeCommand, replica, node)
+            _ = checkApplied(index, Simulation.exchangeCommand, replica, node)
             replica.machine.exchange(exchange, replies: &replies)
             trace(node, 63, index.rawValue)
             if case .unpack = exchange { oracles.times.excuse(replica.track) }
@@ -128,7 +128,7 @@ extension Simulation {
         _ replica: Replica<Machine>, _ parting: ApplyWork.Parting, at index: LogIndex,
         _ node: SimulatedNode<Machine>
     ) -> GroupTime? {
-        let isNew = watch(index, Simulation.splitCommand, replica, node)
+        let isNew = checkApplied(index, Simulation.splitCommand, replica, node)
         let child = oracles.track(of: parting.child)
         if isNew { oracles.split(replica.track, off: child, at: index) }
         let part = replica.machine.cut(off: parting.part)

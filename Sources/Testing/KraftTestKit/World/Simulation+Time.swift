@@ -38,7 +38,7 @@ extension Simulation {
     /// groups that it leads.
     func excuseGuesses(of node: SimulatedNode<Machine>, _ box: EngineBox) {
         guard box.engine.isTimeGuessed else { return }
-        for replica in node.replicas where replica.lastLook?.role == .leader {
+        for replica in node.replicas where replica.lastSample?.role == .leader {
             oracles.times.excuse(replica.track)
         }
     }

@@ -158,7 +158,7 @@ extension Simulation {
     }
 
     /// Passes an unknown peer's step on to the node. Returns whether the engine got an event.
-    func meet(
+    func handleUnknownPeer(
         _ step: UnknownPeerStep, _ id: ConnectionID, _ node: SimulatedNode<Machine>,
         _ box: EngineBox
     ) -> Bool {

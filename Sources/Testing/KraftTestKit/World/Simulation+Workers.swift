@@ -49,21 +49,23 @@ extension Simulation {
         case .apply(let detached):
             guard let replica = node.replica(at: detached.work.slot), !fails(replica, node) else {
                 let replica: AnyObject = node.replica(at: detached.work.slot) ?? node
-                return later(.failed(detached, replica: replica), node)
+                return scheduleReport(.failed(detached, replica: replica), node)
             }
             workerCounts.runs += 1
             var replies = ReplyBuffer()
             (replica.machine as? any ConfinedStateMachine)?.confine(to: detached.ownership)
             let deadline = apply(detached.work, on: node, &replies)
-            later(.applied(detached, replies, deadline: deadline), node)
+            scheduleReport(.applied(detached, replies, deadline: deadline), node)
         case .begin(let slot):
             if let replica = node.replica(at: slot) { node.folders[replica.group] = nil }
         case .open(let slot, let name):
-            if let replica = node.replica(at: slot) { later(.opened(name, replica: replica), node) }
+            if let replica = node.replica(at: slot) {
+                scheduleReport(.opened(name, replica: replica), node)
+            }
         }
     }
 
-    private func later(_ report: WorkerReport, _ node: SimulatedNode<Machine>) {
+    private func scheduleReport(_ report: WorkerReport, _ node: SimulatedNode<Machine>) {
         var span = workerRandom.number(in: options.machines.delay)
         if workerRandom.chance(options.machines.stallPermille) {
             span += workerRandom.number(in: 100_000_000...500_000_000)
@@ -86,7 +88,7 @@ extension Simulation {
     ) -> Bool {
         guard let checkpoint else { return true }
         guard !fails(replica, node) else {
-            later(.failed(nil, replica: replica), node)
+            scheduleReport(.failed(nil, replica: replica), node)
             return false
         }
         workerCounts.persists += 1
@@ -105,13 +107,13 @@ extension Simulation {
             {
                 node.parts.removeAll { $0.name == parting.name }
             }
-        case .failed(let detached, let meant):
+        case .failed(let detached, let intended):
             trace(node, 91, 0)
-            if let replica = node.holds(meant) { machineFailed(replica, node, box, now) }
+            if let replica = node.holds(intended) { machineFailed(replica, node, box, now) }
             if let detached { box.engine.dropped(detached) }
-        case .opened(let name, let meant):
+        case .opened(let name, let intended):
             trace(node, 92, name.nonce)
-            if let replica = node.holds(meant) { open(replica, name, node, box, now) }
+            if let replica = node.holds(intended) { open(replica, name, node, box, now) }
         }
     }
 
@@ -150,7 +152,7 @@ extension Simulation {
 
 extension SimulatedNode {
     /// Nil if the replica has been removed.
-    func holds(_ meant: AnyObject) -> Replica<Machine>? {
-        replicas.first { $0 === meant && !$0.isRemoved }
+    func holds(_ intended: AnyObject) -> Replica<Machine>? {
+        replicas.first { $0 === intended && !$0.isRemoved }
     }
 }
