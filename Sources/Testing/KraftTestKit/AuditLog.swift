@@ -4,6 +4,9 @@ import RaftCore
 
 /// The simulator's own state machine. It remembers every command in order, so that a lost,
 /// duplicated or reordered effect is noticed. Commands may expire.
+///
+/// `SwarmRun` and `KeyspaceRun` run it in every group. It supports snapshots, splits and merges, so
+/// those are checked too.
 public struct AuditLog: StateMachine, BinaryCodable {
     public struct Command: BinaryCodable, Hashable {
         /// Never reused.
@@ -12,9 +15,11 @@ public struct AuditLog: StateMachine, BinaryCodable {
         public var padding: Int
         /// How long the command's effect lasts; nil means forever.
         public var lifetimeMilliseconds: UInt64?
-        /// For simulated upgrades: only the current version of the program knows such commands.
+        /// For simulated upgrades: whether an old version of the program fails to decode the
+        /// command.
         public var isNew: Bool
 
+        /// The two flags are encoded in the top bits of the padding's length.
         private static let expiresFlag: UInt32 = 1 << 31
         private static let newFlag: UInt32 = 1 << 30
 
@@ -76,9 +81,10 @@ public struct AuditLog: StateMachine, BinaryCodable {
     private var expiring: [Expiring] = []
     private var expired: Set<UInt64> = []
     private var hash = TraceHash()
-    /// The index of the newest command, in this group or another one from which keys came.
+    /// The index of the last applied command. It moves with the keys in a split or merge.
     private var newest = LogIndex.zero
-    /// Whether a command came with an index that wasn't above all earlier ones.
+    /// Whether a command's index was ever not above the previous one. Indexes serve as versions, so
+    /// they must rise even when keys move to another group.
     public private(set) var hasFallen = false
 
     /// How many commands expire in one call of `advance`.
@@ -89,7 +95,7 @@ public struct AuditLog: StateMachine, BinaryCodable {
     /// The number of commands that will expire but haven't yet.
     public var expiringCount: Int { expiring.count }
 
-    /// Returns the current number of commands.
+    /// Appends the command's id, and returns how many commands the log then holds.
     public mutating func apply(_ command: Command, at context: ApplyContext) -> UInt64 {
         if context.index <= newest { hasFallen = true }
         newest = context.index
@@ -215,10 +221,11 @@ extension AuditLog: PostponableStateMachine {
 }
 
 extension AuditLog {
-    /// What is wrong with a keyspace: its groups together must be one log that was never split, with each
-    /// acknowledged command once.
+    /// Returns the invariants that a keyspace has broken. Its groups together must own every key
+    /// once, and hold each acknowledged command once, like one log that was never split.
     ///
-    /// - `parts`: what each group owns, and its log.
+    /// - Parameter parts: For each group, the keys that it claims to own, and its state machine.
+    /// - Parameter acknowledged: The ids of the commands that clients saw succeed.
     package static func findings(
         in parts: [(Claim, AuditLog)], acknowledged: [UInt64]
     ) -> [Finding] {

@@ -4,9 +4,11 @@ import RaftCore
 
 /// A whole cluster of production engines on a simulated network, disk and clock, from one seed.
 ///
-/// The same seed, options and calls give the same run in every process: `traceHash` shows it. The
-/// invariants of Raft and of the log are checked after each turn of a node. The first violation is
-/// added to `violations` and stops the simulation.
+/// This is a discrete-event simulator: one thread runs the scheduled events in order of time. The
+/// same seed, options and calls give the same run in every process: `traceHash` shows it. The
+/// invariants of Raft and of the log are checked after each turn of a node (a batch of events,
+/// followed by `Engine.endTurn`). The checkers are called oracles. The first violation is added to
+/// `violations` and stops the simulation.
 ///
 /// ```swift
 /// let simulation = Simulation(seed: 42, nodes: 3, groups: ["users"]) { _ in Tally() }
@@ -16,6 +18,10 @@ import RaftCore
 /// simulation.run(for: .seconds(2))
 /// precondition(simulation.violations.isEmpty)
 /// ```
+///
+/// This file holds the state and the event loop. `World/Simulation+Nodes.swift` drives the engines,
+/// and the other extensions in `World/` add the network, disks, requests and faults. Inside the
+/// simulator, nodes and groups are identified by their positions in `nodes` and `groupNames`.
 public final class Simulation<Machine: StateMachine> {
     public let seed: UInt64
     @exclusivity(unchecked) public var options: SimulationOptions
@@ -23,6 +29,7 @@ public final class Simulation<Machine: StateMachine> {
     /// The invariants that were broken so far. The first violation stops the simulation.
     @exclusivity(unchecked) public internal(set) var violations: [Violation] = []
     @exclusivity(unchecked) private var isApplying = false
+    /// How often each fault and each rare branch has occurred so far.
     public var coverage: Coverage {
         var total = pastCoverage
         for node in nodes {
@@ -36,17 +43,19 @@ public final class Simulation<Machine: StateMachine> {
     /// Whether each request and message is logged as well.
     @exclusivity(unchecked) public var isLogVerbose = false
 
-    /// Commands that only the current version of the program knows. By default there are none.
+    /// Picks the commands that only the current version of the program can apply, for tests of
+    /// upgrades (see `ProgramVersion`). By default there are none.
     public var isNewCommand: (Machine.Command) -> Bool = { _ in false }
 
     /// Called when a node has restarted and opened its groups.
     var didBoot: ((NodeID) -> Void)?
     let makeMachine: (GroupName) -> Machine
-    // These are accessed at every event, and checking them for exclusive access took a quarter of
-    // all time.
+    // These fields are accessed at every event. Checking them for exclusive access would take a
+    // quarter of the run time.
     @exclusivity(unchecked) var time: UInt64 = 0
+    /// How many events have run without time advancing. Detects a livelock.
     @exclusivity(unchecked) private var eventsNow = 0
-    /// Without the counters of the running engines and of the disks.
+    /// The counters of `coverage`, except those that the running engines and the disks hold.
     @exclusivity(unchecked) var pastCoverage = Coverage()
     @exclusivity(unchecked) var queue = EventQueue<Scheduled>()
     @exclusivity(unchecked) var trace = TraceHash()
@@ -54,25 +63,27 @@ public final class Simulation<Machine: StateMachine> {
     /// Unlike `nodes.count`, this needs no type metadata where the class isn't specialized.
     let nodeCount: Int
     @exclusivity(unchecked) var connections: [SimulatedConnection] = []
+    /// One for each ordered pair of nodes, at `from * nodeCount + to`.
     @exclusivity(unchecked) var links: [SimulatedLink]
     @exclusivity(unchecked) var requests: [Request<Machine>] = []
     /// Requests of all kinds that haven't ended.
     @exclusivity(unchecked) public internal(set) var pendingRequests = 0
     @exclusivity(unchecked) var oracles: Oracles
     @exclusivity(unchecked) var turnsUntilLogMatch: Int
-    /// Incremented when all planned crashes are cancelled.
+    /// Incremented to cancel scheduled faults: a fault does nothing if this has changed meanwhile.
     var faultEra = 0
     /// The state that the operators want each group to be in.
     @exclusivity(unchecked) var wishes: [GroupWish]
-    /// The newest configuration, by track, that any node knows to be committed.
+    /// The newest configuration that any node knows to be committed, by track (the oracles' number
+    /// for one incarnation of a group).
     @exclusivity(unchecked) var memberships: [Raft.Configuration?] = []
-    /// The number of streams in which bytes were changed or made up, so that a node may find a bad
-    /// frame in them; and the number of bad frames found by nodes that have ended since.
+    /// How many streams were corrupted or forged, and how many bad frames were found by processes
+    /// that have ended. `checkBadFrames` compares the two.
     var badStreams: UInt64 = 0
     var badFramesFound: UInt64 = 0
     /// Old bytes that answer the next dial from one node (by position) to another.
     var oldAnswers: [(from: Int, to: Int, bytes: [UInt8])] = []
-    /// A hello as an engine would send it, by cluster. Made when it is first needed.
+    /// A cache of valid hello frames by cluster id, for peers that aren't nodes of the cluster.
     var unknownPeerHellos: [String: [UInt8]] = [:]
     @exclusivity(unchecked) var networkRandom: SeededRandom
     @exclusivity(unchecked) var diskRandom: SeededRandom
@@ -84,14 +95,15 @@ public final class Simulation<Machine: StateMachine> {
     public var bootCrashPermille = 0
     /// The only node whose disk was ever damaged.
     var decayingNode: Int?
-    /// The node that runs on an older copy of its folder, until it has been let in again.
+    /// The node that runs on an older copy of its data folder, until its peers have readmitted it.
     var rolledBack: Int?
 
     /// Starts all nodes at time zero; each opens the groups that it votes in.
     ///
-    /// - `nodes`: how many; they are numbered from 1. At most 9.
-    /// - `groups`: names of at most 1,024 groups; must be legal and distinct.
-    /// - `voters`: the voters of each group at its creation; by default `options.firstVoters`.
+    /// - Parameter count: How many nodes; they are numbered from 1. At most 9.
+    /// - Parameter groups: The names of at most 1,024 groups. They must be legal and distinct.
+    /// - Parameter voters: The voters of each group at its creation; by default
+    ///   `options.firstVoters`.
     public init(
         seed: UInt64, nodes count: Int = 3, groups: [String] = ["group"],
         options: SimulationOptions = SimulationOptions(),
@@ -219,12 +231,13 @@ public final class Simulation<Machine: StateMachine> {
 
     // MARK: Reporting
 
+    /// Records a broken invariant, which stops the simulation. Does nothing for nil.
     package func report(_ finding: Finding?) {
         guard let finding else { return }
         violations.append(
             Violation(invariant: finding.invariant, message: finding.message, time: time))
         note("VIOLATION \(finding.invariant.rawValue): \(finding.message)")
-        // While an engine applies, nobody else may look at it.
+        // The engine can't be read while it applies commands, so `endTurn` logs the state then.
         if violations.count == 1, !isApplying { describe() }
     }
 
@@ -304,8 +317,11 @@ public final class Simulation<Machine: StateMachine> {
     }
 }
 
-/// What the queue can hold. It doesn't depend on the state machine, so that the queue is specialized even if
-/// that one is from another module.
+/// An event in the simulation's queue. An event for a node names the node's boot epoch (the number
+/// of its start), and is dropped if the node has restarted since.
+///
+/// The type doesn't depend on the state machine, so that the queue is specialized even if the state
+/// machine comes from another module.
 enum Scheduled {
     case node(NodeEvent, node: Int, bootEpoch: Int)
     case tick(node: Int, bootEpoch: Int, number: UInt64)

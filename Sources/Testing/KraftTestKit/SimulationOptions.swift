@@ -4,6 +4,7 @@ import RaftCore
 /// What the simulated world is like, and how its nodes are configured.
 ///
 /// The defaults are a quiet data centre: small delays, clocks that agree in rate, a healthy disk.
+/// Delays of type `UInt64` are in nanoseconds, and each one is drawn from its range.
 public struct SimulationOptions: Sendable {
     public var network = Network()
     public var disk = Disk()
@@ -35,8 +36,8 @@ public struct SimulationOptions: Sendable {
     }
 
     public struct Network: Sendable {
-        /// The delay in one direction, drawn for each portion of bytes. A stream still stays in
-        /// order.
+        /// The delay in one direction, drawn for each portion (the bytes that arrive together). A
+        /// stream still stays in order.
         public var delay: ClosedRange<UInt64> = 50_000...500_000
         /// Of 1,000 portions, how many take ten to a hundred times as long.
         public var spikePermille = 0
@@ -58,15 +59,16 @@ public struct SimulationOptions: Sendable {
     public struct Disk: Sendable {
         /// From the start of a write until the bytes are in the page cache.
         public var writeDelay: ClosedRange<UInt64> = 5_000...50_000
-        /// From there until the sync has ended.
+        /// From the moment the bytes are in the page cache until the sync has ended.
         public var syncDelay: ClosedRange<UInt64> = 100_000...2_000_000
         public var readDelay: ClosedRange<UInt64> = 10_000...500_000
+        /// How long it takes to create a log segment.
         public var prepareDelay: ClosedRange<UInt64> = 200_000...20_000_000
         /// How long it takes to write a snapshot, and to restore one.
         public var snapshotDelay: ClosedRange<UInt64> = 500_000...20_000_000
         /// The size of each node's disk.
         public var sizeBytes = Int.max
-        /// Of 1,000 syncs, how many take 100 to 500 ms.
+        /// Of 1,000 syncs, how many take 100 to 700 ms longer.
         public var stallPermille = 0
         /// Of 1,000,000 writes, how many fail.
         public var failurePerMillion = 0
@@ -81,6 +83,7 @@ public struct SimulationOptions: Sendable {
         public init() {}
     }
 
+    /// How events are batched. A turn is the events that an engine gets before one `endTurn`.
     public struct Turns: Sendable {
         /// Of 1,000 turns, how many stay open for further events after the first.
         public var sharePermille = 500
@@ -89,8 +92,10 @@ public struct SimulationOptions: Sendable {
         public init() {}
     }
 
+    /// Where state machines run, and how slow and unreliable they are when a worker runs them.
     public struct Machines: Sendable {
-        /// Any machine can be run as if it had asked for more. Set it before the simulation begins.
+        /// Runs the state machine off the event loop or on disk, even if its type doesn't ask for
+        /// that. Set it before the simulation begins.
         public var place = Place.declared
         /// How long a worker takes for a run of commands.
         public var delay: ClosedRange<UInt64> = 20_000...3_000_000
@@ -102,14 +107,16 @@ public struct SimulationOptions: Sendable {
         package var openFailurePermille = 0
 
         public enum Place: Sendable {
+            /// `declared`: where the machine's type asks to run. `offLoop`: on a worker at least.
             case declared, offLoop
-            /// After a crash the machine has the state that it persisted last. The simulator keeps that as a snapshot,
-            /// and calls neither `open` nor `persist`.
+            /// After a crash the machine has the state that it persisted last. The simulator keeps
+            /// that as a snapshot, and calls neither `open` nor `persist`.
             case onDisk
         }
         public init() {}
     }
 
+    /// What the invariant checkers may assume, and how often the expensive checks run.
     public struct Checks: Sendable {
         /// No two proposals have equal commands, so that each effect can be traced to its proposal.
         /// A refused command must then never be applied, and no command twice.

@@ -1,4 +1,6 @@
-/// Finds all states that can be reached, each once, and how. The caller adds what can follow each state.
+/// A breadth-first search of a state space, for model checking in tests. It visits each reachable
+/// state once, and remembers the events that led there. The caller adds the successors of each
+/// state.
 ///
 /// <!-- snippet: struct State: Hashable {} -->
 /// ```swift
@@ -11,6 +13,7 @@
 public struct StateSearch<State: Hashable> {
     @usableFromInline struct Step {
         @usableFromInline let state: State
+        /// The index of the preceding step; nil for an initial state.
         @usableFromInline let cause: Int?
         @usableFromInline let event: String
 
@@ -29,9 +32,11 @@ public struct StateSearch<State: Hashable> {
     /// How many states were found.
     @inlinable public var count: Int { steps.count }
 
-    /// Adds a state, unless it is known.
+    /// Adds a state, unless it was found before.
     ///
-    /// - `index`: of the state before; nil for the first one.
+    /// - Parameter state: The state that was reached.
+    /// - Parameter index: The preceding state's `place`, from `next()`; nil for an initial state.
+    /// - Parameter event: Describes the transition, for `path(to:)`.
     @inlinable public mutating func add(
         _ state: State, after index: Int?, _ event: @autoclosure () -> String
     ) {
@@ -39,7 +44,7 @@ public struct StateSearch<State: Hashable> {
         steps.append(Step(state, index, event()))
     }
 
-    /// The next state to be looked at, the nearest ones first. Nil if there are no more.
+    /// The next state to visit and its index, nearest to the start first. Nil if there are no more.
     @inlinable public mutating func next() -> (state: State, place: Int)? {
         guard visitedCount < steps.count else { return nil }
         defer { visitedCount += 1 }

@@ -1,10 +1,11 @@
 import KraftCalls
 import KraftDirectory
 
-/// A state machine of any type, in the box that a real node keeps it in. A `Simulation` has one type for
-/// all groups, and a program has several.
+/// A type-erased state machine for `SimulatedCluster`. A `Simulation` has one machine type for all
+/// groups, but a program has several, so each group gets this wrapper.
 ///
-/// Copies share the machine.
+/// It forwards every call to a `MachineBox`, the type-erased holder that a real node uses too.
+/// Commands and replies pass through as bytes. The box is a class, so copies share the machine.
 package struct AnyMachine: Sendable {
     /// A command or a reply, as the machine encodes it.
     package struct Encoded: BinaryCodable {
@@ -39,7 +40,7 @@ package struct AnyMachine: Sendable {
         (box as? TypedMachineBox<Machine>)?.frozen
     }
 
-    /// Some of what transactions have left in the machine, however young it is.
+    /// Up to `limit` locks and decisions that transactions have left in the machine, of any age.
     package func leftovers(limit: Int) -> [TransactionLeftover] {
         box.transactionalState?.leftovers(at: .never, olderThan: .zero, limit: limit) ?? []
     }
@@ -57,7 +58,8 @@ extension AnyMachine: PostponableStateMachine, NumberingStateMachine {
     package var nextDeadline: GroupTime? { box.nextDeadline }
     package mutating func advance(at context: ApplyContext) { box.advance(at: context) }
 
-    /// Queries reach the machine through its keyspace. This one only makes a read barrier.
+    /// Does nothing. Real queries reach the machine through its keyspace, so this query only serves
+    /// as a read barrier.
     package func answer(_ query: Void) {}
 
     package func digest() -> UInt64 { box.digest() }
@@ -93,7 +95,8 @@ extension AnyMachine: ConductedMachine {
     }
 }
 
-/// The single steps that a real node leaves to its box, and that the simulator takes by itself.
+/// The single operations that the simulator calls on a box's machine. A real node leaves them to
+/// the box.
 protocol ErasedBox: MachineBox {
     var transactionalState: (any TransactionalState)? { get }
     func apply(_ command: AnyMachine.Encoded, at context: ApplyContext) -> AnyMachine.Encoded

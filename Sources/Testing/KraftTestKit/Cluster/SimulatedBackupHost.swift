@@ -1,6 +1,11 @@
 import KraftCalls
 
-/// Executes the steps of a `BackupService` on a simulated node.
+/// Executes the steps of a `BackupService` (a node's side of backups and restores) on a simulated
+/// node, so that the production backup code runs under simulated faults.
+///
+/// A backup needs a *cut*: a state that all groups had at the same moment. It pauses proposals,
+/// gets a *mark* from each leader (its term, epoch and count of applied commands), and freezes each
+/// group whose mark hasn't changed since. `Simulation+Backups.swift` does the work.
 struct SimulatedBackupHost: BackupHost {
     let host: SimulatedHost
     let keyspace: HostedKeyspace
@@ -9,7 +14,8 @@ struct SimulatedBackupHost: BackupHost {
     private var simulation: Simulation<AnyMachine> { host.simulation }
     private var node: NodeID { host.node.id }
 
-    /// Waits for the node's loop, which may be paused. Throws if its process has ended.
+    /// The service's groups on this node. Waits up to 2 ms, or longer if the node is paused, and
+    /// throws if the process has ended. Other steps call it for this wait and this check alone.
     func groupNames() async throws(KraftError) -> [GroupName] {
         await withUnsafeContinuation { continuation in
             host.run(after: Nanoseconds(host.randomNumber() % 2_000_000), continuation.resume)
@@ -100,7 +106,7 @@ struct SimulatedBackupHost: BackupHost {
         }
     }
 
-    /// Lets every piece pass, so that the groups themselves must refuse those that come twice or late.
+    /// Lets every piece pass, so that the groups themselves must refuse duplicate and late pieces.
     func check(_ piece: RestorePiece, for name: GroupName) async throws(KraftError) {}
 
     func reassign(

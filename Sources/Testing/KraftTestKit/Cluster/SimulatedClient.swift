@@ -1,6 +1,10 @@
 import KraftCalls
 
-/// The connections of a program outside the cluster. It outlives the nodes' processes.
+/// The network of a client program outside a `SimulatedCluster`. The production `Caller`, which
+/// routes and retries calls, sends its requests through it.
+///
+/// It hands each request to the node's process after a random delay, and may lose the connection.
+/// It outlives the nodes' processes.
 ///
 /// `@unchecked Sendable`: a simulation has one thread.
 package final class SimulatedClient: CallNetwork, @unchecked Sendable {
@@ -13,7 +17,8 @@ package final class SimulatedClient: CallNetwork, @unchecked Sendable {
     package var errorBlockingCalls: KraftError?
     /// Of 1,000 requests, how many lose their connection. The node may still execute them.
     package var lossPermille = 0
-    /// Stands between the client and the nodes. It may answer by itself, or pass the request on with `send`.
+    /// A test's hook between the client and the nodes. It may reply itself, or forward the request
+    /// with `send`.
     package var intercept:
         (NodeID, KeyspaceRequest, _ send: (@escaping Reply) -> Void, _ reply: @escaping Reply) ->
             Void =
@@ -44,6 +49,8 @@ package final class SimulatedClient: CallNetwork, @unchecked Sendable {
     }
 
     private func send(_ request: KeyspaceRequest, to node: NodeID, then: @escaping Reply) {
+        // The answer races with the timeout or the lost connection. Only the first to arrive is
+        // reported.
         var then: Reply? = then
         func settle(_ answer: NodeAnswer, after span: Duration) {
             after(span) { then.take()?(answer) }

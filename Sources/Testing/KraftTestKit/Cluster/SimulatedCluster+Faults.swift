@@ -1,12 +1,15 @@
 import KraftCalls
 
+/// Faults for tests on a `SimulatedCluster`: the random faults that the seed has planned, and
+/// single crashes and partitions that a test causes itself.
 extension SimulatedCluster {
     /// How long the nodes may take to become ready after the faults.
     private static let recoveryLimit = Duration.seconds(120)
 
-    /// Runs `body` while the seed's faults happen: crashes, cut links, slow disks and the rest. They go on for a few
-    /// simulated seconds at most, and dead nodes restart until `body` ends. Then repairs everything, and waits until all
-    /// nodes are ready. Within another such call it only runs `body`.
+    /// Runs `body` while the seed's faults happen: crashes, cut links, slow disks and the rest. The
+    /// faults go on for a few simulated seconds at most, and dead nodes restart until `body` ends.
+    /// Then repairs everything, and waits until all nodes are ready. Within another such call it
+    /// only runs `body`.
     public func withFaults<Value>(_ body: () async throws -> Value) async rethrows -> Value {
         guard !restartsNodes else { return try await body() }
         startFaults()
@@ -36,6 +39,8 @@ extension SimulatedCluster {
     /// Whether `/readyz` would say that a node is ready.
     public func isReady(_ node: NodeID) -> Bool { process(of: node).reasonNotReady() == nil }
 
+    /// Starts the planned faults, lost client connections, and kills of the directory's leader.
+    /// They stop after the plan's duration.
     package func startFaults() {
         precondition(injector == nil, "faults are being injected already")
         var plan = plan
@@ -73,9 +78,10 @@ extension SimulatedCluster {
         simulation.after(.seconds(1), injector.startGroups)
     }
 
-    /// Reports a violation unless all nodes become ready.
+    /// Stops the faults, and reports a violation unless all nodes become ready.
     package func endFaults() async {
         stopFaults()
+        // `stopFaults` starts the stopped groups after one second.
         await sleep(for: .milliseconds(1_001))
         await wait(atMost: SimulatedCluster.recoveryLimit) {
             nodes.lazy.compactMap { [self] node in

@@ -1,12 +1,13 @@
 import KraftCalls
 import KraftDirectory
 
-/// A keyspace of a `SimulatedCluster`.
+/// A keyspace of a `SimulatedCluster`: a set of groups that divide all keys among them. It gives a
+/// test the production `Keyspace` API, as seen from a node or from an outside client.
 public struct SimulatedKeyspace<Machine: KeyedStateMachine>: Sendable {
     fileprivate let name: String
     fileprivate let cluster: SimulatedCluster
 
-    /// The keyspace as the node's present process has it. Its calls fail once that process has ended.
+    /// The keyspace in the node's current process. Its calls fail once that process has ended.
     public func on(_ node: NodeID) -> Keyspace<Machine> {
         typed(cluster.process(of: node).keyspace(name))
     }
@@ -14,7 +15,7 @@ public struct SimulatedKeyspace<Machine: KeyedStateMachine>: Sendable {
     /// The keyspace on `SimulatedCluster.anyNode`.
     public var onAnyNode: Keyspace<Machine> { on(cluster.anyNode) }
 
-    /// The keyspace as a program outside the cluster has it.
+    /// The keyspace as a client outside the cluster uses it.
     public var onClient: Keyspace<Machine> { typed(cluster.clientKeyspace(name)) }
 
     private func typed(_ keyspace: LoopKeyspace) -> Keyspace<Machine> {
@@ -22,14 +23,19 @@ public struct SimulatedKeyspace<Machine: KeyedStateMachine>: Sendable {
     }
 }
 
+/// Creates, splits and merges keyspaces as an operator would. Each change is proposed to the
+/// directory, the group that holds the cluster's metadata. The directory records it as a *plan*,
+/// which placement then executes step by step.
 extension SimulatedCluster {
     /// How long the directory may take to accept a command, and a plan to end.
     private static let planTimeout = Duration.seconds(120)
 
-    /// Opens a keyspace on all nodes, now and after each restart, and waits until placement has created its groups.
-    /// They are called `accounts.1`, `accounts.2` and so on for a keyspace `accounts`.
+    /// Opens a keyspace on all nodes, now and after each restart, and waits until placement has
+    /// created its groups. They are called `accounts.1`, `accounts.2` and so on for a keyspace
+    /// `accounts`.
     ///
-    /// - Throws: `badRequest` for an illegal name or impossible borders, `conflict` if the keyspace is open already.
+    /// - Throws: `badRequest` for an illegal name or impossible borders, `conflict` if the keyspace
+    ///   is open already.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> SimulatedKeyspace<Machine> {
@@ -49,7 +55,7 @@ extension SimulatedCluster {
 
     /// Splits a group at a key, or in the middle of its data, and waits until that is done.
     ///
-    /// - Returns: The name of the group that has got the keys from there on.
+    /// - Returns: The name of the group that owns the keys from the split point on.
     /// - Throws: What a real cluster throws, or `conflict` if the plan has failed.
     @discardableResult
     public func split(_ group: String, at key: String? = nil) async throws(KraftError) -> String {
@@ -90,7 +96,7 @@ extension SimulatedCluster {
             }
         }
         do throws(KraftError) { try await propose(.begin(goal), until: deadline) } catch {
-            // An attempt whose answer was lost may have begun it.
+            // An earlier attempt whose answer was lost may have begun the plan.
             guard plan(in: try await directory(until: deadline) { _ in true }) != nil else {
                 throw error
             }
@@ -101,7 +107,7 @@ extension SimulatedCluster {
         }
     }
 
-    /// The directory as its leader has it, as soon as it meets a condition.
+    /// Waits until the directory's state on its leader meets a condition, and returns that state.
     private func directory(
         until deadline: Duration, where holds: (Directory) -> Bool
     ) async throws(KraftError) -> Directory {
@@ -114,6 +120,8 @@ extension SimulatedCluster {
         throw KraftError(.outcomeUnknown, "a change of the cluster isn't done in time\(reason)")
     }
 
+    /// Proposes a command to the directory, and retries until it is answered or the deadline
+    /// passes.
     private func propose(_ command: DirectoryCommand, until deadline: Duration)
         async throws(KraftError)
     {

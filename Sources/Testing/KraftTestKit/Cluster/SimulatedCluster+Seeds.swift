@@ -5,7 +5,8 @@ public struct SimulationFailure: Error, CustomStringConvertible {
     public let seed: UInt64
     /// What went wrong in the smallest run that was found.
     public let reason: String
-    /// The seed and what was cut from its faults and settings. `SimulatedCluster.run(plan:)` replays it.
+    /// The seed, followed by the simplifications of its faults and settings, such as
+    /// `7 nodes=3 faults=2,5`. `SimulatedCluster.run(plan:)` replays it.
     public let plan: String
 
     /// For the program's own checks. The run fills in the seed.
@@ -22,19 +23,22 @@ public struct SimulationFailure: Error, CustomStringConvertible {
     }
 }
 
+/// The entry points for users' tests: run a test under one seed, shrink a failure to the fewest
+/// faults, and replay it.
 extension SimulatedCluster {
     public typealias Test = @Sendable (SimulatedCluster) async throws -> Void
 
     /// How many smaller plans are tried for a seed that has failed.
     private static let minimizationLimit = 100
 
-    /// Runs a test on a cluster with automatic placement. The seed decides the settings, delays, faults and the order
-    /// of tasks, so the same seed gives the same run.
+    /// Runs a test on a cluster with automatic placement. The seed decides the settings, delays,
+    /// faults and the order of tasks, so the same seed gives the same run.
     ///
-    /// The test may await calls, child tasks and `sleep(for:)`, but nothing real, such as `Task.sleep` or a thread. It
-    /// fails by throwing. It is then run again with fewer faults, so it must begin from nothing each time.
+    /// The test may await calls, child tasks and `sleep(for:)`, but nothing real, such as
+    /// `Task.sleep` or a thread. It fails by throwing. It is then run again with fewer faults, so
+    /// it must not keep state between runs.
     ///
-    /// - Parameter nodes: How many; 1 to 9.
+    /// - Parameter nodes: How many nodes; 1 to 9.
     /// - Parameter timeLimit: In simulated time.
     /// - Parameter configure: Changes the settings that the seed has drawn.
     /// - Throws: A `SimulationFailure` with the smallest plan that fails in the same way.
@@ -47,7 +51,7 @@ extension SimulatedCluster {
             let first = violation(of: test, whole, timeLimit, configure, log: nil)
         else { return }
         var least = (plan: whole, violation: first)
-        // Each further run would take until the limit as well.
+        // Don't shrink a test that hangs: each further run would last until the time limit too.
         if !first.message.hasPrefix(unfinished) {
             withoutActuallyEscaping(configure) { configure in
                 var minimizer = Minimizer(runLimit: minimizationLimit) {
@@ -78,7 +82,8 @@ extension SimulatedCluster {
         }
     }
 
-    /// What a test has thrown, without its numbers. A smaller plan must not fail for another reason.
+    /// The letters of the error that a test has thrown, or "" for another violation. A smaller plan
+    /// must fail with the same kind, though numbers in the message may differ.
     private static func kind(of violation: Violation) -> String {
         violation.message.hasPrefix(thrown) ? violation.message.filter(\.isLetter) : ""
     }
@@ -86,12 +91,13 @@ extension SimulatedCluster {
     private static let thrown = "the test has thrown: "
     private static let unfinished = "the test doesn't end: "
 
+    /// Runs the test once on a fresh cluster, and returns how it failed; nil if it passed.
     private static func violation(
         of test: @escaping Test, _ plan: Plan, _ timeLimit: Duration,
         _ configure: (inout SimulationOptions) -> Void, log: ((String) -> Void)?
     ) -> Violation? {
         var plan = plan
-        // Keyspaces are placed from format 4 on.
+        // Automatic placement of keyspaces needs format version 4 or later.
         plan.options.beginsWithOldestFormat = false
         configure(&plan.options)
         let cluster = SimulatedCluster(plan, log: log)
@@ -114,7 +120,7 @@ extension SimulatedCluster {
 
     private static func failure(_ violation: Violation, _ plan: Plan) -> SimulationFailure {
         let isOwn = [thrown, unfinished].contains { violation.message.hasPrefix($0) }
-        // These cuts concern the clients and groups of a swarm.
+        // Leave out the simplifications that concern only `SwarmRun`'s own clients and groups.
         let cuts = plan.cuts.filter { ![.clients, .sessions, .groups, .load].contains($0.key) }
         return SimulationFailure(
             isOwn ? violation.message : violation.description, seed: plan.seed,

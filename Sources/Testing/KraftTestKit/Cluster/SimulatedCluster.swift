@@ -1,13 +1,17 @@
 import KraftCalls
 import KraftDirectory
 
-/// Nodes that run a program's keyspaces with the calls and the placement of real ones, from one seed.
+/// A deterministic cluster for testing a program's keyspaces (sets of groups that divide all keys
+/// among them). On top of a `Simulation`, it runs the production code for routing, retries,
+/// transactions and placement. The test's async tasks run as simulated events, so one seed decides
+/// everything.
 ///
-/// Get one from `run(seed:nodes:timeLimit:configure:log:_:)`, and use it only within that call.
+/// Get one from `run(seed:nodes:timeLimit:configure:_:)`, and use it only within that call.
 ///
 /// `@unchecked Sendable`: a simulation and its tasks have one thread.
 public final class SimulatedCluster: @unchecked Sendable {
-    /// What all nodes open. A class, because the simulation makes machines before the cluster exists.
+    /// The keyspaces that all nodes open. A class, because the simulation makes machines before the
+    /// cluster exists.
     private final class Program {
         var keyspaces: [KeyspaceDefinition] = []
 
@@ -18,12 +22,13 @@ public final class SimulatedCluster: @unchecked Sendable {
 
     package let simulation: Simulation<AnyMachine>
     package let plan: Plan
-    /// Nil if placement is manual.
+    /// Runs automatic placement on the nodes. Nil if placement is manual.
     package private(set) var nodeAgents: SimulatedNodeAgents<AnyMachine>?
     package private(set) lazy var client = SimulatedClient(self)
     /// Called for each process that has opened its keyspaces.
     private var didStart: (SimulatedProcess) -> Void = { _ in }
-    /// Sees each command that a call proposes. What it returns is called when the proposal has ended.
+    /// Sees each command that a call proposes. What it returns is called when the proposal has
+    /// ended.
     package var observer: ((NodeID, GroupName, UnsafeRawBufferPointer) -> (() -> Void)?)?
     var random: SeededRandom
     /// Nil unless faults are being injected.
@@ -32,6 +37,7 @@ public final class SimulatedCluster: @unchecked Sendable {
     var restartsNodes = false
     private let tasks: SimulatedTasks
     private let program = Program()
+    /// Whether keys may be evicted when memory is full.
     private let evicts: Bool
     /// The latest process of each node. It may have ended.
     private var processes: [NodeID: SimulatedProcess] = [:]
@@ -40,7 +46,8 @@ public final class SimulatedCluster: @unchecked Sendable {
     private var clientTables: [String: KeyspaceTable] = [:]
 
     /// - Parameter plan: Its faults wait for `startFaults`.
-    /// - Parameter keyspaces: If there are some, all nodes vote in their groups, and placement is manual.
+    /// - Parameter keyspaces: If there are some, all nodes vote in their groups, and placement is
+    ///   manual.
     package init(
         _ plan: Plan, keyspaces: [KeyspaceDefinition] = [], evicts: Bool = false,
         log: ((String) -> Void)? = nil
@@ -62,6 +69,7 @@ public final class SimulatedCluster: @unchecked Sendable {
         simulation.log = log
         (self.plan, self.evicts, tasks) = (plan, evicts, SimulatedTasks(simulation))
         random = SeededRandom(seed: plan.seed, stream: 6_002)
+        // Turn off the plan's random failure rates until `startFaults`.
         FaultInjector(simulation, plan).endFaults()
         simulation.didBoot = { [unowned self] in start($0) }
         for node in nodes { start(node) }
@@ -69,7 +77,7 @@ public final class SimulatedCluster: @unchecked Sendable {
     }
 
     public var seed: UInt64 { simulation.seed }
-    /// They are numbered from 1.
+    /// The nodes' ids, numbered from 1.
     public var nodes: [NodeID] { simulation.nodeIDs }
     /// Simulated time since the start.
     public var now: Duration { Duration(simulation.now) }
@@ -174,7 +182,8 @@ public final class SimulatedCluster: @unchecked Sendable {
         return simulation.violations.isEmpty ? ending.result : nil
     }
 
-    /// Tasks that still wait are never freed, so they must not keep the nodes alive.
+    /// Releases the nodes' state. Tasks that still wait are never freed, and must not keep it
+    /// alive.
     private func close() {
         tasks.close()
         for node in simulation.nodes {

@@ -1,9 +1,12 @@
 import KraftCalls
 
-/// Hosts the calls of one process of a simulated node, as `NodeDriver` does in a real one.
+/// Connects the production call layer (routing, retries, transactions) to the engine of one
+/// simulated process. It is the `CallHost`, as `NodeDriver` is in a real node, and provides timers,
+/// workers and access to the replicas. A *server* here is a `LoopServer`: a part of that layer that
+/// makes requests to the engine and gets their completions.
 ///
-/// When the process ends, its calls end as they do in a node that shuts down, because the tasks that
-/// wait for them live on.
+/// When the process ends, its calls end as they do in a node that shuts down, because the tasks
+/// that wait for them live on.
 ///
 /// `@unchecked Sendable`: a simulation has one thread.
 final class SimulatedHost: CallHost, @unchecked Sendable {
@@ -14,12 +17,14 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
     private static let ownBit: RequestToken = 1 << 63
     private static let serverShift: UInt64 = 56
 
-    /// Of pauses that have begun since the oldest one that is still going on.
+    /// How many timers may start while the oldest one is still pending. More are reported as
+    /// runaway calls.
     private static let delayLimit = 100_000
 
     let simulation: Simulation<AnyMachine>
     let node: SimulatedNode<AnyMachine>
     var observer: Observer?
+    /// By slot: whether `TransactionSweeper` should check the group for unfinished transactions.
     var isUnswept: [Bool] = []
     private let box: EngineBox
     private let tasks: SimulatedTasks
@@ -42,6 +47,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
 
     // MARK: For the simulation
 
+    /// Whether a request was made through a host, and not by the simulation itself.
     static func owns(_ token: RequestToken) -> Bool { token & ownBit != 0 }
 
     func markUnswept(_ slot: GroupSlot) {
@@ -49,7 +55,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
         isUnswept[slot.rawValue] = true
     }
 
-    /// Passes the effects of a turn to the servers.
+    /// Passes the engine's completions, ready reads and messages to the servers.
     func perform(_ effects: borrowing Effects) {
         effects.replyBytes.bytes.withUnsafeBytes { bytes in
             for completion in effects.completions where SimulatedHost.owns(completion.token) {
@@ -82,7 +88,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
 
     func processEnded() {
         lastClock = node.clock
-        // One of the servers may be the caller.
+        // End the servers in a later event, because one of them may be on the call stack.
         simulation.after(.zero, endServers)
     }
 
@@ -91,7 +97,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
         (servers, delays, observed) = ([], [], [:])
     }
 
-    /// Changes the engine between two turns. Nil if the process has ended.
+    /// Calls the engine, and schedules the execution of its effects. Nil if the process has ended.
     @discardableResult
     func change<Value>(_ body: (inout Engine, Instant) -> Value) -> Value? {
         guard lastClock == nil else { return nil }
@@ -106,6 +112,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
 
     // MARK: The loop
 
+    /// An adapter is one event loop of a node. A simulated node has only the shared one, index 0.
     var adapterIndex: Int { 0 }
     var hasAdapters: Bool { false }
     var acceptsRequests: Bool { lastClock == nil }
@@ -142,7 +149,7 @@ final class SimulatedHost: CallHost, @unchecked Sendable {
             simulation.report((.liveness, "the calls of node \(node.id) multiply without a bound"))
         }
         delays.append(delay)
-        // Like a real loop, it is up to two milliseconds late.
+        // As on a real loop, the timer is up to two milliseconds late.
         run(after: Nanoseconds(milliseconds * 1_000_000 + randomNumber() % 2_000_000)) {
             delay.body.take()?()
         }

@@ -3,18 +3,26 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// The type of all state machines in a simulation that has a directory.
+/// The state machine type of a simulation with automatic placement. A simulation has one type for
+/// all groups, so this type must also be able to act as the directory, which holds the cluster's
+/// metadata.
 package protocol ConductedMachine: SplittableStateMachine, SendableMetatype {
-    /// Nil in other groups.
+    /// The directory's state, if this is the directory's machine; nil in other groups.
     var directory: Directory? { get }
     static var directoryQuery: Query { get }
+    /// Wraps a directory command as a command of this machine.
+    ///
     /// - Parameter number: Unique, for simulations in which no two commands may be equal.
     static func command(_ command: DirectoryCommand, number: UInt64) -> Command
     static func directoryReply(_ reply: Reply) -> DirectoryReply?
 }
 
-/// The shell around each simulated node's `NodeAgent`. It executes the effects, and decides
-/// nothing.
+/// Runs automatic placement in a simulation, with one production `NodeAgent` for each node.
+///
+/// A node agent reports its node's groups to the directory's leader. On that leader it also gives
+/// *orders*, such as a split or a leadership transfer. The agent does no IO and only returns
+/// effects. This class feeds it observations in periodic *rounds*, executes the effects, and
+/// decides nothing.
 ///
 /// The directory's leader is killed now and then before, during and after each kind of effect.
 package final class SimulatedNodeAgents<Machine: ConductedMachine> {
@@ -29,7 +37,7 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
     }
 
     private static var directory: String { GroupName.directory.string }
-    /// The node agents' time passes so many times as fast, because a run would take minutes
+    /// The agents' clock runs this many times faster than simulated time. A run would take minutes
     /// otherwise.
     private static var speedUp: UInt64 { 5 }
     /// How long the directory or a group may take to answer.
@@ -37,7 +45,7 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
     private static var sliceSizeBytes: Int { 1_024 }
 
     private let simulation: Simulation<Machine>
-    /// That of the keyspace with which the cluster was founded, if there is one.
+    /// The router of the keyspace with which the cluster was founded, if there is one.
     private let router: Router?
     private let serves: (NodeID) -> [GroupName]
     private let datacenterCount: Int
@@ -46,15 +54,15 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
     /// Nodes that haven't joined the cluster yet, or have left it.
     package private(set) var outsiders: [NodeID]
     package private(set) var counts: Counts
-    /// Of 1,000 moments, at how many the directory's leader is killed.
+    /// Of 1,000 opportunities, at how many the directory's leader is killed.
     private let deathPermille: Int
     private var deathsLeft = 8
     private var lastNumber: UInt64 = 0
-    /// When something was last to be done, and what.
+    /// The last directory command or order that an agent issued, and when.
     package private(set) var lastAction = (time: Nanoseconds.zero, what: "nothing")
     /// The newest table that any node has had.
     package private(set) var newest = DirectoryTable()
-    /// Sees the groups of a node at each of its rounds.
+    /// Called with a node's groups at each of its rounds.
     package var watch: (NodeID, [GroupStatus]) -> Void = { _, _ in }
     /// Gets the effects that concern a node's keyspaces.
     var inform: (NodeID, NodeAgent.Effect) -> Void = { _, _ in }
@@ -81,7 +89,7 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
         for node in simulation.nodeIDs { tick(node) }
     }
 
-    /// From now on, the directory's leader is killed at most so often.
+    /// From now on, the directory's leader is killed at most `count` times.
     package func killLeaders(atMost count: Int) { deathsLeft = count }
 
     package func join(_ node: NodeID) { outsiders.removeAll { $0 == node } }
@@ -89,7 +97,7 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
     private func agent(of node: NodeID) -> Agent { agents[Int(node.rawValue) - 1] }
     private var now: Instant { Instant(nanoseconds: simulation.now.rawValue * Self.speedUp) }
 
-    // MARK: Looking
+    // MARK: Inspection
 
     /// The directory as its leader has it; nil if it has none.
     package var table: Directory? {
@@ -112,6 +120,7 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
         }
     }
 
+    /// Gives an agent an observation of its node and executes the effects, if a round is due.
     private func startRound(_ agent: Agent) {
         let node = agent.node
         let replica = simulation.machine(of: Self.directory, on: node)?.directory
@@ -199,6 +208,7 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
         }
     }
 
+    /// Proposes an agent's command to the directory. The agent's node may be killed around that.
     private func record(_ command: DirectoryCommand, _ agent: Agent, then: @escaping () -> Void) {
         let node = agent.node
         lastAction = (simulation.now, "\(command)")
@@ -219,7 +229,8 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
         _ = dies(node, .during, command.step)
     }
 
-    /// Proposes a command to the directory. `then` gets no reply if the command may have had no effect.
+    /// Proposes a command to the directory. `then` gets no reply if the command may have had no
+    /// effect.
     package func propose(
         _ command: DirectoryCommand, on node: NodeID, then: @escaping (DirectoryReply?) -> Void
     ) {
@@ -245,12 +256,15 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
         return !dies(node, .during, order.step)
     }
 
-    /// Nil unless the node is at work and has all these groups.
+    /// The groups' statuses on a node; nil if the node is down or paused, or lacks one of the
+    /// groups.
     private func statuses(of groups: [GroupName], on node: NodeID) -> [GroupStatus]? {
         let found = groups.compactMap { simulation.status(of: $0.string, on: node) }
         return found.count == groups.count && !simulation.isPaused(node) ? found : nil
     }
 
+    /// Executes an order step by step on the agent's node. Gives up silently if a step is
+    /// impossible.
     private func execute(_ run: OrderRun, _ agent: Agent, then: @escaping () -> Void) {
         let (node, name, time) = (agent.node, run.order.group.string, Self.timeout)
         guard self.agent(of: node) === agent, let groups = statuses(of: run.order.groups, on: node),
@@ -292,6 +306,7 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
         after(request, then)
     }
 
+    /// Moves keys from one group to another, one slice (a small range of keys) at a time.
     private func move(
         _ slices: SlicedMove, _ names: [GroupName], _ agent: Agent, then: @escaping () -> Void
     ) {
@@ -318,6 +333,7 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
         }
     }
 
+    /// Polls until a request has ended, then calls `then`.
     private func after(_ request: RequestID, _ then: @escaping () -> Void) {
         simulation.after(SlicedMove.pollTime) { [self] in
             if simulation.isEnded(request) { then() } else { after(request, then) }
@@ -344,7 +360,8 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
         "directory's leader killed \(moment) \(step)"
     }
 
-    /// Returns whether the directory's leader is killed at this moment. It does nothing more then.
+    /// Draws whether the node, if it leads the directory, is killed at this moment. If so,
+    /// schedules the kill and a restart, and returns true. The caller must then stop its work.
     private func dies(_ node: NodeID, _ moment: Moment, _ step: String) -> Bool {
         guard deathsLeft > 0, random.chance(deathPermille),
             simulation.leader(of: Self.directory) == node
@@ -353,7 +370,7 @@ package final class SimulatedNodeAgents<Machine: ConductedMachine> {
         counts.count(Self.name(of: moment, step))
         simulation.note("node \(node) is to die \(moment) \(step)")
         let losesPower = random.chance(500)
-        // The node's turn must end first.
+        // Kill the node in a later event, because its engine may be in use.
         simulation.after(.zero) { [self] in
             if losesPower { simulation.crash(node) } else { simulation.kill(node) }
         }

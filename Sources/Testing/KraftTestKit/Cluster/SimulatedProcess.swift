@@ -1,15 +1,18 @@
 import KraftCalls
 import KraftDirectory
 
-/// A keyspace as each node's program opens it.
+/// How each simulated node opens a keyspace, which is a set of groups that divide all keys among
+/// them.
 package struct KeyspaceDefinition: Sendable {
     let name: String
-    /// Makes the table with which a process or a client begins.
+    /// Makes the routing table with which a process or a client begins.
     let makeTable: @Sendable (_ owner: any AnyObject & Sendable) -> KeyspaceTable
     let makeHost: @Sendable (KeyspaceTable) -> HostedKeyspace
     let makeBox: @Sendable () -> MachineBox
 
-    /// Throws `badRequest` for an illegal name or impossible borders.
+    /// Defines a keyspace whose machine is wrapped to support transactions.
+    ///
+    /// - Throws: `badRequest` for an illegal name or impossible borders.
     package init<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
     ) throws(KraftError) {
@@ -24,7 +27,7 @@ package struct KeyspaceDefinition: Sendable {
         makeBox = { TypedMachineBox(TransactionalMachine(make())) }
     }
 
-    /// For a machine that keeps its own locks, like the store.
+    /// Defines a keyspace whose machine keeps its own locks, like the key-value store.
     package init<Machine: LockingStateMachine>(
         adopting name: String, _ division: KeyDivision, _ make: @escaping @Sendable () -> Machine
     ) throws(KraftError) {
@@ -37,16 +40,18 @@ package struct KeyspaceDefinition: Sendable {
         makeBox = { TypedMachineBox(make()) }
     }
 
-    /// The routing with which it begins.
+    /// The keyspace's initial routing.
     var first: Router { makeTable(TableOwner()).first }
 
     func contains(_ group: GroupName) -> Bool { group.string.hasPrefix("\(name).") }
 }
 
-/// Stands for a process or a client in its tables.
+/// An identity that marks routing tables as belonging to one process or client.
 final class TableOwner: Sendable {}
 
-/// One process of a simulated node, from its start to its end, with the keyspaces that it has opened.
+/// One process of a simulated node, from its start to its end, with the keyspaces that it has
+/// opened. It assembles the production call layer on a `SimulatedHost`. `SimulatedCluster` makes
+/// one at each start of a node.
 ///
 /// `@unchecked Sendable`: a simulation has one thread.
 package final class SimulatedProcess: @unchecked Sendable {
@@ -89,7 +94,8 @@ package final class SimulatedProcess: @unchecked Sendable {
 
     package func setMemory(_ level: MemoryLevel) { host.change { $0.setMemory(level, now: $1) } }
 
-    /// Takes over what the directory has told this node.
+    /// Updates the routing with what the directory (the cluster's metadata group) has told this
+    /// node.
     func learn(_ effect: NodeAgent.Effect) {
         switch effect {
         case .learn(let table): keyspaces.learn(table)
@@ -114,7 +120,7 @@ package final class SimulatedProcess: @unchecked Sendable {
         return readiness.reason(node, at: host.now)
     }
 
-    // MARK: Requests that are no commands or queries
+    // MARK: Requests other than commands and queries
 
     private func serve(_ request: KeyspaceRequest) async -> KeyspaceAnswer {
         guard let group = GroupName(request.group),
@@ -132,7 +138,8 @@ package final class SimulatedProcess: @unchecked Sendable {
         return KeyspaceAnswer(.cannotServe)
     }
 
-    /// Makes a group keep track of its keys, and returns what the groups here say about theirs.
+    /// Makes a group record in its log which keys it owns. Returns the keys and epochs of the
+    /// keyspace's groups on this node.
     private func track(
         _ group: GroupName, _ table: KeyspaceTable, deadline: ContinuousClock.Instant
     ) async -> KeyspaceAnswer {

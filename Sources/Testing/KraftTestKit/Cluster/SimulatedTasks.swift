@@ -7,11 +7,12 @@ import Synchronization
     import Darwin
 #endif
 
-/// Runs tasks as events of a simulation, so that its seed decides their order, time and random numbers.
+/// Runs tasks as events of a simulation, so that its seed decides their order, time and random
+/// numbers. `SimulatedCluster` installs it as the task executor and clock behind `Environment`.
 ///
 /// `@unchecked Sendable`: it ignores all threads but the one that has made it.
 final class SimulatedTasks: SimulatedEnvironment, @unchecked Sendable {
-    /// Nil once it is closed. Tasks that still wait then are never resumed.
+    /// Nil after `close`. Tasks that still wait then are never resumed.
     private var simulation: Simulation<AnyMachine>?
     private var random: SeededRandom
     private let thread = pthread_self()
@@ -26,6 +27,7 @@ final class SimulatedTasks: SimulatedEnvironment, @unchecked Sendable {
 
     func close() { simulation = nil }
 
+    /// Whether a task was resumed from another thread, because it waited for something real.
     var hasStrayed: Bool { strayed.load(ordering: .relaxed) }
 
     var now: ContinuousClock.Instant { origin + Duration(simulation?.now ?? .zero) }
@@ -34,7 +36,7 @@ final class SimulatedTasks: SimulatedEnvironment, @unchecked Sendable {
 
     func enqueue(_ job: consuming ExecutorJob) {
         let job = UnownedJob(job)
-        // A task that has waited for something real stays suspended, and the run says so.
+        // A task that has waited for something real stays suspended, and the run fails.
         guard pthread_equal(thread, pthread_self()) != 0 else {
             return strayed.store(true, ordering: .relaxed)
         }

@@ -24,7 +24,7 @@ public struct ByteMutator: Sendable {
     /// `edges`, removes or duplicates a part, inserts or appends random bytes, truncates the end,
     /// or joins the start of these bytes to the end of another sample.
     ///
-    /// - `others`: samples to splice with.
+    /// - Parameter others: Samples to splice with.
     public mutating func mutate(_ bytes: inout [UInt8], others: [[UInt8]] = []) {
         for _ in 0..<random.number(in: 1...6) { change(&bytes, others) }
     }
@@ -70,6 +70,7 @@ public struct ByteMutator: Sendable {
             for (shift, byte) in bytes[index..<(index + width)].enumerated() {
                 number |= UInt64(byte) << UInt64(8 * shift)
             }
+            // The last three wrap around, and so subtract 1, 2 and 8.
             number &+= random.pick(1, 2, 8, .max, .max - 1, .max - 7)
         }
         for offset in 0..<width {

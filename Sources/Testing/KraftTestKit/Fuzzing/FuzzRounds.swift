@@ -7,8 +7,8 @@
 public struct FuzzRounds: Sendable {
     public let seeds: Range<UInt64>
 
-    /// - `count`: how many rounds a normal test run takes.
-    /// - `environment`: the environment of the process.
+    /// - Parameter count: How many rounds a normal test run takes.
+    /// - Parameter environment: The environment of the process.
     // ordered: looked up only
     public init(_ count: Int, environment: [String: String]) {
         func number(_ name: String) -> UInt64? { environment[name].flatMap { UInt64($0) } }

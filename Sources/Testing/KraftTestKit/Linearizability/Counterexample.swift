@@ -1,4 +1,5 @@
-/// Finds a small part of an object's history that has no valid order, and describes it.
+/// Explains a violation that `LinearizabilityChecker` has found. It finds a small part of the
+/// object's history that has no valid order, and describes that part.
 ///
 /// It looks for the last moment at which no answered operation was in flight, and replaces
 /// everything before that by the states in which the object may have been left. In the rest, two
@@ -67,8 +68,8 @@ struct Counterexample<Model: SequentialModel> {
             object: object, description: lines.joined(separator: "\n"))
     }
 
-    /// How many operations had ended at the last moment before this one at which none was in
-    /// flight.
+    /// How many operations had ended at the last moment with none in flight, before the operation
+    /// at `index` began.
     private static func cut(_ answered: [Entry], before index: Int) -> Int {
         var cut = 0
         var end: UInt64 = 0
@@ -91,11 +92,12 @@ struct Counterexample<Model: SequentialModel> {
 
     // MARK: Shrinking
 
+    /// Whether the entries have no order from any of these states. False if the budget runs out.
     private mutating func isViolated(_ entries: [Entry], from starts: [Model.State]) -> Bool {
         for start in starts {
             var search = LinearizationSearch(model: model, entries, from: start)
             let outcome = search.run(stepLimit: min(max(budget, 0), Self.trialLimit))
-            // Preparing the search compares unheard writes with answers.
+            // Preparing the search compares each write of unknown outcome with each answer.
             let heard = entries.count { $0.answer != nil }
             budget -= search.steps + entries.count + heard * (entries.count - heard) / 4
             guard case .stuck = outcome else { return false }

@@ -1,4 +1,5 @@
-/// Bytes as pairs of hexadecimal digits.
+/// Converts bytes to and from pairs of hexadecimal digits, for binary values in histories. The test
+/// kit doesn't use Foundation.
 enum Hexadecimal {
     static func encode(_ bytes: some Sequence<UInt8>) -> String {
         let digits = Array("0123456789abcdef".utf8)

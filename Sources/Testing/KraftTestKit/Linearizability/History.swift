@@ -6,7 +6,8 @@ public enum ReadPromise: String, Hashable, Sendable {
     public var isLinearizable: Bool { self == .linearizable || self == .lease }
 }
 
-/// The operations that clients invoked on some objects, with their times and outcomes.
+/// The operations that clients invoked on some objects, with their times and outcomes. A test
+/// records them with `invoke` and `end`, and passes the history to `LinearizabilityChecker`.
 ///
 /// An object is anything with its own state: a key, a queue, a whole state machine. Times are
 /// nanoseconds of one monotonic clock (of the machine on which all clients ran, or of a
@@ -67,7 +68,9 @@ public struct History<Model: SequentialModel>: Sendable {
 
     public private(set) var entries: [Entry]
 
-    /// - `entries`: in any order. None may end before it was invoked.
+    /// Makes a history of recorded entries.
+    ///
+    /// - Parameter entries: In any order. None may end before it was invoked.
     public init(_ entries: [Entry] = []) {
         self.entries = []
         for entry in entries { append(entry) }

@@ -1,6 +1,8 @@
 import KraftBodies
 
 /// One flat JSON object on a line. Its values are strings, integers, true, false or null.
+///
+/// Each line of a history file is one such object. `KeyValueHistory+JSON.swift` defines the fields.
 struct JSONLine: Equatable {
     enum Value: Equatable {
         case string(String)
@@ -75,7 +77,7 @@ struct JSONLine: Equatable {
         do {
             document = try JSON(parsing: Array(bytes))
         } catch {
-            // The caller knows which line it is.
+            // Drop the parser's prefixes: the caller adds the true line number.
             let reason: String = error.message.replacing("body: ", with: "")
             throw Malformed(message: reason.replacing("line 1, ", with: ""))
         }

@@ -1,5 +1,6 @@
-// Histories of the key-value store as JSON lines, for other checkers: docs/guides/linearizability.md
-// says what the fields mean.
+// Histories of the key-value store as JSON lines, for other checkers:
+// docs/guides/linearizability.md says what the fields mean. As in Jepsen, an operation is an
+// `invoke` line, followed by an `ok`, `fail` or `info` (outcome unknown) line of the same process.
 
 /// Why a file of JSON lines isn't a valid history.
 public struct HistoryFormatError: Error, Equatable, CustomStringConvertible {
@@ -83,6 +84,8 @@ extension History where Model == KeyValueModel {
 
     /// Reads what `forEachJSONLine` or another tool has written in this form. Skips empty lines and
     /// ignores unknown fields. An invocation without an end is open.
+    ///
+    /// - Throws: `HistoryFormatError` for the first invalid line.
     public init(jsonLines bytes: [UInt8]) throws(HistoryFormatError) {
         self.init()
         var reader = HistoryReader()
@@ -100,10 +103,12 @@ extension History where Model == KeyValueModel {
     }
 }
 
+/// Pairs each process's invocation with the line that ends it.
 private struct HistoryReader {
     typealias Entry = History<KeyValueModel>.Entry
 
     var entries: [Entry] = []
+    /// For each process, the index in `entries` of its operation in flight.
     private var running: [Int64: Int] = [:]
 
     mutating func read(_ line: JSONLine) throws(JSONLine.Malformed) {

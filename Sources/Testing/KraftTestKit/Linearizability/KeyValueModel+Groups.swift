@@ -1,9 +1,11 @@
-// What the keys of one group have in common: the log that their versions come from.
+// The linearizability checker searches each key separately. But the keys of one Raft group share a
+// log, and a key's version is the log index of its last write. This file gives each key's model the
+// indexes that other keys have used, which rules out orders that would otherwise seem possible.
 
 extension KeyValueModel {
-    /// Answers about other keys of a group tell which indexes of its log no write of this key can
-    /// have. If several groups answered for a key, its versions come from several logs and need not
-    /// rise.
+    /// Returns each key's model. Answers about the other keys of a group tell which log indexes no
+    /// write of this key can have. If several groups answered for a key, its versions come from
+    /// several logs and need not rise.
     public func models(for history: History<KeyValueModel>) -> (_ object: String) -> KeyValueModel {
         guard versionsRise, !keysMove else { return { _ in self } }
         var groups: [String: Set<String>] = [:]

@@ -1,4 +1,11 @@
-// What makes the search fast. See `SequentialModel`.
+// The hints with which `KeyValueModel` prunes the search for a linearization. `SequentialModel`
+// states what each hint must guarantee. They affect only speed, never the verdict.
+//
+// An operation is *heard* if its client got an answer, and *unheard* if its outcome is unknown.
+// Unheard writes make the search expensive, because each may take effect at any later time. The
+// hints limit them in two ways. Versions are log indexes, so only so many writes fit between two
+// versions (`taken` holds the indexes of other keys). And bytes that nobody read are
+// interchangeable, so they are replaced with a filler byte.
 
 extension KeyValueModel {
     /// The version that the operation created or saw, or the log index at which it was applied.
@@ -13,6 +20,7 @@ extension KeyValueModel {
         }
     }
 
+    /// Whether a log index is free for an unheard write between the state and `position`.
     public func isRoom(after state: State, before position: UInt64) -> Bool {
         guard versionsRise else { return true }
         let next = taken.free(after: end(of: state))
@@ -20,6 +28,7 @@ extension KeyValueModel {
         return heardVersions.contains(position) ? next < position : next <= position
     }
 
+    /// Whether the history mentions a version up to `position` that only an unheard write can have.
     public func isPositionNamed(after state: State, before position: UInt64) -> Bool {
         guard versionsRise else { return false }
         let next = unheardVersions.lowerBound(of: end(of: state) + 1)
@@ -37,6 +46,7 @@ extension KeyValueModel {
         return essence
     }
 
+    /// Whether some value that was read begins with these bytes.
     private func isReadBeginning(_ value: [UInt8]) -> Bool {
         var (low, high) = (0, readValues.count)
         while low < high {
@@ -88,6 +98,7 @@ extension KeyValueModel {
         return summary
     }
 
+    /// Whether unheard operations could turn the state into one that matters to this answer.
     public func canBuild(
         on state: State, towards operation: Operation, _ answer: Answer, unheard: Summary
     ) -> Bool {
@@ -110,7 +121,7 @@ extension KeyValueModel {
     private func room(after state: State, before answer: Answer) -> UInt64 {
         guard versionsRise, let version = answer.version, version > 0 else { return .max }
         let end = end(of: state)
-        // The version that a read or a conflict mentions may belong to the last of them.
+        // The version that a read or a conflict mentions may belong to the last of these writes.
         return taken.freeCount(after: end, before: version)
             + (answer.isWrite || version <= end ? 0 : 1)
     }
@@ -192,6 +203,7 @@ extension KeyValueModel {
         return (model, model.simplified(unheard))
     }
 
+    /// Sorts the versions in the history into those of answered writes and all others.
     private mutating func learn(
         _ heard: [(operation: Operation, answer: Answer)], _ unheard: [Operation]
     ) {

@@ -1,3 +1,6 @@
+// How the key-value model's operations, answers and states are printed in the report of a
+// linearizability violation. `@7` means version 7, and `after @7` an unknown version after index 7.
+
 extension KeyValueModel.Operation: CustomStringConvertible {
     public var description: String {
         switch self {

@@ -1,6 +1,10 @@
-/// One key of the key-value store: put, get, delete, append, increment, and conditions on versions.
+/// The specification of one key of the key-value store, for `LinearizabilityChecker`: put, get,
+/// delete, append, increment, and conditions on versions.
 ///
-/// Versions are optional in every answer. Those that are known are checked.
+/// A key's version is normally the log index of its last write. Versions are optional in every
+/// answer, and those that are known are checked. An operation is *heard* if its client got an
+/// answer, and *unheard* if its outcome is unknown. After an unheard write, the state has only a
+/// lower bound for the version, until a later answer reveals it.
 public struct KeyValueModel: SequentialModel {
     public enum Operation: Hashable, Sendable {
         case get
@@ -37,7 +41,7 @@ public struct KeyValueModel: SequentialModel {
         /// key without a value: an index that the log has reached at least.
         var version: UInt64
         var isExact: Bool
-        /// How many later entries left the key unchanged.
+        /// How many later log entries left the key unchanged.
         var followers = 0
         /// Versions that the key could have, but that conflicts rule out.
         var excluded: Set<UInt64> = []
@@ -185,6 +189,9 @@ public struct KeyValueModel: SequentialModel {
         (0..<state.followers).reduce(state.version) { end, _ in taken.free(after: end) }
     }
 
+    /// The state if a condition fails in it; nil if it can't fail.
+    ///
+    /// - `actual`: the version that the conflict reported, if any.
     private func conflicting(
         _ state: State, with condition: UInt64, _ actual: UInt64?
     ) -> State? {

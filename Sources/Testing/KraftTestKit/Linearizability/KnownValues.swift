@@ -1,11 +1,15 @@
-/// A key's value at each version, as far as the answers tell.
+/// A key's value at each version, as far as the answers of a history tell. `KeyValueModel` uses
+/// these values to prune the search for a linearization.
 ///
-/// Reads tell it directly. For appends it follows from later reads: if nothing can have replaced
-/// the value in between, the later value begins with the earlier one, and the answer to the append
-/// tells how long that was.
+/// A read gives a version's value directly. For an append, the value follows from later reads: if
+/// nothing can have replaced the value in between, the later value begins with the earlier one, and
+/// the answer to the append tells how long that was.
 ///
 /// These values are the same in every possible order, so a search can abandon an order at the first
 /// write that leaves another value.
+///
+/// A version is a log index. An operation is *heard* if its client got an answer, and *unheard* if
+/// its outcome is unknown.
 struct KnownValues {
     typealias Operation = KeyValueModel.Operation
     typealias Answer = KeyValueModel.Answer
@@ -45,6 +49,7 @@ struct KnownValues {
         }
         guard !appends.isEmpty else { return }
         let order = named.sorted()
+        // Go backwards, so that each value that is derived can reveal the one before it.
         for (earlier, version) in zip(order, order.dropFirst()).reversed() {
             guard values[earlier] == nil, let append = appends[earlier],
                 let value = values[version]

@@ -16,7 +16,7 @@ public struct LinearizabilityChecker<Model: SequentialModel>: Sendable {
     /// history takes a few steps per operation. A step takes about 100 ns and up to 100 bytes.
     public var stepLimit = 20_000_000
 
-    /// How many choices of a search count as recent at first.
+    /// The initial length of `LinearizationSearch.Recent`, the window for backtracking.
     var recentLength = 256
 
     public init(_ model: Model) { self.model = model }
@@ -116,6 +116,8 @@ public struct LinearizabilityViolation: Sendable, CustomStringConvertible {
 }
 
 extension LinearizationSearch {
+    /// Prepares a search. Answered operations are "heard", and those of unknown outcome "unheard".
+    ///
     /// - `entries`: the entries of one object, by invocation. Refused ones aren't part of the
     ///   order.
     init(

@@ -1,4 +1,7 @@
 /// Searches for an order of one object's operations that respects real time and the model.
+/// `LinearizabilityChecker` runs one search for each object. An operation is *heard* if its client
+/// got an answer, and *unheard* if its outcome is unknown. An operation is *placed* once it is part
+/// of the order that is being built.
 ///
 /// This is Wing and Gong's search ("Testing and verifying concurrent objects", 1993), which also
 /// remembers what has failed, as Lowe's does ("Testing for linearizability", 2017). It goes depth
@@ -11,7 +14,8 @@
 /// - no answered operation leads on, or all that do have failed, and
 /// - the next operation comes out differently after it, and some answer can still be reached.
 ///
-/// Equal ones are interchangeable: the one that was invoked first is placed first.
+/// Equal unheard operations form a *class*, and are interchangeable: the one that was invoked first
+/// is placed first.
 ///
 /// **Failures** are remembered with their reason: the unheard operations that would have opened
 /// another way if they hadn't been used before (see `Shortage`). The same heard operations in the
@@ -140,14 +144,15 @@ struct LinearizationSearch<Model: SequentialModel> {
     let model: Model
     /// By invocation.
     let heard: [Heard]
-    /// The position of each, if its answer tells.
+    /// For each heard operation, its rank in the order if its answer reveals that, such as a
+    /// version.
     private let positions: [UInt64?]
     /// The heard operations in the order in which they ended.
     private let byReturn: [Int]
-    /// Whether each of them changes nothing.
+    /// For each heard operation, whether it changes nothing.
     private let isRead: [Bool]
-    /// Those that have a position, in order. At the same position, those that change something come
-    /// first.
+    /// The heard operations that have a position, in order. At the same position, those that change
+    /// something come first.
     private let byPosition: [Int]
     private let classes: [Class]
 
@@ -156,17 +161,20 @@ struct LinearizationSearch<Model: SequentialModel> {
     private var previous: [Int]
     private var isPlaced: [Bool]
     private var placedCount = 0
+    /// How many unheard operations of each class are placed.
     private var used: [Int]
-    /// The first unplaced one of `byReturn`. Nothing that was invoked after it ended may precede
-    /// it.
+    /// The index in `byReturn` of the first unplaced operation. Nothing that was invoked after it
+    /// ended may precede it.
     private var due = 0
-    /// The first unplaced one of `byPosition`. None with a higher position may precede it.
+    /// The index in `byPosition` of the first unplaced operation. None with a higher position may
+    /// precede it.
     private var lowest = 0
     /// The highest position in the order so far.
     private var reached: UInt64 = 0
 
     private var state: Model.State
-    /// The number of the state's essence.
+    /// The number of the state's essence, which stands for all states that no answer can tell
+    /// apart.
     private var essence = 0
     private var essences: [Model.State: Int] = [:]
     private var placed = PlacedSet()
@@ -187,6 +195,7 @@ struct LinearizationSearch<Model: SequentialModel> {
     private(set) var statesAtCut: [Model.State] = []
 
     private(set) var steps = 0
+    /// The highest value that `due` has reached. A failed search blames that operation.
     private var furthest = 0
 
     /// - `heard` and `unheard`: by invocation.
@@ -253,6 +262,8 @@ struct LinearizationSearch<Model: SequentialModel> {
 
     // MARK: Searching
 
+    /// Searches until an order is found, or all orders have failed.
+    ///
     /// - `stepLimit`: how often the search may ask the model. This limits time and memory.
     mutating func run(stepLimit: Int) -> Outcome {
         frames = [
@@ -283,6 +294,7 @@ struct LinearizationSearch<Model: SequentialModel> {
         return candidates.count > frames[index].candidatesStart ? candidates.removeLast() : nil
     }
 
+    /// Extends the order by a candidate, unless the resulting point is known to fail.
     private mutating func advance(_ candidate: Candidate) {
         let newEssence = number(of: candidate.state)
         var newPlaced = placed
@@ -327,6 +339,7 @@ struct LinearizationSearch<Model: SequentialModel> {
         }
     }
 
+    /// Backtracks by one move, and remembers why the point that it leaves has failed.
     private mutating func retreat() {
         var frame = frames.removeLast()
         guard let move = frame.move else { return }
@@ -398,6 +411,7 @@ struct LinearizationSearch<Model: SequentialModel> {
         }
     }
 
+    /// Adds the heard operations that the model allows next to `candidates`.
     private mutating func collectHeard() {
         collectReady()
         let start = candidates.count
@@ -417,6 +431,7 @@ struct LinearizationSearch<Model: SequentialModel> {
         }
     }
 
+    /// Adds the unheard operations that could help next to `candidates`.
     private mutating func collectUnheard() {
         collectReady()
         guard !ready.isEmpty, model.isRoom(after: state, before: lowestPosition ?? .max)

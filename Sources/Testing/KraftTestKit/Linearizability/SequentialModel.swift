@@ -1,5 +1,6 @@
-/// What an object answers if it is asked one thing at a time. This is the specification that a
-/// concurrent history is checked against.
+/// What an object answers if it is asked one thing at a time. This is the specification that
+/// `LinearizabilityChecker` checks a concurrent history against. An operation is *heard* if its
+/// client got an answer, and *unheard* if its outcome is unknown.
 ///
 /// `initialState` and `step` fully describe an object that is independent of others. For other
 /// objects there is `models`. The remaining members only make the search faster. All defaults are
@@ -58,17 +59,19 @@ public protocol SequentialModel: Sendable {
     /// answer. False only if the answer is impossible after them, or possible just as it is without
     /// them. Operations whose result doesn't depend on the state before them can be ignored.
     ///
-    /// - `unheard`: the summary of all that had been invoked by then.
+    /// - Parameter unheard: The summary of the unheard operations that had been invoked by then.
     func canBuild(
         on state: State, towards operation: Operation, _ answer: Answer, unheard: Summary
     ) -> Bool
 
-    /// - `unheard`: the different operations, and how many there are of each.
+    /// Summarizes unheard operations for `canBuild`.
+    ///
+    /// - Parameter operations: The different operations, and how many there are of each.
     func summary(unheard operations: [(operation: Operation, count: Int)]) -> Summary
 
     /// Prepares the search of one object's history. Returns a model that knows all answers in it,
-    /// and the unheard operations in the same order, with those made equal that no answer can tell
-    /// apart. This must not affect whether the history is linearizable.
+    /// and the unheard operations in the same order. Operations are made equal if no answer can
+    /// tell them apart. This must not affect whether the history is linearizable.
     func prepared(
         unheard: [Operation], heard: [(operation: Operation, answer: Answer)]
     ) -> (model: Self, unheard: [Operation])

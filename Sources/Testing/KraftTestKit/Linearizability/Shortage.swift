@@ -1,10 +1,14 @@
-/// Why no order leads on from a point: the classes of unheard operations that would have opened
-/// another way if fewer of them had been used before.
+/// The reason for a dead end in `LinearizationSearch`, kept so that it isn't searched again.
 ///
-/// While at least that many of each class are used, the same heard operations in the same state
+/// An *unheard* operation has an unknown outcome, and the search may put it into the order once.
+/// Equal unheard operations form a numbered *class*. A shortage lists the classes that would have
+/// opened another way if fewer of their operations had been used before.
+///
+/// While at least that many of each class are used, the same answered operations in the same state
 /// fail again, since none of the ways that were tried depends on anything else.
 struct Shortage {
-    /// Sorted by class, each class once.
+    /// Each class's number, and how many of its operations were used. Sorted by class, each class
+    /// once.
     private var uses: [(number: Int, count: Int)] = []
 
     /// Whether enough operations of each class are used for the same failure.

@@ -1,6 +1,9 @@
-/// The indexes of a group's log that belong to entries about other keys.
+/// For one key of a history: the indexes of its group's log that belong to entries about other
+/// keys.
 ///
-/// A log index belongs to one entry, so no write of this key can have any of these.
+/// A key's version is the log index of its last write, and an index belongs to one entry. So no
+/// write of this key can have a taken index. `KeyValueModel` uses that to decide which versions a
+/// write of unknown outcome can have, and how many such writes fit between two versions.
 struct TakenIndexes: Sendable {
     /// The indexes that answers about any key of the group mention, in order. Shared by the keys.
     private var named: [UInt64] = []

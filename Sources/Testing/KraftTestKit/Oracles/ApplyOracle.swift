@@ -1,12 +1,15 @@
 import RaftCore
 
-/// I5: every replica, in every boot epoch of its node, applies the same commands at the same
-/// indexes and reaches the same state.
+/// Checks state-machine safety (invariant I5) in a simulation: every replica, also after a restart,
+/// applies the same commands at the same indexes and reaches the same state.
+///
+/// The first replica to reach an index sets the expected command and digest. All others are
+/// compared with that. A *track* is the number that `Oracles` gives to one incarnation of a group.
 struct ApplyOracle {
     private struct Track {
         /// The hash of the command applied at each index; nil if there is none.
         var commands: [UInt64?] = [nil]
-        /// The state machine's digest after each index, where some replica paused there.
+        /// The state machine's digest after each index, if some replica's batch ended there.
         var digests: [UInt64?] = [nil]
         /// The highest index that any replica has applied.
         var highest = LogIndex.zero
@@ -16,7 +19,7 @@ struct ApplyOracle {
 
     mutating func addTrack() { tracks.append(Track()) }
 
-    /// A group was split at this index: the new one's state comes from the same commands.
+    /// A group was split at this index: the child's state comes from the same commands.
     mutating func copy(from parent: Int, to child: Int, upTo index: LogIndex) {
         tracks[child].commands = Array(tracks[parent].commands.prefix(Int(index.rawValue) + 1))
         tracks[child].highest = index

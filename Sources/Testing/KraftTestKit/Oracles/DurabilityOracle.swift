@@ -1,12 +1,16 @@
 import KraftEngine
 import RaftCore
 
-/// Checks I6 and I3 on the disks. Committed entries are durable on a quorum, counting the disks of
-/// dead nodes, and stay there. Two durable logs that share an entry share all entries before it.
-/// The durable term and vote never go back.
+/// Checks durability (invariant I6) and log matching (I3) on the disks of a simulation. Committed
+/// entries are durable on a quorum, counting the disks of dead nodes, and stay there. Two durable
+/// logs that share an entry share all entries before it. The durable term and vote never go back.
 ///
 /// The oracle follows each disk record by record, so it checks each entry only when it becomes
 /// durable and when it is first known to be committed.
+///
+/// `Oracles.see` passes the records in. A *track* is the number that `Oracles` gives to one
+/// incarnation of a group. A `node` is a position from 0, so messages print `node + 1`. Each check
+/// returns a `Finding` if an invariant is broken.
 struct DurabilityOracle {
     /// One group as it is durable on one disk.
     struct Replica {
@@ -26,7 +30,8 @@ struct DurabilityOracle {
 
     struct Entry: Hashable {
         var term: Term
-        /// 0 on a witness, which doesn't get the data, and for entries that are only in a snapshot.
+        /// The hash of the entry's data. 0 on a witness, which doesn't get the data, and for
+        /// entries that are only in a snapshot.
         var hash: UInt64
 
         /// An entry that isn't held (yet).
@@ -55,6 +60,7 @@ struct DurabilityOracle {
         var isRemoved = false
     }
 
+    /// An entry that some disk held, with the term of the entry before it.
     private struct Known {
         var entry: Entry
         var previous: Term
@@ -78,6 +84,7 @@ struct DurabilityOracle {
         tracks.append(Track(replicas: Array(repeating: nil, count: nodes)))
     }
 
+    /// Stops the quorum checks for a group that is being deleted.
     mutating func remove(_ track: Int) { tracks[track].isRemoved = true }
 
     // MARK: Damage
@@ -138,6 +145,7 @@ struct DurabilityOracle {
         if !isFormerMember { tracks[track].isRemoved = true }
     }
 
+    /// A term and vote became durable. Checks that neither goes back.
     mutating func set(_ track: Int, node: Int, _ state: HardState) -> Finding? {
         if isLost(track, node) { return nil }
         guard let before = tracks[track].replicas[node]?.hardState else {
@@ -267,7 +275,8 @@ struct DurabilityOracle {
 
     // MARK: Checkpoints
 
-    /// Entries that the disk already holds were copied to another place.
+    /// Entries that the disk already holds were copied to the end of the log, so that their segment
+    /// can be freed. The copies must equal the originals.
     mutating func rewrite(
         _ track: Int, node: Int, first: LogIndex, term: Term, hashes: [UInt64]
     ) -> Finding? {
@@ -302,6 +311,9 @@ struct DurabilityOracle {
 
     /// From now on, a snapshot replaces the log up to `base`. Only committed entries may be
     /// replaced.
+    ///
+    /// - `isReset`: the log starts again after `base`, and all its entries are dropped.
+    /// - `isAgain`: the disk is read again after a crash, so the record may be old.
     mutating func checkpoint(
         _ track: Int, node: Int, _ id: ReplicaID, _ state: HardState, base: EntryPosition,
         isReset: Bool, isAgain: Bool, committed: (LogIndex) -> Term?

@@ -1,6 +1,11 @@
 import RaftCore
 
-/// I2 to I4: compares the logs in the nodes' memory.
+/// Checks Raft's log invariants on the logs in the memory of simulated nodes: a leader only appends
+/// (I2), log matching (I3), and leader completeness (I4).
+///
+/// `Simulation` passes in a sample of each replica that has changed. The oracle remembers the term
+/// of every committed entry, and compares later samples with that. A *track* is the number that
+/// `Oracles` gives to one incarnation of a group.
 struct LogOracle {
     private struct Track {
         /// By index - 1: the term of the committed entry, and the term of the node that was first
@@ -15,7 +20,7 @@ struct LogOracle {
 
     mutating func addTrack() { tracks.append(Track()) }
 
-    /// The group was split off another. Its log begins behind this index.
+    /// The group was split off another. Its log begins after this index.
     mutating func begin(_ track: Int, behind index: LogIndex) {
         precondition(tracks[track].committed.isEmpty, "a group that was split off twice")
         tracks[track].committed = Array(
@@ -59,8 +64,8 @@ struct LogOracle {
         return (max(0, Int(now.commit.rawValue) - Int(known.rawValue)), nil)
     }
 
-    /// Checks I2, that a leader commits only what it may, and that nothing goes back within a boot
-    /// epoch.
+    /// Checks that term, commit index and applied index never go back while a node runs, and that a
+    /// leader only appends (I2) and commits by entries of its own term.
     private static func compare(
         _ node: NodeID, _ before: GroupSample, _ now: GroupSample, _ terms: Terms
     ) -> Finding? {
@@ -82,8 +87,8 @@ struct LogOracle {
             return (.leaderAppendOnly, "leader \(node) dropped entries behind \(now.last)")
         }
         if now.commit > before.commit, terms(now.commit) != now.term {
-            // Section 3.6.2: an entry of an older term may still be lost even if a majority holds
-            // it.
+            // Raft dissertation, section 3.6.2: an entry of an older term may still be lost even if
+            // a majority holds it.
             return (
                 .leaderCompleteness,
                 "leader \(node) of term \(now.term) commits \(now.commit) of an older term"
@@ -166,7 +171,7 @@ struct LogOracle {
 
     /// I3: two logs are identical up to the last entry that they share.
     ///
-    /// - `depth`: how many entries below it are compared.
+    /// - `depth`: how many entries before that entry are compared.
     /// - `base`: the comparison stops there, because one of the logs doesn't go further back.
     static func match(
         _ a: (node: NodeID, last: LogIndex, terms: Terms),

@@ -5,7 +5,7 @@ import RaftCore
 /// A broken invariant that an oracle found.
 package typealias Finding = (invariant: Violation.Invariant, message: String)
 
-/// A group on one node, as the oracles see it after each turn.
+/// A group on one node, as the oracles see it after each batch of events.
 struct GroupSample {
     var id: GroupID
     var role: GroupStatus.Role
@@ -23,7 +23,12 @@ struct GroupSample {
     var configurations: [Raft.Configuration] = []
 }
 
-/// All oracles, and the numbering of groups that they share: one track per incarnation of a group.
+/// All oracles of a `Simulation`. An oracle checks an invariant across all nodes, from what the
+/// simulation tells it, and returns a `Finding` when the invariant is broken.
+///
+/// The oracles share one numbering of groups. Each incarnation of a group gets a *track*, which is
+/// its index in `ids`. A group that is removed and created again therefore starts with a clean
+/// record.
 struct Oracles {
     private(set) var ids: [GroupID] = []
     let nodes: Int
@@ -40,7 +45,7 @@ struct Oracles {
         durability = DurabilityOracle(nodes: nodes)
     }
 
-    /// The track of a group's incarnation.
+    /// The track of a group's incarnation. Adds a track if the id is unknown.
     mutating func track(of id: GroupID) -> Int {
         if let track = ids.firstIndex(of: id) { return track }
         ids.append(id)
@@ -93,7 +98,8 @@ struct Oracles {
         }
     }
 
-    /// A client was told that its write took effect.
+    /// A client was told that its write took effect. Checks that this very command was applied at
+    /// `index`.
     mutating func acknowledge(
         _ ticket: RequestOracle.Ticket, command: UInt64, request: Int, index: LogIndex
     ) -> Finding? {

@@ -1,8 +1,13 @@
 import KraftEngine
 import RaftCore
 
-/// I7, and the part of I8's order that every client can see. A request sees everything that ended
-/// before it began. A refused command never takes effect, and no command takes effect twice.
+/// Checks what the clients of a simulation can observe (invariants I7 and I8). A request sees
+/// everything that ended before it began. A refused command never takes effect, and no command
+/// takes effect twice.
+///
+/// Log indexes give the order. When a request begins, it gets a `Ticket` with the highest index
+/// that any client has been told, and its answer must not be older. A *track* is the number that
+/// `Oracles` gives to one incarnation of a group.
 struct RequestOracle {
     /// What a request that begins now must see.
     struct Ticket {

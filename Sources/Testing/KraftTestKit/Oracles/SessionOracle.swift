@@ -1,12 +1,16 @@
 import KraftEngine
 import RaftCore
 
-/// I12: a session's command takes effect once, however often it is proposed, and each attempt gets
-/// the same answer. A session that has ended is reported as such, and none of its commands takes
-/// effect any more.
+/// Checks client sessions in a simulation (invariant I12): a session's command takes effect once,
+/// however often it is proposed, and each attempt gets the same answer. A session that has ended is
+/// reported as such, and none of its commands takes effect any more.
 ///
 /// The oracle can trace effects only if commands are unique (`SimulationOptions.Checks`). Otherwise
 /// it compares only the answers.
+///
+/// `Simulation` calls `begin` for each attempt, `apply` when a command takes effect, and
+/// `acknowledge` or `refuse` with the outcome. A *track* is the number that `Oracles` gives to one
+/// incarnation of a group.
 struct SessionOracle {
     /// A session of one incarnation of a group.
     struct Key: Hashable {
@@ -37,7 +41,7 @@ struct SessionOracle {
     }
 
     private struct Command {
-        /// What was known when the command was first proposed.
+        /// The highest log index that any client knew when the command was first proposed.
         var floor: LogIndex
         /// Attempts that may have taken effect or may still do so.
         var openTries = 0
@@ -59,9 +63,9 @@ struct SessionOracle {
 
     // MARK: Splits
 
-    /// A group was split: the new one knows the same sessions, and what took effect in them.
+    /// A group was split: the child knows the same sessions, and what took effect in them.
     mutating func copy(from parent: Int, to child: Int) {
-        // Both only fill other dictionaries, so their order doesn't matter.
+        // Both loops only add keys for the child, so the order of iteration doesn't matter.
         for (key, session) in sessions where key.track == parent {
             sessions[Key(track: child, session: key.session)] = session
         }
@@ -185,7 +189,8 @@ struct SessionOracle {
         return nil
     }
 
-    /// An attempt is known to have had no effect.
+    /// An attempt is known to have had no effect. `reason` is nil if the group has forgotten the
+    /// command's sequence number.
     mutating func refuse(
         _ ticket: Ticket, reason: Completion.Refusal?, now: UInt64
     ) -> Finding? {

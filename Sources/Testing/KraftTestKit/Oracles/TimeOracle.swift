@@ -1,17 +1,19 @@
 import KraftEngine
 import RaftCore
 
-/// The groups' clocks. Every replica sees the same time at the same index, and the time never goes
-/// back.
+/// Checks the groups' clocks in a simulation (invariant I14). A group's clock is the time that its
+/// leaders stamp on log entries, and state expires by it. Every replica sees the same time at the
+/// same index, and the time never goes back.
 ///
 /// As long as the wall clocks of more than half of the nodes are right, so are the groups' clocks:
 /// - A group's clock is ahead of real time only by as much as the nodes' clocks run too fast.
 /// - A command isn't applied at a time before it was proposed, except for a small error.
 ///
 /// A wall clock that jumps therefore expires nothing. Only groups whose leader has reached too few
-/// nodes since it started are excused.
+/// nodes since it started are excused from these two checks.
 struct TimeOracle {
-    /// By track and index; zero where no replica has applied a command.
+    /// The time by track (one incarnation of a group) and log index; zero where no replica has
+    /// applied a command.
     private var tracks: [[GroupTime]] = []
     /// Groups whose clocks may stay ahead.
     private var excused: Set<Int> = []

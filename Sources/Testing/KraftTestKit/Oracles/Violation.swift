@@ -1,4 +1,4 @@
-/// An invariant that was broken. One violation is enough to fail a run.
+/// An invariant that was broken in a simulation. One violation is enough to fail a run.
 public struct Violation: Sendable, CustomStringConvertible {
     /// This project's invariants with their numbers.
     public enum Invariant: String, Sendable {
@@ -20,8 +20,9 @@ public struct Violation: Sendable, CustomStringConvertible {
         case interface = "the engine's interface is kept"
     }
 
-    /// Begins the message of a `liveness` violation under a fault that lasts. It has no case of its own, because
-    /// programs may switch over all of them.
+    /// The prefix of the message of a `liveness` violation that occurs while a fault lasts. This
+    /// invariant has no case of its own, because users' programs may switch over all cases of
+    /// `Invariant`.
     package static let steadyService = "I16 a ready node serves while a fault lasts: "
 
     public var invariant: Invariant

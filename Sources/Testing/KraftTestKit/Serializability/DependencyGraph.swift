@@ -1,7 +1,8 @@
-/// Which transactions took effect before which others, as the versions of the keys show.
+/// The dependency graph behind `SerializabilityReport`. An edge means that one transaction took
+/// effect before another, as the versions of their keys show (write-write, write-read, read-write).
 ///
-/// There is an order in which they can have taken effect one at a time if, and only if, this graph has no
-/// cycle (Adya, 1999).
+/// There is an order in which the transactions can have taken effect one at a time if, and only if,
+/// this graph has no cycle (Adya, 1999).
 struct DependencyGraph {
     /// What a transaction did with a key.
     private struct Access {
@@ -20,7 +21,7 @@ struct DependencyGraph {
     private struct Edge {
         var from: Int
         var to: Int
-        /// The accesses that show it, by their indexes. Nil for real time.
+        /// The indexes of the two accesses that prove this edge. Nil for an edge of real time.
         var reason: (first: Int, second: Int)?
     }
 
@@ -63,7 +64,7 @@ struct DependencyGraph {
                 continue
             }
             if let writer, accesses[writer].version == access.version {
-                // One of two updates is lost, so each is in the other's way.
+                // Two writes made the same version: a lost update. Edges both ways form a cycle.
                 connect(index, writer)
                 continue
             }
@@ -77,10 +78,10 @@ struct DependencyGraph {
         if from != to { edges.append(Edge(from: from, to: to, reason: (first, second))) }
     }
 
-    /// Adds that a transaction comes before those that began when it had ended.
+    /// Adds edges that order each transaction before all that began after it had ended.
     ///
-    /// The moments at which transactions ended become nodes, too, each before the next one. So this takes
-    /// three edges for each transaction, and not one for each pair.
+    /// The moments at which transactions ended become nodes, too, each before the next one. So this
+    /// takes three edges for each transaction, and not one for each pair.
     mutating func addRealTime() {
         let ended = transactions.indices.sorted { transactions[$0].ended < transactions[$1].ended }
         let begun = transactions.indices.sorted { transactions[$0].begun < transactions[$1].begun }
@@ -105,7 +106,8 @@ struct DependencyGraph {
 
     // MARK: Cycles
 
-    /// Describes a short cycle of each part that has any.
+    /// Describes a short cycle of each strongly connected component, for at most `limit`
+    /// components.
     mutating func cycles(atMost limit: Int) -> [String] {
         let starts = sortEdges()
         return components(starts).prefix(limit).map { component in
@@ -113,7 +115,8 @@ struct DependencyGraph {
         }
     }
 
-    /// Sorts the edges by their first node. Returns where those of each node start, and the end.
+    /// Sorts the edges by their first node. Returns the index of each node's first edge, followed
+    /// by the number of edges.
     private mutating func sortEdges() -> [Int] {
         var starts = [Int](repeating: 0, count: nodeCount + 1)
         for edge in edges { starts[edge.from + 1] += 1 }
@@ -172,7 +175,7 @@ struct DependencyGraph {
     private func shortestCycle(in component: [Int], _ starts: [Int]) -> [Edge] {
         let members = Set(component)
         let candidates = component.filter { $0 < transactions.count }
-        // Best are those that come before one that had ended when they began.
+        // Prefer to start at a transaction with an edge to one that had ended before it began.
         let late = candidates.filter { node in
             edges[starts[node]..<starts[node + 1]].contains { edge in
                 edge.to < transactions.count

@@ -1,6 +1,6 @@
 /// A transaction that took effect, and which versions of which keys it read and wrote.
 public struct CommittedTransaction: Sendable {
-    /// What a key was after one of its writes.
+    /// One version of a key, which one write has made.
     public struct Version: Hashable, Sendable {
         public var key: String
         /// Rises with each write of the key. 0: before the first one.
@@ -27,11 +27,11 @@ public struct CommittedTransaction: Sendable {
     }
 }
 
-/// Whether transactions were strictly serializable: whether each took effect at one instant between its
-/// beginning and its end.
+/// Whether transactions were strictly serializable: whether each took effect at one instant between
+/// its beginning and its end.
 ///
-/// Leave out transactions that had no effect, and those whose outcome is unknown. Then some versions have no
-/// writer. That never makes a right history wrong.
+/// Leave out transactions that had no effect, and those whose outcome is unknown. Then some
+/// versions have no writer. That never causes a false alarm.
 ///
 /// ```swift
 /// let report = SerializabilityReport([
@@ -43,7 +43,7 @@ public struct CommittedTransaction: Sendable {
 public struct SerializabilityReport: Sendable, CustomStringConvertible {
     public enum Verdict: String, Sendable {
         case strictlySerializable = "strictly serializable"
-        /// There is an order, but some transaction comes after one that began when it had ended.
+        /// There is an order, but some transaction comes after one that began after its end.
         case onlySerializable = "SERIALIZABLE, BUT NOT STRICTLY"
         /// There is no order in which the transactions can have taken effect one at a time.
         case violated = "NOT SERIALIZABLE"
@@ -51,12 +51,13 @@ public struct SerializabilityReport: Sendable, CustomStringConvertible {
 
     public let verdict: Verdict
     public let transactionCount: Int
-    /// Transactions that each must have come before the next one, and the last before the first.
+    /// Descriptions of the cycles that disprove strict serializability. In a cycle, each
+    /// transaction must precede the next one, and the last must precede the first.
     public let cycles: [String]
 
     private static let cycleLimit = 5
 
-    /// Takes about linear time.
+    /// Checks the transactions, in about linear time.
     public init(_ transactions: [CommittedTransaction]) {
         transactionCount = transactions.count
         var graph = DependencyGraph(transactions)

@@ -1,7 +1,10 @@
 import KraftEngine
 import RaftCore
 
-/// A session as a client of the swarm sees it.
+/// A simulated client's record of one session: its state, and the commands that it may retry.
+///
+/// Within a session, a command has a sequence number and takes effect once, however often it is
+/// proposed. `SessionClients` owns these records and drives them in randomized simulations.
 final class ClientSession {
     struct Command {
         var sequence: UInt64
@@ -15,7 +18,7 @@ final class ClientSession {
     let id: SessionID
     let ttlMilliseconds: UInt64
     let group: Int
-    /// The oracles' number for the incarnation of the group that the session belongs to.
+    /// The invariant checkers' number for the incarnation of the group that the session belongs to.
     let track: Int
     var state = State.opening
     /// The client has tried to close the session, so it may be over.
@@ -33,9 +36,11 @@ final class ClientSession {
         self.track = track
     }
 
-    /// More than a session remembers, so that some retries come too late.
+    /// More commands than a group remembers for a session, so that some retries come too late.
     private static let commandLimit = 512
 
+    /// Makes the session's next command, and remembers it for retries.
+    ///
     /// - `gap`: how many sequence numbers to skip.
     func newCommand(id: UInt64, padding: Int, gap: Int = 0) -> Command {
         let command = Command(
@@ -46,6 +51,7 @@ final class ClientSession {
         return command
     }
 
+    /// Marks a remembered command as acknowledged. Returns true only the first time.
     func noteAcknowledged(_ sequence: UInt64) -> Bool {
         guard let index = commands.firstIndex(where: { $0.sequence == sequence }),
             !commands[index].isAcknowledged

@@ -1,9 +1,10 @@
 import KraftEngine
 import RaftCore
 
-/// What happened in a run, and how often. Something that stays at zero isn't tested.
+/// Named counters of what happened in a simulated run. A case whose counter stays at zero over many
+/// seeds isn't tested. Unlike `Coverage`, each kind of run chooses its own names.
 package struct Counts: Sendable {
-    /// In a fixed order.
+    /// The counters in the order in which their names were added, so that output is deterministic.
     package private(set) var all: [(name: String, count: Int)]
 
     package init(_ names: [String] = []) { all = names.map { ($0, 0) } }
@@ -23,7 +24,7 @@ package struct Counts: Sendable {
     }
 }
 
-/// What became of one seed.
+/// The result of simulating one seed, in a form that all kinds of runs share.
 package struct SeedReport: Sendable {
     package var violations: [Violation]
     /// The same seed gives the same hash.

@@ -1,4 +1,8 @@
-/// The faults that a swarm run can inject into its cluster.
+/// The kinds of faults in a swarm run, which is a simulation whose seed picks a random subset of
+/// them.
+///
+/// `Plan` draws when each fault happens, and `FaultInjector` defines what it does. The order of the
+/// cases matters: the categories below are ranges of raw values.
 public enum Fault: Int, CaseIterable, Sendable {
     // Nodes.
     case powerCut, powerCutOfAll, powerCutInWrite, powerCutBetweenDiskSteps, powerCutTwice
@@ -19,7 +23,7 @@ public enum Fault: Int, CaseIterable, Sendable {
     // Snapshots.
     case snapshotAsked, snapshotsOfAll, longAbsence
     case failedCapture, failedSnapshotWrite, failedSnapshotRead
-    // Decay.
+    // Decay: damage to durable data.
     case logDecay, snapshotDecay
     // Restores.
     case failedRestore, otherProgram, otherProgramOnAll
@@ -30,7 +34,8 @@ public enum Fault: Int, CaseIterable, Sendable {
     // Upgrades.
     case oldProgram, flawedProgram, flawedProgramOnAll
 
-    /// These groups of faults are drawn separately, so that older seeds still give the same runs.
+    /// Each of these categories is drawn with a random generator of its own, so that adding a
+    /// category doesn't change the other faults of a seed.
     var isOfSnapshots: Bool {
         (Fault.snapshotAsked.rawValue..<Fault.logDecay.rawValue).contains(rawValue)
     }
@@ -41,8 +46,8 @@ public enum Fault: Int, CaseIterable, Sendable {
     var isOfOldBytes: Bool { self == .oldBytes }
     var isOfTime: Bool { self == .wallClockJump }
     var isOfUpgrades: Bool { rawValue >= Fault.oldProgram.rawValue }
-    /// Whether it can happen to the groups of a keyspace. Groups with changing members can't be split, and
-    /// nobody replaces a part of a keyspace.
+    /// Whether the fault can be injected into a keyspace, whose groups split and merge. Groups with
+    /// changing members can't be split, and nobody replaces a part of a keyspace.
     public var isOfKeyspaces: Bool {
         switch self {
         case .groupAnew, .memberChange, .memberSwap, .newMembers, .twoAdmins, .removeAndReturn,
@@ -51,7 +56,8 @@ public enum Fault: Int, CaseIterable, Sendable {
         default: !isOfDecay && !isOfRestores
         }
     }
-    /// Whether the fault has existed from the beginning. These are drawn together.
+    /// Whether the fault is in none of the categories. `Plan.drawFaults` draws these faults
+    /// together.
     var isOfOldest: Bool {
         !isOfSnapshots && !isOfDecay && !isOfRestores && !isOfOldBytes && !isOfTime
             && !isOfUpgrades

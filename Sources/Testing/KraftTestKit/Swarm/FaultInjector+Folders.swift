@@ -1,9 +1,13 @@
 import KraftEngine
 import RaftCore
 
-/// Mistakes with data folders. They aren't cases of `Fault`, because released programs switch over it.
-/// A plan without faults has none of them either.
+/// Injects operators' mistakes with data folders: a start without the log or the snapshots, and a
+/// rollback to an older copy. `Simulation+Folders.swift` executes them.
+///
+/// They aren't cases of `Fault`, because users' programs may switch over all cases of that public
+/// enum. A plan without faults has none of these mistakes either.
 extension FaultInjector {
+    /// Draws whether this seed has each of the two mistakes, and schedules them.
     func startOnFolders() {
         var random = SeededRandom(seed: plan.seed, stream: 19)
         let duration = plan.duration.rawValue
@@ -17,6 +21,8 @@ extension FaultInjector {
                 }
             }
         }
+        // Roll back only the one node that may lose data, and only if no state machine's disk can
+        // fail. Otherwise a majority could lose its data.
         guard random.chance(300), nodes.count > 2, nodes.contains(plan.decayingNode),
             plan.options.machines.failurePerMillion == 0
         else { return }
@@ -28,6 +34,7 @@ extension FaultInjector {
         }
     }
 
+    /// Retries until the cluster can do without the node, and its peers can detect the rollback.
     private func rollBack(to copy: SimulatedDisk, triesLeft: Int) {
         after(200_000_000...1_000_000_000) { injector in
             let node = injector.plan.decayingNode

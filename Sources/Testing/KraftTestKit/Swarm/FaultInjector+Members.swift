@@ -1,9 +1,10 @@
 import RaftCore
 
-/// Membership changes as administrators might make them, at bad moments too.
+/// The faults that change a group's members at random: one by one, several at once, concurrently,
+/// or while nodes crash. The engine may refuse a change; only the invariants must hold.
 extension FaultInjector {
     func injectIntoMembers(_ fault: Fault) {
-        // A change to members that are down and damaged could never end.
+        // While a replica is damaged, a change could need its vote and never complete.
         guard !simulation.hasDecayed else { return }
         let group = someGroup
         switch fault {
@@ -20,7 +21,7 @@ extension FaultInjector {
         }
     }
 
-    /// Asks any node for the change. It forwards the request to the leader.
+    /// Asks a random node for the change. That node forwards the request to the leader.
     private func ask(for change: MembershipChange, of group: String) {
         let node = someNode
         guard !simulation.hasDecayed else { return }
@@ -81,6 +82,7 @@ extension FaultInjector {
         return change
     }
 
+    /// Removes a member, perhaps crashes its node, and then tries to add it again.
     private func removeAndReturn(in group: String) {
         let node = random.pick(simulation.members(of: group))
         ask(for: MembershipChange(remove: [node]), of: group)
@@ -93,6 +95,7 @@ extension FaultInjector {
         }
     }
 
+    /// Adds a learner, and then tries to promote it to a voter.
     private func promote(in group: String) {
         guard let node = random.element(outsiders(of: group)) else { return }
         ask(for: MembershipChange(add: [.init(node, .learner)]), of: group)

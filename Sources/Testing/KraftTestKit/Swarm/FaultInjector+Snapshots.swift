@@ -1,6 +1,7 @@
 import RaftCore
 
-/// Snapshots at bad moments, and followers that need one.
+/// The faults that concern snapshots and program versions: snapshots at random moments, failing
+/// snapshot IO, followers that fall so far behind that they need a snapshot, and bad upgrades.
 extension FaultInjector {
     func injectIntoSnapshots(_ fault: Fault) {
         let group = someGroup
@@ -54,6 +55,7 @@ extension FaultInjector {
         let isCut = random.chance(500)
         if isCut { simulation.partition([node]) } else { simulation.kill(node) }
         let span = random.number(in: plan.repairTime / 2...plan.repairTime * 2)
+        // Send eight bursts of writes during the absence. The last four also request a snapshot.
         for number in 1...8 {
             let moment = span / 9 * UInt64(number)
             after(moment...moment) { injector in

@@ -2,6 +2,11 @@ import KraftEngine
 import RaftCore
 
 /// Injects the faults of a plan into a cluster, and undoes them after a while.
+///
+/// A `Plan` lists the kind and the time of each fault. This class picks the victims, calls the
+/// simulation's fault methods, and schedules the repair within `plan.repairTime`. Each fault has
+/// its own random stream, so `Minimizer` can remove one fault without changing the others. Plain
+/// numbers for times are nanoseconds, and `chance` takes a number per thousand.
 package final class FaultInjector<Machine: StateMachine> {
     let simulation: Simulation<Machine>
     let plan: Plan
@@ -13,6 +18,7 @@ package final class FaultInjector<Machine: StateMachine> {
         _, _, _, _ in
     }
     private(set) var injected = [UInt64](repeating: 0, count: Fault.allCases.count)
+    /// How often a node was started without its log or its snapshots.
     var partsEmptied = 0
     var foldersRolledBack = 0
 
@@ -22,6 +28,7 @@ package final class FaultInjector<Machine: StateMachine> {
         random = SeededRandom(seed: plan.seed, stream: 10)
     }
 
+    /// Schedules all faults of the plan.
     public func start() {
         for planned in plan.faults {
             simulation.after(Nanoseconds(planned.time)) { [self] in
@@ -34,8 +41,8 @@ package final class FaultInjector<Machine: StateMachine> {
         }
     }
 
-    /// Injects no further faults, repairs all damage, and starts all nodes. Scheduled repairs do nothing any
-    /// more.
+    /// Injects no further faults, repairs all damage, and starts all nodes. Scheduled repairs do
+    /// nothing any more.
     public func endFaults() {
         isStopped = true
         simulation.bootCrashPermille = 0
@@ -72,6 +79,7 @@ package final class FaultInjector<Machine: StateMachine> {
         }
     }
 
+    /// Runs a later step of a fault after a random delay, unless the faults have ended by then.
     func after(
         _ range: ClosedRange<UInt64>, _ body: @escaping (FaultInjector) -> Void
     ) {
@@ -209,8 +217,8 @@ package final class FaultInjector<Machine: StateMachine> {
         }
     }
 
-    /// Always affects the same nodes, fewer than half, because the groups' clocks rely on the
-    /// others.
+    /// Moves a wall clock by 3 hours, -2 days or 30 days. The victim is always one of the same
+    /// minority, because the groups' clocks need a majority of correct wall clocks.
     private func jumpWallClock() {
         let most = (nodes.count - 1) / 2
         guard most > 0 else { return }
@@ -232,6 +240,7 @@ package final class FaultInjector<Machine: StateMachine> {
         for node in nodes { restartLater(node, how) }
     }
 
+    /// Applies a fault to a node, and restarts the node after a while if it is down by then.
     func restartLater(_ node: NodeID, _ how: (FaultInjector, NodeID) -> Void) {
         how(self, node)
         after(1_000_000...plan.repairTime) { injector in
@@ -290,7 +299,7 @@ package final class FaultInjector<Machine: StateMachine> {
             node, for: Nanoseconds(random.number(in: 10_000_000...plan.repairTime)))
     }
 
-    /// Does the damage as soon as the groups can do without the node and its disk is quiet.
+    /// Damages durable data as soon as the groups can do without the node and its disk is idle.
     private func decay(triesLeft: Int, _ how: @escaping (FaultInjector) -> Bool) {
         let node = plan.decayingNode
         guard nodes.contains(node) else { return }
@@ -360,6 +369,11 @@ package final class FaultInjector<Machine: StateMachine> {
         }
     }
 
+    /// Cuts the leader off while clients keep using it, then mends the links and moves the
+    /// leadership back to it.
+    ///
+    /// - `isHeard`: only the leader's outgoing links are cut, so it still hears its followers.
+    /// - `late`: the followers whose replies are delayed.
     private func depose(_ leader: NodeID, of group: String, isHeard: Bool, late: [NodeID]) {
         simulation.pastCoverage.count(.leadersDeposedWhileAnswersAreUnderWay)
         crowd(group, leader, 0, 4)

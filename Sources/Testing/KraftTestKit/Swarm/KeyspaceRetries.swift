@@ -1,8 +1,11 @@
 import KraftEngine
 import RaftCore
 
-/// Commands of one session, which are proposed again and again while their keys move from group to group.
-/// Each must get the same answer every time.
+/// Checks that a session deduplicates commands even while their keys move between groups.
+///
+/// `KeyspaceRun` asks `next` for a command to propose, which is often a retry, and passes the
+/// outcome to `ended`. All attempts of a command must get the same answer. `SessionOracle` can't
+/// check that, because it sees each group alone.
 struct KeyspaceRetries {
     struct Attempt {
         var id: UInt64
@@ -16,16 +19,16 @@ struct KeyspaceRetries {
     }
 
     static let session = SessionID(7)
-    /// A session remembers more.
+    /// How many commands are kept for retries. A session remembers more, so no retry is too old.
     private static let limit = 100
 
     var isOpen = false
     private var commands: [Command] = []
     private var lastSequence: UInt64 = 0
 
-    /// A new command or an old one; nil without a session.
+    /// Draws a retry or a fresh command; nil while the session isn't open.
     ///
-    /// - `id`: for a new command.
+    /// - `id`: the id to use if the command is fresh.
     mutating func next(id: UInt64, _ random: inout SeededRandom) -> Attempt? {
         guard isOpen else { return nil }
         if random.chance(600), let index = random.element(Array(commands.indices)) {
@@ -41,11 +44,11 @@ struct KeyspaceRetries {
         return attempt
     }
 
-    /// Returns what is wrong with the answer; nil if it is right.
+    /// Records an attempt's outcome. Returns a message if the answer differs from an earlier one.
     mutating func ended(_ attempt: Attempt, _ outcome: RequestOutcome<UInt64>) -> String? {
         switch outcome {
         case .refused(.sessionExpired):
-            // A wall clock has jumped.
+            // The session lives for a day, so only a jump of a wall clock can expire it.
             isOpen = false
         case .done(let index, let reply):
             guard let position = commands.firstIndex(where: { $0.attempt.id == attempt.id }) else {

@@ -2,13 +2,15 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// Runs one seed of a keyspace whose groups are split and merged, and give keys to one another, again and
-/// again, under load and faults.
+/// A randomized simulation of one keyspace (a set of groups that share all keys). Under load and
+/// faults, its groups repeatedly split, merge and hand keys over to one another.
 ///
-/// The oracles watch each group. In the end this also looks at all groups together: every key has one
-/// owner, and the owners' machines hold each acknowledged command once, as one machine would.
+/// The simulation's oracles check the invariants of each group. At the end, this class also checks
+/// all groups together: every key has one owner, and each acknowledged command is held exactly
+/// once.
 ///
-/// With workers, a minority of the nodes then dies for good during a split, and the others must serve without it.
+/// With `hasWorkers`, the state machines run off the event loop or on disk. A minority of the nodes
+/// then also dies for good during a split, and the others must serve without it.
 package final class KeyspaceRun {
     public struct Report: Sendable {
         public var violations: [Violation]
@@ -26,7 +28,7 @@ package final class KeyspaceRun {
     private let plan: Plan
     private let simulation: Simulation<AuditLog>
     private let injector: FaultInjector<AuditLog>
-    /// The keyspace's first group, and the names of those to come.
+    /// The keyspace's first group, followed by the names for groups that are split off.
     private let names: [String]
     private var usedNames = 1
     private var random: SeededRandom
@@ -45,10 +47,10 @@ package final class KeyspaceRun {
 
     public init(seed: UInt64, hasWorkers: Bool = false, log: ((String) -> Void)? = nil) {
         var plan = hasWorkers ? Plan.drawnWithWorkers(from: seed) : Plan.drawn(from: seed)
-        // The seeds that run with workers all have the same remainder of 3.
+        // The seeds that run with workers are all equal modulo 3, so they need another modulus.
         plan.nodes = seed % (hasWorkers ? 5 : 3) == 0 ? 5 : 3
         plan.groups = 1
-        // Parts travel in many pieces.
+        // Small commands make the data of moving keys travel in many pieces.
         plan.options.limits.commandSizeBytes = 1 << 10
         // Nodes stop while the first snapshots of new groups are being written.
         if seed % 4 == 1 { plan.options.disk.snapshotDelay = 200_000_000...3_000_000_000 }
@@ -56,7 +58,8 @@ package final class KeyspaceRun {
         if plan.options.machines.failurePerMillion > 0 {
             plan.options.machines.openFailurePermille = 20
         }
-        // The groups' clocks need a majority of right wall clocks, and the survivors may not have one.
+        // The groups' clocks need a majority of right wall clocks, and the survivors may not have
+        // one.
         losesNodes = hasWorkers && !plan.faults.contains { $0.fault == .wallClockJump }
         self.plan = plan
         let names = (0..<KeyspaceRun.nameCount).map { "part-\($0)" }
@@ -101,6 +104,7 @@ package final class KeyspaceRun {
     /// The groups that own keys, as a node sees them.
     private func groups(on node: NodeID) -> [Claim] { simulation.claims(on: node) }
 
+    /// Makes the first group own all keys, and opens the session for retries.
     private func begin() {
         _ = simulation.run(atMost: .seconds(30)) { [self] in simulation.leader(of: names[0]) != nil
         }
@@ -126,6 +130,7 @@ package final class KeyspaceRun {
 
     // MARK: Clients
 
+    /// After a pause, sends one client's next request: a session's command, a read or a write.
     private func act() {
         simulation.after(Nanoseconds(random.number(in: 1_000_000...30_000_000))) { [self] in
             guard !isStopped else { return }
@@ -140,7 +145,8 @@ package final class KeyspaceRun {
         }
     }
 
-    /// An answer came. A node that refused the route may know a newer one.
+    /// Continues a client after an answer. If a node refused a stale route, learns that node's
+    /// routes.
     private func continueClient(_ refusal: Completion.Refusal?, _ node: NodeID) {
         if refusal == .staleRoute { learn(from: node) }
         act()
@@ -150,14 +156,15 @@ package final class KeyspaceRun {
         if let next = try? router.learning(groups(on: node)) { router = next }
     }
 
-    /// An odd factor gives each number its own id, and spreads them over all keys.
+    /// Returns a unique command id. An odd factor keeps the ids distinct, and spreads them over all
+    /// keys.
     private func newID() -> UInt64 {
         nextID += 1
         return nextID &* 0x9E37_79B9_7F4A_7C15
     }
 
-    /// A command of the session. Whatever becomes of it, it will be proposed again, to the group that owns
-    /// its key by then.
+    /// Proposes a command of the session to the group that owns its key. Whatever the outcome, the
+    /// command may be proposed again later.
     private func propose(_ attempt: KeyspaceRetries.Attempt, on node: NodeID) {
         let route = router.route(AuditLog.key(of: attempt.id))
         simulation.propose(
@@ -226,7 +233,8 @@ package final class KeyspaceRun {
         if random.chance(400) { simulation.crash(random.pick(nodes), atDiskStep: random.below(16)) }
     }
 
-    /// The owner of a random key as a node sees it, and its keys from that one on. Nil if that is all of them.
+    /// Draws a key, and returns its owner as a node sees it, with the owner's keys from that key
+    /// on. Nil if the owner would keep no keys.
     private func drawSplit(on node: NodeID) -> (Claim, KeyPart)? {
         let key = AuditLog.key(of: random.next())
         guard let rest = KeyPart(.key, from: key),
@@ -266,6 +274,7 @@ package final class KeyspaceRun {
 
     // MARK: The end
 
+    /// Stops the clients and the faults, and waits until the groups have settled.
     private func calmDown() {
         guard simulation.violations.isEmpty else { return }
         isStopped = true
@@ -304,7 +313,7 @@ package final class KeyspaceRun {
             }
     }
 
-    /// The groups together are one machine that has never been split.
+    /// Checks that the groups together hold what one machine would that was never split.
     private func judge() {
         guard simulation.violations.isEmpty else { return }
         for node in present {
@@ -322,8 +331,9 @@ package final class KeyspaceRun {
 // MARK: Nodes that stay dead
 
 extension KeyspaceRun {
-    /// A minority falls behind the logs of the others. A group is split without it, and as many other nodes die for
-    /// good. From then on, no entry is committed until the lagging nodes have caught up.
+    /// A minority falls behind the logs of the others. A group is split without it, and as many
+    /// other nodes die for good. From then on, no entry is committed until the lagging nodes have
+    /// caught up.
     ///
     /// This comes after all other faults, because it leaves no node to spare.
     private func loseMinority() {
@@ -354,8 +364,8 @@ extension KeyspaceRun {
         judge()
     }
 
-    /// Restarts all nodes with the current version of Kraft, and with logs that are compacted at once. Returns false
-    /// after a violation.
+    /// Restarts all nodes with the current version of Kraft, and with logs that are compacted at
+    /// once. Returns false after a violation.
     private func restartWithShortLogs() -> Bool {
         guard simulation.violations.isEmpty else { return false }
         simulation.note("all nodes restart with short logs")
@@ -371,7 +381,8 @@ extension KeyspaceRun {
         return require({ isSettled && canSpareMinority }, "a restart leaves the groups unsettled")
     }
 
-    /// Every node votes in every group. The format has risen, which needs all nodes.
+    /// Whether every node votes in every group, and the cluster has reached the newest format.
+    /// Raising the format needs all nodes, so it must happen before any node dies.
     private var canSpareMinority: Bool {
         nodes.allSatisfy { simulation.format(on: $0) == FormatVersion.newest }
             && groups(on: nodes[0]).allSatisfy { claim in
@@ -402,7 +413,8 @@ extension KeyspaceRun {
         }
     }
 
-    /// Waits for a condition, and reports a violation of liveness unless it comes true. Returns whether all is well.
+    /// Waits for a condition, and reports a violation of liveness unless it comes true. Returns
+    /// whether all is well.
     private func require(_ condition: () -> Bool, _ message: String) -> Bool {
         let holds = simulation.run(
             atMost: .seconds(300), lookingEvery: .milliseconds(20), until: condition)

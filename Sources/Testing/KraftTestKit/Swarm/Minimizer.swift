@@ -1,10 +1,12 @@
-/// Removes from a failing plan whatever isn't needed to break the same invariant.
+/// Shrinks a failing simulation. It removes from a `Plan` (a seed's faults, settings and load)
+/// whatever isn't needed to break the same invariant. Each removal is a `PlanCut`.
 ///
 /// Removes faults by delta debugging (Zeller and Hildebrandt, 2002: halves, then quarters, and so
 /// on, and their complements). Then it reduces knobs, clients, groups and time, and repeats
 /// everything until nothing more can be removed.
 public struct Minimizer {
-    /// Returns what a plan breaks; nil if it breaks nothing or that couldn't be determined.
+    /// Runs a plan and returns its violation; nil if it breaks nothing or that couldn't be
+    /// determined.
     public typealias Judge = (Plan) -> Violation?
 
     private let judge: Judge
@@ -12,8 +14,8 @@ public struct Minimizer {
     private let progress: (String) -> Void
     public private(set) var runs = 0
 
-    /// - `runLimit`: how many plans may be run.
-    /// - `progress`: called for each smaller plan that fails in the same way.
+    /// - Parameter runLimit: How many plans may be run.
+    /// - Parameter progress: Called for each smaller plan that fails in the same way.
     public init(
         runLimit: Int = 400, progress: @escaping (String) -> Void = { _ in },
         judge: @escaping Judge
@@ -41,6 +43,7 @@ public struct Minimizer {
         return best
     }
 
+    /// Cuts that each reset one category of settings to its defaults.
     private static let knobs = [
         PlanCut(.network, "calm"), PlanCut(.disk, "calm"), PlanCut(.clock, "calm"),
         PlanCut(.turns, "calm"), PlanCut(.boots, "calm"), PlanCut(.limits, "plain"),
@@ -69,7 +72,7 @@ public struct Minimizer {
         return a.invariant != .liveness || a.message.prefix(12) == b.message.prefix(12)
     }
 
-    /// Faults after the violation aren't needed.
+    /// Ends the run right after the violation, then halves its duration while it still fails.
     private mutating func shorten(_ best: inout (plan: Plan, violation: Violation)) {
         let broken = best.violation.time / 1_000_000 + 1
         if broken < best.plan.duration.rawValue / 1_000_000 {
@@ -82,6 +85,7 @@ public struct Minimizer {
         }
     }
 
+    /// Removes ever smaller runs of faults while the plan still fails.
     private mutating func cutFaults(_ best: inout (plan: Plan, violation: Violation)) {
         let before = best.plan.faults.filter { $0.time < best.plan.duration.rawValue }
         attempt(Minimizer.keep(before.map(\.number), of: best.plan), &best)

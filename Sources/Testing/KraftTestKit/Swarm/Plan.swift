@@ -6,6 +6,8 @@ import RaftCore
 /// Swarm testing (Groce et al., 2012): each seed enables a random subset of the faults and draws
 /// new settings, so that rare combinations occur and common faults don't hide others. Three of four
 /// seeds are clusters of 5 nodes and 16 groups; the others have other sizes.
+///
+/// `SwarmRun` executes a plan. Plain numbers for times are nanoseconds.
 public struct Plan: Sendable {
     public var seed: UInt64
     public var nodes = 5
@@ -19,9 +21,9 @@ public struct Plan: Sendable {
     public var repairTime: UInt64 = 2_000_000_000
     /// Of 1,000 starts, how many lose power during recovery.
     public var bootCrashPermille = 0
-    /// The only node whose disk may decay.
+    /// The only node whose durable data may be damaged ("decay").
     public var decayingNode = NodeID(1)
-    /// How long faults and load last before the calm phase.
+    /// How long faults and load last before the calm phase, in which the cluster must recover.
     public var duration = Nanoseconds.seconds(5)
     public var load = Load()
     /// What was removed from the seed's original plan.
@@ -36,6 +38,7 @@ public struct Plan: Sendable {
         public var fault: Fault
     }
 
+    /// What the simulated clients send, and how fast.
     public struct Load: Sendable {
         public var clients = 4
         /// Nanoseconds from an answer to the client's next request.
@@ -50,13 +53,15 @@ public struct Plan: Sendable {
         public var burst = 1
         /// Of 1,000 writes, how many carry a large command.
         public var bigPermille = 20
-        /// Of 1,000 writes, how many carry the group's own epoch; equally many carry a wrong one.
+        /// Of 1,000 writes, how many are routed with the group's true epoch (the version of its key
+        /// ranges). About as many are routed with a wrong epoch, and must be refused.
         public var routePermille = 30
         /// Of 1,000 requests, how many go to the first group.
         public var hotPermille = 0
         /// Of 1,000 writes, how many expire.
         public var expiringPermille = 0
-        /// The time to live of most of those. The others live for a day, so they never expire here.
+        /// The time to live of most expiring writes. The others live for a day, so they never
+        /// expire here.
         public var shortLifeMilliseconds: UInt64 = 300
         /// Of 1,000 writes, how many carry a command that only the current program knows.
         public var newPermille = 0
@@ -113,7 +118,7 @@ extension Plan {
         return plan
     }
 
-    /// The plan for this seed, with machines on disk, or at least off the loop.
+    /// The plan for this seed, with state machines that run on workers, and mostly on disk.
     package static func drawnWithWorkers(from seed: UInt64) -> Plan {
         var random = SeededRandom(seed: seed, stream: 21)
         var plan = drawn(from: seed)
@@ -211,7 +216,7 @@ extension Plan {
         load.hotPermille = random.pick(0, 0, 500, 900)
     }
 
-    /// Uses its own random stream, so that seeds from before sessions existed keep their meaning.
+    /// Uses its own random stream, so that its draws don't change the rest of a seed's plan.
     private mutating func drawSessions() {
         var random = SeededRandom(seed: seed, stream: 8)
         guard random.chance(400) else { return }
@@ -288,7 +293,7 @@ extension Plan {
 // MARK: Decay and old bytes
 
 extension Plan {
-    /// Uses its own random stream, too.
+    /// Plans replays of bytes from earlier connections. Uses its own random stream.
     private mutating func drawOldBytes() {
         var random = SeededRandom(seed: seed, stream: 15)
         guard nodes > 1, random.chance(300) else { return }
@@ -300,8 +305,7 @@ extension Plan {
         faults.sort { ($0.time, $0.number) < ($1.time, $1.number) }
     }
 
-    /// Uses its own random stream, too. Only one node decays, and only if the others can do without
-    /// it.
+    /// Plans damage to one node's log or snapshots. Uses its own random stream.
     private mutating func drawDecay() {
         var random = SeededRandom(seed: seed, stream: 13)
         guard nodes > 2, random.chance(250) else { return }
@@ -320,7 +324,7 @@ extension Plan {
 // MARK: Time
 
 extension Plan {
-    /// Uses its own random stream, too.
+    /// Plans expiring commands and jumps of wall clocks. Uses its own random stream.
     private mutating func drawTime() {
         var random = SeededRandom(seed: seed, stream: 16)
         if random.chance(400) {
@@ -339,7 +343,7 @@ extension Plan {
 // MARK: Upgrades
 
 extension Plan {
-    /// Uses its own random stream, too.
+    /// Plans old and flawed program versions. Uses its own random stream.
     private mutating func drawUpgrades() {
         var random = SeededRandom(seed: seed, stream: 17)
         guard random.chance(250) else { return }
@@ -358,7 +362,7 @@ extension Plan {
 // MARK: Restores
 
 extension Plan {
-    /// Uses its own random stream, too.
+    /// Plans failures to restore a snapshot. Draws with a generator of its own.
     private mutating func drawRestores() {
         var random = SeededRandom(seed: seed, stream: 15)
         guard random.chance(200) else { return }

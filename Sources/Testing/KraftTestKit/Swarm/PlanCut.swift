@@ -1,7 +1,8 @@
 import KraftEngine
 import RaftCore
 
-/// Something that was removed from a seed's plan to make a failing run easier to read.
+/// One simplification of a `Plan` (the faults, settings and load that a simulation's seed
+/// determines). `Minimizer` adds cuts to make a failing run easier to read.
 ///
 /// A plan with its cuts can be written as text: `4711 faults=3,17 clients=1 ms=2400 network=calm`.
 /// A failing seed is minimised to such a text, `make sim SEED="…"` replays it, and a test can pin

@@ -2,9 +2,13 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// Clients that use sessions. They have several commands in flight and retry each one whatever its
-/// outcome, also through other nodes and after its session is over. `SessionOracle` judges the
-/// outcomes.
+/// The simulated clients of a `SwarmRun` that use sessions, in which a retried command must take
+/// effect only once.
+///
+/// They have several commands in flight and retry each one whatever its outcome, also through other
+/// nodes and after the session is over. `SessionOracle` checks the outcomes. A session is *short*
+/// if its time to live is under 10 seconds, so that it expires during the run; the others live for
+/// a day. A *track* is the number that `Oracles` gives to one incarnation of a group.
 final class SessionClients {
     private let workload: Workload
     private let simulation: Simulation<AuditLog>
@@ -22,6 +26,7 @@ final class SessionClients {
     }
 
     private static let sessionsKept = 6
+    /// How many attempts of one session may be in flight before it stops sending fresh commands.
     private static let tryLimit = 128
 
     init(_ workload: Workload) {
@@ -58,6 +63,9 @@ final class SessionClients {
         }
     }
 
+    /// Takes a client's next random step. Of 1,000 steps, 15 close the session, 10 abandon it and
+    /// 35 renew it. Up to 30 let it idle, at least 30 use any remembered session, and the rest send
+    /// commands.
     private func act(_ client: Int) {
         guard let session = clients[client].sessions.last, session.state != .over else {
             begin(client)
@@ -256,7 +264,7 @@ final class SessionClients {
         }
     }
 
-    // MARK: The calm phase
+    // MARK: Final checks, after the faults have ended
 
     /// Opens a new session, which advances the group's clock.
     func probe(

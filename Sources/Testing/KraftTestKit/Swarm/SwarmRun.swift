@@ -1,11 +1,14 @@
 import KraftEngine
 import RaftCore
 
-/// Runs one seed, from the first election to the last check.
+/// Runs one randomized simulation, from the first election to the last check. Its `Plan` holds the
+/// settings, load and faults that a seed has drawn. `Workload` and `SessionClients` send the
+/// requests, and `FaultInjector` injects the faults.
 ///
 /// First comes a safety phase with faults and load, in which no invariant may break. Then comes a
 /// calm phase, in which the cluster must recover: a leader for each group within ten election
-/// timeouts, new writes and reads through every node, equal digests everywhere (I13).
+/// timeouts, new writes and reads through every node, equal digests everywhere
+/// (`Violation.Invariant.liveness`).
 public final class SwarmRun {
     public struct Report: Sendable {
         public var plan: Plan
@@ -32,8 +35,8 @@ public final class SwarmRun {
     private let sessionClients: SessionClients
     private let injector: FaultInjector<AuditLog>
 
-    /// - `log`: called with each line worth logging.
-    /// - `isVerbose`: logs each request and message too.
+    /// - Parameter log: Called with each line worth logging.
+    /// - Parameter isVerbose: Logs each request and message too.
     public init(_ plan: Plan, isVerbose: Bool = false, log: ((String) -> Void)? = nil) {
         self.plan = plan
         let names = plan.groupNames
@@ -57,6 +60,7 @@ public final class SwarmRun {
         SwarmRun(.drawn(from: seed), log: log).run()
     }
 
+    /// Runs both phases, and closes the simulation. Call it only once.
     public func run() -> Report {
         workload.start()
         sessionClients.start()
@@ -84,12 +88,14 @@ public final class SwarmRun {
 
     // MARK: The calm phase
 
+    /// The longest that a follower may wait before it campaigns, in nanoseconds.
     private var electionTimeout: UInt64 {
         let timing = plan.options.timing
         return timing.electionTimeout.rawValue + timing.electionSpread.rawValue
             + timing.leaseDuration.rawValue
     }
 
+    /// Ends the faults, and checks step by step that the cluster recovers.
     private func calmDown() {
         guard simulation.violations.isEmpty else { return }
         endFaults()
@@ -101,9 +107,10 @@ public final class SwarmRun {
             simulation.isOpen && names.allSatisfy { simulation.leader(of: $0) != nil }
         }
         require(leaders, "no leader within ten election timeouts")
-        // The longest deadline of a request from the first phase. A membership change may still
-        // begin until then, and even later: its request ends when the node that forwarded it is
-        // removed or dies. So no check below relies on a list of members that it has read earlier.
+        // Wait out the longest deadline of a request from the first phase. A membership change may
+        // still begin until then, and even later: its request ends when the node that forwarded it
+        // is removed or dies. So no check below relies on a list of members that it has read
+        // earlier.
         let ended = simulation.run(
             atMost: Nanoseconds(max(plan.load.timeout.upperBound, 5_000_000_000) + 6_000_000_000)
         ) { simulation.pendingRequests == 0 }
@@ -180,7 +187,7 @@ public final class SwarmRun {
     /// Checks that sessions whose time has passed are over, and that the others still work.
     private func judgeSessions() {
         guard plan.load.sessionClients > 0 else { return }
-        // A new leader gives all sessions their time again.
+        // A new leader renews all sessions, so repeat the wait if there was an election.
         for _ in 0..<5 {
             let elections = simulation.coverage[.leadersElected]
             askAllNodes { [sessionClients] in
@@ -257,6 +264,8 @@ public final class SwarmRun {
         }
     }
 
+    /// Retries a request until it succeeds, at most `left` times.
+    ///
     /// - `holder`: the node for the next attempt, or nil if no answer is owed any more.
     private func tryRequest(
         _ request: @escaping (Int, NodeID, Nanoseconds, @escaping (Bool) -> Void) -> Void,

@@ -1,12 +1,16 @@
-/// The combined results of many seeds, as `make soak` and the tests print them.
+/// The combined results of many `SwarmRun`s (randomized simulations, one for each seed), as
+/// `make soak` and the tests print them. `numbers` carries a summary from one process to another.
 public struct SwarmSummary: Sendable {
     public private(set) var seeds = 0
+    /// How many seeds had a cluster of 5 nodes and 16 groups.
     public private(set) var standardSeeds = 0
     public private(set) var simulatedNanoseconds: UInt64 = 0
     public private(set) var coverage = Coverage()
-    /// By `Fault.rawValue`.
+    /// How often each fault was injected, by `Fault.rawValue`.
     public private(set) var injected = [UInt64](repeating: 0, count: Fault.allCases.count)
+    /// How often a node was started without its log or its snapshots.
     public private(set) var partsEmptied = 0
+    /// How often a node was started on an older copy of its data folder.
     public private(set) var foldersRolledBack = 0
     public private(set) var violations = 0
 
@@ -36,7 +40,7 @@ public struct SwarmSummary: Sendable {
         total.violations += part.violations
     }
 
-    /// A seed ended in a trap. Nothing else is known about it.
+    /// Counts a seed whose process crashed as a violation. Nothing else is known about that seed.
     public mutating func addTrap() {
         seeds += 1
         violations += 1
@@ -62,7 +66,9 @@ public struct SwarmSummary: Sendable {
             + ["parts emptied: \(partsEmptied)", "folders rolled back: \(foldersRolledBack)"]
     }
 
-    /// - `cpuSeconds`: the CPU time of all processes together.
+    /// The totals in one line.
+    ///
+    /// - Parameter cpuSeconds: The CPU time of all processes together.
     public func headline(cpuSeconds: Double) -> String {
         let perMinute = cpuSeconds > 0 ? simulatedHours / (cpuSeconds / 60) : 0
         return """

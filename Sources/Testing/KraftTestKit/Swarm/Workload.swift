@@ -2,7 +2,11 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// Clients that write unique commands and check that acknowledged ones can be read.
+/// The simulated clients of a `SwarmRun`. They write unique commands to `AuditLog` state machines,
+/// and check that every acknowledged command can be read.
+///
+/// Each client waits for an answer, pauses, and sends its next request, as `Plan.Load` describes. A
+/// *track* is the number that `Oracles` gives to one incarnation of a group.
 final class Workload {
     let simulation: Simulation<AuditLog>
     let plan: Plan
@@ -97,6 +101,8 @@ final class Workload {
             ? clients[client].random.below(plan.options.limits.commandSizeBytes - 64)
             : clients[client].random.below(64)
         var route: Epoch?
+        // These groups never split, so their epoch stays `.first`. A write with epoch 99 must be
+        // refused.
         if clients[client].random.chance(plan.load.routePermille) { route = .first }
         if clients[client].random.chance(plan.load.routePermille) { route = Epoch(rawValue: 99) }
         var lifetime: UInt64?

@@ -2,9 +2,12 @@ import KraftEngine
 
 /// How often each fault and each rare branch actually occurred. A fault whose counter stays at zero
 /// isn't tested.
+///
+/// `Simulation` counts the faults and checks, and adds what each engine has counted in its
+/// `RareBranches`. `SwarmSummary` sums the counters over many seeds.
 public struct Coverage: Sendable {
     public enum Counter: Int, CaseIterable, Sendable {
-        // Faults.
+        // Faults. A stranger is a peer that isn't a node of the cluster.
         case powerCuts, kills, endsInWrite, crashesBetweenDiskSteps, restarts, bootCrashes
         case pauses, resumes, partitions, oneWayCuts, heals
         case connectionResets, halfOpenConnections, resetsAtSomeByte, connectionsRefused
@@ -68,6 +71,7 @@ public struct Coverage: Sendable {
         counts[counter.rawValue] &+= UInt64(number)
     }
 
+    /// Adds the counters of one engine.
     mutating func count(_ rare: RareBranches) {
         self[.truncations] += rare.truncations
         self[.appendsDeclined] += rare.appendsDeclined

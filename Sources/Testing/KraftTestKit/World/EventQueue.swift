@@ -1,11 +1,12 @@
-/// Scheduled events, earliest first. Events of the same instant keep the order in which they were
-/// added.
+/// The scheduled events of a `Simulation`, earliest first. Events of the same instant keep the
+/// order in which they were added.
 ///
 /// A binary heap keyed by (time, sequence), so that the order depends only on what was added. The
 /// heap moves only small keys; the elements stay in place.
 struct EventQueue<Element> {
     private var keys: EventKeys = EventKeys()
     private var elements: [Element?] = []
+    /// The indexes of empty elements, for reuse.
     private var free: [Int] = []
     private var sequence: UInt64 = 0
 
@@ -41,13 +42,14 @@ private struct EventKeys {
         /// The element's position in the queue's `elements`.
         var index: Int
 
-        /// One wide comparison needs no branch, and the outcome is hard to predict.
+        /// Compares both fields as one 128-bit number, which avoids a branch that is hard to
+        /// predict.
         func isBefore(_ other: Key) -> Bool { rank < other.rank }
         private var rank: UInt128 { UInt128(time) &<< 64 | UInt128(sequence) }
     }
 
-    /// A key that is before all in `heap`. Many events are the next to run when they are added, and
-    /// they never enter the heap.
+    /// A key that precedes all keys in `heap`. Many events are the next to run when they are added,
+    /// so they never need to enter the heap.
     private var front: Key?
     private var heap: [Key] = []
 

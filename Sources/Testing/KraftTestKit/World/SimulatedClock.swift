@@ -3,7 +3,7 @@ import RaftCore
 /// A node's monotonic clock. It has its own offset, and its rate may be wrong by a few percent.
 ///
 /// Simulated time and the node's instants are both in nanoseconds. Instants of two nodes, or of two
-/// boot epochs of one node, can't be compared.
+/// runs of one node's process, can't be compared.
 struct SimulatedClock {
     private static let unit: UInt64 = 1_024
 

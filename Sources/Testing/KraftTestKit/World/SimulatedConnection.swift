@@ -1,13 +1,17 @@
 import KraftEngine
 
 /// One connection between two nodes: two byte streams, each in order and with its own delay.
+///
+/// This is the simulator's model of TCP. It holds only state: `Simulation+Network.swift` moves the
+/// bytes, and tells the engines. Times are simulated nanoseconds.
 struct SimulatedConnection {
     /// Side 0 dialled, side 1 accepted. Stream s runs from side s to side 1 - s.
     var ends: [End]
     var streams = [Stream(), Stream()]
     var state = State.dialling
     var wasOpen = false
-    /// The first bytes that each side sent, up to `keptBytes`.
+    /// The first bytes that each side sent, up to `SimulationOptions.Network.keptBytes`. They are
+    /// kept so that they can be replayed on a later connection.
     var kept: [[UInt8]] = [[], []]
     /// Nobody accepted this connection. The dialler gets bytes that were sent on another one.
     var isAnsweredWithOldBytes = false
@@ -29,19 +33,22 @@ struct SimulatedConnection {
 
     struct End {
         var node: Int
+        /// The number of the node's start in which this end was made.
         var bootEpoch: Int
         var id: ConnectionID
         /// The engine still uses this end: it hasn't closed it or seen it closed.
         var isKnown: Bool
-        /// Blocks that the connection has no room for yet, with their hashes.
+        /// Blocks that the socket buffer has no room for yet. The hash reveals an engine that
+        /// changes a block after sending it.
         var queue: [(block: Block, hash: UInt64)] = []
         /// Closed by its engine. The connection ends when `queue` is empty.
         var isClosing = false
     }
 
-    /// Bytes on their way, in one buffer, and the portions in which they arrive.
+    /// The bytes in flight in one direction, in one buffer. They arrive in portions, each at its
+    /// own time.
     struct Stream {
-        /// What has arrived is dropped from the buffer once it is this much.
+        /// Delivered bytes are removed from the buffer only when there are at least this many.
         private static let spentLimitBytes: Int = 2_048
 
         private var bytes: [UInt8] = []
@@ -51,6 +58,7 @@ struct SimulatedConnection {
         /// Portions before this one have arrived.
         private var head = 0
         var lastArrival: UInt64 = 0
+        /// A retry of the delivery is scheduled, because the receiver couldn't read everything.
         var isPolling = false
 
         var isEmpty: Bool { head == portions.count }
@@ -93,7 +101,7 @@ struct SimulatedConnection {
             return (taken, isEnd, lateCount)
         }
 
-        /// Connections are kept after they have ended, so their buffers must not be.
+        /// Frees the buffers, because the simulation keeps a connection even after it has ended.
         private mutating func freeIfEmpty() {
             if isEmpty { (bytes, start, portions, head) = ([], 0, [], 0) }
         }
@@ -143,7 +151,7 @@ struct SimulatedConnection {
     }
 }
 
-/// One direction between two nodes.
+/// The faults of the network path from one node to another, for all their connections.
 struct SimulatedLink {
     var isCut = false
     /// Added to each delay.

@@ -6,6 +6,10 @@ import KraftEngine
 /// ended. A killed process loses nothing from the cache. A power cut may lose any part of the
 /// unsynced data, sector by sector. After a failed sync, the cache may still show the bytes to
 /// every reader although no later sync writes them, because the kernel considers them clean.
+///
+/// The disk holds the log's segment files and the snapshot files. A starting engine reads it
+/// directly, as its `LogDirectory`. After that, `Simulation+Disk.swift` executes the engine's
+/// operations on it, and adds their delays. "Decay" is damage to data that was already durable.
 final class SimulatedDisk: LogDirectory {
     static let sectorSize = 512
 
@@ -63,7 +67,8 @@ final class SimulatedDisk: LogDirectory {
 
     /// Ascending by number.
     @exclusivity(unchecked) private(set) var segments: [Segment] = []
-    /// Removed files, until the folder is synced. A power cut may bring them back.
+    /// Segments that were removed since the folder was last synced. A power cut may bring them
+    /// back.
     private var ghosts: [Segment] = []
     /// The first segment that is still needed. Earlier ones may still exist, because a power cut
     /// can bring them back.
@@ -73,11 +78,13 @@ final class SimulatedDisk: LogDirectory {
     private(set) var didCrash = false
     var coverage = Coverage()
     private var random: SeededRandom
+    /// Parses the durable log incrementally, for the invariant checks. See `follow`.
     private var follower = LogFollower()
     /// A segment in which `follower` has found a sound header and nothing else, and which hasn't
     /// changed since.
     @exclusivity(unchecked) private var blankSegment: UInt64?
-    /// The log has decayed and no node has started on it since. It can't be followed until then.
+    /// The log was damaged, and no node has started on it since. `follow` can't parse it until
+    /// then.
     @exclusivity(unchecked) private(set) var isDecayed = false
     /// Where the log continued after it had decayed. What precedes that isn't read again.
     @exclusivity(unchecked) private var mark: LogMark?
@@ -99,7 +106,7 @@ final class SimulatedDisk: LogDirectory {
         return copy
     }
 
-    /// Puts an older copy in the place of everything on the disk.
+    /// Replaces everything on the disk with an older copy.
     func rollBack(to copy: SimulatedDisk) {
         copyFiles(of: copy)
         (isDecayed, wasRolledBack) = (true, true)
@@ -135,7 +142,7 @@ final class SimulatedDisk: LogDirectory {
 
     // MARK: While the node runs
 
-    /// The operating system takes a write. Returns false if it doesn't fit into the segment.
+    /// Puts a write into the page cache. Returns false if it doesn't fit into the segment.
     func cache(_ write: Write, segment number: UInt64) -> Bool {
         guard let position = position(of: number), write.offset >= 0,
             write.range.upperBound <= segments[position].cached.count
@@ -220,7 +227,7 @@ final class SimulatedDisk: LogDirectory {
         return true
     }
 
-    /// Removes a segment. It and those before it aren't needed any more.
+    /// Removes a segment. Neither this segment nor any earlier one is needed any more.
     func remove(_ number: UInt64) {
         firstNeeded = max(firstNeeded, number + 1)
         guard let position = position(of: number) else { return }
@@ -322,9 +329,10 @@ final class SimulatedDisk: LogDirectory {
         }
     }
 
-    /// Makes the next `follow` start at the first record.
+    /// Makes the next `follow` start at the first record again.
     ///
-    /// Returns whether that is the first record since the log continued after it had decayed.
+    /// Returns true if it starts where the log continued after damage, and not at the log's
+    /// beginning.
     func followAgain() -> Bool {
         blankSegment = nil
         if let mark, mark.segment >= firstNeeded {
@@ -346,6 +354,7 @@ final class SimulatedDisk: LogDirectory {
     /// torn by a power cut: the last write is never zeroed. Returns whether there was anything to
     /// damage.
     func decay(_ kind: Decay) -> Bool {
+        // A segment's header takes its first 8 sectors (4 KiB), and the records follow.
         let used = segments.indices.filter { index in
             segments[index].number >= firstNeeded && usedSectors(index).contains { $0 >= 8 }
         }
@@ -399,7 +408,7 @@ final class SimulatedDisk: LogDirectory {
         return true
     }
 
-    /// Flips a bit where the log first has these bytes. Returns whether it has them.
+    /// Flips a bit in the first occurrence of these bytes in the log. Returns whether they occur.
     func decay(within bytes: [UInt8]) -> Bool {
         for index in segments.indices {
             guard let found = segments[index].durable.firstRange(of: bytes) else { continue }
@@ -435,8 +444,8 @@ final class SimulatedDisk: LogDirectory {
         /// Chosen at random.
         case any
         case lost, kept
-        /// Loses the end of what was written; something in the middle; the newer of several writes
-        /// to a sector.
+        /// `torn` loses the end of the unsynced data, and `hole` some sectors in the middle.
+        /// `mixed` loses a random number of the newest writes to each sector.
         case torn, hole, mixed
     }
 
@@ -477,6 +486,7 @@ final class SimulatedDisk: LogDirectory {
         segments[position].unsynced.removeAll()
         guard !writes.isEmpty else { return }
         let sectors = SimulatedDisk.sectors(of: writes)
+        // Skip the first case, which is `any` itself.
         switch cut == .any ? PowerCut.allCases[1 + random.below(5)] : cut {
         case .lost:
             coverage.count(.writesLostAtPowerCut)
@@ -529,6 +539,7 @@ final class SimulatedDisk: LogDirectory {
 
     // MARK: LogDirectory, while a node starts
 
+    /// Counts one operation of a starting node. Throws if the planned power cut is due.
     private func operate() throws(KraftError) {
         guard let left = operationsUntilCrash else { return }
         guard left > 0 else {
@@ -538,6 +549,7 @@ final class SimulatedDisk: LogDirectory {
         operationsUntilCrash = left - 1
     }
 
+    /// Plans a power cut after this many operations of a starting node; nil for none.
     func begin(operationsUntilCrash: Int?) {
         self.operationsUntilCrash = operationsUntilCrash
         didCrash = false

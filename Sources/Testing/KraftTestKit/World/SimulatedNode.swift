@@ -2,9 +2,14 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
+// The state that `Simulation` keeps for each node. `Simulation+Nodes.swift` uses it to act as the
+// node's driver: the code that feeds events to an engine and executes the engine's effects. A turn
+// is a batch of events followed by `Engine.endTurn`. The oracles are the invariant checkers.
+
 /// Holds an engine, which can't be copied, so that several owners can refer to it.
 final class EngineBox {
-    /// Unchecked: the driver has one thread, and nobody looks at the engine while it applies.
+    /// Unchecked: the driver has one thread, and nothing reads the engine while it applies
+    /// commands.
     @exclusivity(unchecked) var engine: Engine
     @exclusivity(unchecked) var invariants: InvariantCache = InvariantCache()
     init(_ engine: consuming Engine) { self.engine = engine }
@@ -52,12 +57,13 @@ final class Replica<Machine: StateMachine> {
     @exclusivity(unchecked) var isOpen = false
     @exclusivity(unchecked) var isStopped = false
     @exclusivity(unchecked) var isRemoved = false
-    /// The disk of its machine has failed, or will at its next use.
+    /// The state machine's own disk has failed, or will fail at its next use.
     var isFailing = false
-    /// The replica's state when the oracles last saw it in this boot epoch of the node.
+    /// The replica's state when the oracles last saw it, since the node started.
     @exclusivity(unchecked) var lastSample: GroupSample?
+    /// A cheap fingerprint of that state. The checks are skipped while it doesn't change.
     @exclusivity(unchecked) var lastMark: Engine.GroupMark?
-    /// The last command that was applied in this boot epoch of the node.
+    /// The index of the last command that was applied since the node started.
     @exclusivity(unchecked) var appliedIndex = LogIndex.zero
     /// The group's time at that command.
     @exclusivity(unchecked) var time = GroupTime.zero
@@ -77,7 +83,7 @@ final class SimulatedNode<Machine: StateMachine> {
     let position: Int
     let id: NodeID
     let disk: SimulatedDisk
-    /// Incremented at each start. Events for an earlier boot epoch are dropped.
+    /// The number of the node's current start. Events for an earlier start are dropped.
     @exclusivity(unchecked) var bootEpoch = 0
     /// Whether the computer has power. It may still run no process, and then refuses connections.
     @exclusivity(unchecked) var hasPower = false
@@ -86,14 +92,14 @@ final class SimulatedNode<Machine: StateMachine> {
     /// Serves the calls of keyspaces while the process runs. Only in a `SimulatedCluster`.
     @exclusivity(unchecked) var host: SimulatedHost?
     @exclusivity(unchecked) var clock = SimulatedClock(offset: 0, skewPercent: 0)
-    /// By how much its wall clock is ahead.
+    /// By how much the node's wall clock is ahead.
     var wallClockError = Duration.zero
-    /// By the node's own clock.
+    /// When the engine is next told the wall-clock time, by the node's monotonic clock.
     @exclusivity(unchecked) var nextWallClockReport = Instant.zero
     @exclusivity(unchecked) var replicas: [Replica<Machine>] = []
     /// The slots of `replicas`, in the same order.
     @exclusivity(unchecked) private(set) var slots: [Int] = []
-    /// Slots whose replicas the oracles must look at even if the engine doesn't change them.
+    /// Slots whose replicas the oracles must check even if the engine doesn't change them.
     @exclusivity(unchecked) var unobserved: SlotMask = SlotMask()
     /// Slots whose replicas have changed since their logs were last compared with others.
     @exclusivity(unchecked) var unmatched: SlotMask = SlotMask()
@@ -101,8 +107,8 @@ final class SimulatedNode<Machine: StateMachine> {
     @exclusivity(unchecked) private var replicaBySlot: [Int] = []
     /// Positions in `replicas` by group; -1 for none.
     @exclusivity(unchecked) private var replicaByGroup: [Int] = []
-    /// Groups that were removed from this node for good. If it stops before that is durable, it opens them
-    /// again, but it never creates them again.
+    /// Groups that were removed from this node for good. If the node stops before the removal is
+    /// durable, it opens them again, but it never creates them again.
     var removedGroups: [Int] = []
     @exclusivity(unchecked) var turnIsOpen = false
     @exclusivity(unchecked) var turnEvents = 0
@@ -125,13 +131,15 @@ final class SimulatedNode<Machine: StateMachine> {
     /// The complete files of snapshots that are being written.
     var captures: [(name: SnapshotName, bytes: [UInt8])] = []
     var snapshotWrites: [SnapshotWrite] = []
-    /// What groups that were split have lost, until the new groups take it.
+    /// State that splits have cut off, until the child groups are restored from it.
     var parts: [(name: SnapshotName, machine: Machine)] = []
-    /// Of machines on disk, by group. They outlive the process.
+    /// What state machines on disk have persisted, by group. It outlives the process.
     var folders: [Int: SimulatedFolder] = [:]
+    /// An empty buffer that is swapped with the engine's effects, to reuse its memory.
     var spareEffects = Effects()
     /// Positions of requests that may not have ended.
     @exclusivity(unchecked) var openRequests: [Int] = []
+    /// The engine has stopped sending because its log failed. The process ends with this turn.
     @exclusivity(unchecked) var isFenced = false
     var isHandingOver = false
     /// How the node will end in the middle of its next log write.
@@ -154,7 +162,7 @@ final class SimulatedNode<Machine: StateMachine> {
     /// snapshots.
     var refusesSnapshots = false
     @exclusivity(unchecked) var program = ProgramVersion.current
-    /// Set in the turn in which it traps.
+    /// Set in the turn in which a state machine traps (crashes the process).
     @exclusivity(unchecked) var trap: SimulatedTrap?
     /// Traps that the driver remembers until the group is started.
     var traps: [SimulatedTrap] = []
@@ -181,7 +189,7 @@ final class SimulatedNode<Machine: StateMachine> {
         self.disk = disk
     }
 
-    /// It never starts again.
+    /// The node never starts again.
     var isDestroyed = false
     var isUp: Bool { box != nil }
     var isPaused: Bool { pausedUntil != nil }

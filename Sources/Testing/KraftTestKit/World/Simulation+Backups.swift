@@ -2,10 +2,14 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// What a node does for whoever takes or restores a backup of many groups. A node that is down or
-/// paused does nothing.
+/// A simulated node's part in backups and restores of many groups. `SimulatedBackupHost` calls
+/// these methods. A node that is down or paused does nothing.
+///
+/// A backup needs a *cut*: a state that all groups had at the same moment. It pauses proposals,
+/// gets a *mark* from each leader (its term, epoch and count of applied commands), and then freezes
+/// each group's state. The cut is valid if no mark has changed in between.
 extension Simulation {
-    /// What a node says about a group; nil unless it leads the group.
+    /// The group's current mark; nil unless the node leads the group.
     package func backupMark(
         of group: String, on node: NodeID, firstPart: KeyPart? = nil
     ) -> BackupMark? {
@@ -17,7 +21,7 @@ extension Simulation {
         return mark
     }
 
-    /// Lets a group's proposals wait on a node for so long. Nil ends that.
+    /// Holds back a group's proposals on a node for `span`. Nil ends the pause.
     package func pauseProposals(of group: String, on node: NodeID, for span: Nanoseconds?) {
         let node = nodes[position(of: node)]
         guard let (box, replica) = usable(node, group: position(of: group)) else { return }
@@ -29,13 +33,15 @@ extension Simulation {
         touch(node)
     }
 
+    /// Whether the node has applied all proposals that it accepted as the group's leader.
     package func isAtRest(_ group: String, on node: NodeID) -> Bool {
         guard let (box, replica) = usable(nodes[position(of: node)], group: position(of: group))
         else { return true }
         return box.engine.isAtRest(replica.slot)
     }
 
-    /// Nil if the group has changed since its mark.
+    /// Captures the group's state for a cut. Nil if the group has changed since its mark, or if its
+    /// state machine can't persist the state.
     package func freeze(_ mark: BackupMark, on node: NodeID, cut: UInt64) -> FrozenGroup? {
         let group = position(of: mark.name.string)
         guard let (box, replica) = usable(nodes[position(of: node)], group: group) else {

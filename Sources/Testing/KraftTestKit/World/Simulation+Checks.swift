@@ -2,8 +2,11 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// Feeds the oracles: with the engine's state after each turn, and with what has become durable
-/// after each sync.
+/// Feeds the oracles, which check the invariants across all nodes. They get each applied command,
+/// the engine's state after each turn (one batch of events), and the log records that each sync
+/// makes durable. `Violation.Invariant` lists the invariants with their numbers, such as I3.
+///
+/// A *track* is the number that `Oracles` gives to one incarnation of a group.
 extension Simulation {
     /// Applies committed commands as the driver does, and tells the oracles. Returns the machine's
     /// next deadline.
@@ -21,7 +24,8 @@ extension Simulation {
         if let division = work.division {
             return divide(replica, division, at: work.lastIndex, node, &replies)
         }
-        // The oracles know the indexes of the log.
+        // The state machine sees log indexes plus `versionBase`. The oracles need plain log
+        // indexes.
         func inLog(_ entry: ApplyContext) -> ApplyContext {
             ApplyContext(
                 index: LogIndex(entry.index.rawValue - work.versionBase), time: entry.time)
@@ -31,6 +35,7 @@ extension Simulation {
             let isNew = checkApplied(context.index, Simulation.advanceCommand, replica, node)
             if isNew { pastCoverage.count(.machinesAdvanced) }
         }
+        // An old or flawed program stops at the first command that it doesn't know.
         let known = work.upTo(countKnown(work.batch, on: node))
         for (entry, bytes) in known.batch {
             let context = inLog(entry)
@@ -69,7 +74,8 @@ extension Simulation {
     /// The command that the oracles see when a machine is only advanced to a time.
     private static var advanceCommand: UInt64 { 1 }
 
-    /// Returns whether no other replica has applied it before.
+    /// Tells the oracle that a replica applies a command. Returns whether no replica has applied
+    /// the command before.
     func checkApplied(
         _ index: LogIndex, _ command: UInt64, _ replica: Replica<Machine>,
         _ node: SimulatedNode<Machine>
@@ -84,7 +90,7 @@ extension Simulation {
         return isNew
     }
 
-    /// Checks the groups of a node whose turn has ended, as far as they have changed.
+    /// Checks those replicas of a node that have changed in the turn that just ended.
     func observe(_ node: SimulatedNode<Machine>) {
         guard let box = node.box else { return }
         let changed: SlotMask = box.engine.takeChangedSlots()
@@ -120,11 +126,14 @@ extension Simulation {
         }
     }
 
+    /// Checks one replica: its log, its newly committed entries and, if it has just become leader,
+    /// its election.
     private func observe(
         _ sample: GroupSample, _ replica: Replica<Machine>, _ node: SimulatedNode<Machine>,
         _ box: EngineBox
     ) {
-        // Ignore damaged replicas.
+        // A damaged replica may have lost what it acknowledged, so the invariants don't apply to
+        // it.
         if sample.isDamaged {
             replica.lastSample = nil
             return
@@ -233,7 +242,7 @@ extension Simulation {
         return isChanged.indices.filter { isChanged[$0] }
     }
 
-    /// Checks I3 on the logs in memory, for each pair of running nodes.
+    /// Checks log matching (I3) on the logs in memory, for each pair of running nodes.
     ///
     /// - `groups`: positions in `groupNames`; nil for all.
     func matchLogs(depth: Int, of groups: [Int]? = nil) {
@@ -247,7 +256,7 @@ extension Simulation {
                     let last: LogIndex = replica.lastSample?.last
                 else { continue }
                 // If the node's turn hasn't ended, its log may have been compacted since the last
-                // look.
+                // sample.
                 let log: LogTerms = box.engine.logTerms(of: replica.slot)
                 sides.append(.init(node: node.id, track: replica.track, last: last, log: log))
             }
@@ -266,7 +275,9 @@ extension Simulation {
 
     // MARK: Disks
 
-    /// Something may have become durable on a node.
+    /// Passes the log records that have become durable on a node to the oracles.
+    ///
+    /// - `isAgain`: the disk is read again from its start, as after a crash.
     func followDisk(of node: SimulatedNode<Machine>, isAgain: Bool = false) {
         guard !node.disk.isDecayed else { return }
         pastCoverage.count(.disksInspected)

@@ -1,7 +1,8 @@
 import KraftEngine
 import RaftCore
 
-/// Logs and snapshots that are damaged on disk.
+/// Decay: faults that damage a node's durable log or snapshots, as bit rot or a bad disk would.
+/// `FaultInjector` and tests call these methods.
 ///
 /// At most one node of a simulation is ever damaged, and only while all others are running and each
 /// group can do without it. Every group must then recover after a while.
@@ -9,8 +10,8 @@ extension Simulation {
     /// Cuts a node's power and damages its log before it starts again. Returns whether that was
     /// done.
     ///
-    /// - `isSevere`: damages all or much of a segment, so that it always has consequences.
-    /// - `evenIfNeeded`: does it even if some group can't do without the node.
+    /// - Parameter isSevere: Damages all or much of a segment, so that it always has consequences.
+    /// - Parameter evenIfNeeded: Does it even if some group can't do without the node.
     @discardableResult
     public func decayLog(
         of id: NodeID, isSevere: Bool = false, evenIfNeeded: Bool = false
@@ -69,6 +70,9 @@ extension Simulation {
             || !groupNames.allSatisfy { isHealed($0.string) }
     }
 
+    /// Whether the cluster can survive the loss of this node's data: no other node was ever
+    /// damaged, all nodes are running, no membership change is requested, and each group keeps a
+    /// quorum.
     func canSpare(_ node: SimulatedNode<Machine>) -> Bool {
         guard decayingNode ?? node.position == node.position, nodes.count > 2, rolledBack == nil,
             nodes.allSatisfy({ $0.isUp && !$0.isPaused && !$0.isFenced }),
@@ -85,6 +89,8 @@ extension Simulation {
         }
     }
 
+    /// Whether each set of voters keeps a quorum without the node. Witnesses hold no data, so they
+    /// must not be a majority of the remaining voters.
     private func canSpare(_ node: NodeID, _ membership: Membership) -> Bool {
         guard let position = membership.position(of: node) else { return true }
         let sets = [membership.voters, membership.outgoing, membership.goal?.voters ?? MemberSet()]
@@ -97,7 +103,8 @@ extension Simulation {
         }
     }
 
-    /// A node has started on a log that had decayed.
+    /// Called when a node has started on a damaged log. Checks that each replica either lost
+    /// nothing or knows that it is damaged.
     func noteDecay(of node: SimulatedNode<Machine>) {
         guard let box = node.box else { return }
         node.disk.continueLog(at: box.engine.bootStart)

@@ -12,7 +12,7 @@ enum DiskStep {
     indirect case snapshot(SnapshotStep)
 }
 
-/// How a log write can fail; the node then fences itself.
+/// How a log write can fail. The node then fences itself: it sends nothing until it is restarted.
 public enum WriteFailure: CaseIterable, Sendable {
     /// The disk is full or broken. Part of the bytes may have been written.
     case write
@@ -22,8 +22,13 @@ public enum WriteFailure: CaseIterable, Sendable {
     case syncKeptReadable
 }
 
-/// The disk as the driver sees it: operations that take time, and what a crash does to them.
+/// Executes an engine's log writes, log reads and segment preparations on the node's
+/// `SimulatedDisk`.
+///
+/// Each operation is a sequence of scheduled `DiskStep`s with random delays, so that a crash or a
+/// failure can hit it at any point. The last step reports the result to the engine.
 extension Simulation {
+    /// Starts a log write. If a crash is planned for this write, schedules the crash as well.
     func write(_ node: SimulatedNode<Machine>, _ write: LogWrite) {
         guard node.pendingWrite == nil else {
             report((.interface, "node \(node.id) orders a log write while one is under way"))
@@ -63,6 +68,8 @@ extension Simulation {
         return bytes
     }
 
+    /// Executes a step, unless the process that began it has ended. `bootEpoch` numbers the node's
+    /// starts.
     func perform(_ step: DiskStep, _ node: SimulatedNode<Machine>, bootEpoch: Int) {
         guard node.bootEpoch == bootEpoch, node.isUp else { return }
         guard time >= node.hangsUntil else {
@@ -144,12 +151,13 @@ extension Simulation {
             .init(offset: pending.write.offset, bytes: bytes), segment: pending.write.segment)
     }
 
-    /// A random number of the write's bytes, in whole sectors: less is never written.
+    /// The length of a partial write: a random number of whole sectors, in bytes.
     private func sectors(of pending: SimulatedNode<Machine>.PendingWrite) -> Int {
         let size = SimulatedDisk.sectorSize
         return diskRandom.below(pending.bytes.count / size + 1) * size
     }
 
+    /// Draws whether an operation fails, at the rate of `options.disk.failurePerMillion`.
     var drawsFailure: Bool {
         options.disk.failurePerMillion > 0
             && diskRandom.below(1_000_000) < options.disk.failurePerMillion
@@ -206,6 +214,7 @@ extension Simulation {
         }
         let need = preparation.sizeBytes + preparation.spareBytes
         let isFull = time < node.fullUntil || node.disk.freeBytes < need
+        // A recycled segment reuses an old file, so it needs no free space.
         if isFull, preparation.recycles == nil {
             node.preparations.removeAll { $0.number == number }
             pastCoverage.count(.segmentsOutOfSpace)

@@ -1,7 +1,11 @@
 import KraftEngine
 import RaftCore
 
-/// The faults and operator actions that a test can cause.
+/// The faults and operator actions that a test can cause: crashes, bad disks, bad links, and
+/// commands to single groups. `FaultInjector` calls the same methods at random.
+///
+/// Many methods only set a flag on a node or link. The simulated disk or network acts on the flag
+/// at its next operation.
 extension Simulation {
     // MARK: Nodes
 
@@ -74,7 +78,7 @@ extension Simulation {
         for index in requests { end(index, .unknown) }
     }
 
-    /// A node whose disk failed stops by itself.
+    /// Ends the process of a node that has fenced itself (stopped sending) because its log failed.
     func stopFenced(_ node: SimulatedNode<Machine>) { kill(node.id) }
 
     /// The node handles nothing for a while (`kill -STOP`), and then handles everything that waited
@@ -176,14 +180,15 @@ extension Simulation {
         nodes[position(of: node)].nextRestoreFails = true
     }
 
-    /// Ends a node's process and installs another version of the program: one whose state machines
-    /// can't restore any existing snapshot, or one whose can.
+    /// Ends a node's process and installs another version of the program. With `refusesSnapshots`,
+    /// its state machines can't restore any snapshot.
     public func changeProgram(of node: NodeID, refusesSnapshots: Bool) {
         kill(node)
         nodes[position(of: node)].refusesSnapshots = refusesSnapshots
         if refusesSnapshots { pastCoverage.count(.programsThatRefuse) }
     }
 
+    /// Whether the node's program can't restore snapshots. See `changeProgram`.
     public func refusesSnapshots(_ node: NodeID) -> Bool {
         nodes[position(of: node)].refusesSnapshots
     }
@@ -293,7 +298,7 @@ extension Simulation {
     /// would make a node close the connection. In the end, bytes arrive many election timeouts
     /// late.
     ///
-    /// - `steps`: how often the delay grows by a third of an election timeout.
+    /// - Parameter steps: How often the delay grows by a third of an election timeout.
     public func delayMoreAndMore(from: NodeID, to: NodeID, steps: Int) {
         guard from != to else { return }
         let step = options.timing.electionTimeout.rawValue / 3
@@ -330,7 +335,7 @@ extension Simulation {
 
     /// Resets all connections between two nodes. Bytes in flight are lost.
     ///
-    /// - `half`: one end learns of it only when it next sends something.
+    /// - Parameter half: One end learns of it only when it next sends something.
     public func resetConnections(between a: NodeID, and b: NodeID, half: Bool = false) {
         for index in openConnections(a, b) {
             pastCoverage.count(half ? .halfOpenConnections : .connectionResets)
@@ -396,10 +401,12 @@ extension Simulation {
         for node in nodes { reconcile(index, on: node) }
     }
 
+    /// Stops one node's replica of a group until `startGroup`. Does nothing if the node is paused.
     public func stopGroup(_ group: String, on node: NodeID) {
         stopGroup(position(of: group), on: nodes[position(of: node)])
     }
 
+    /// Starts a replica that was stopped, or that halted because its state machine trapped.
     public func startGroup(_ group: String, on node: NodeID) {
         startGroup(position(of: group), on: nodes[position(of: node)])
     }
@@ -454,8 +461,7 @@ extension Simulation {
         return isForced
     }
 
-    /// How readily a node campaigns for a group: immediately with 10, only when it is told to with
-    /// 0.
+    /// Sets how readily a node campaigns for a group, from 0 (only when told to) to 10 (at once).
     public func setPriority(_ priority: UInt8, of group: String, on node: NodeID) {
         let node = nodes[position(of: node)]
         guard let (box, replica) = usable(node, group: position(of: group)) else { return }
@@ -475,7 +481,7 @@ extension Simulation {
         touch(node)
     }
 
-    /// Tells a node what its disk has left, as a real one finds out from time to time.
+    /// Tells a node's engine how much disk space is free, as a real driver does periodically.
     package func measureDisk(_ node: NodeID) {
         let node = nodes[position(of: node)]
         guard let box = node.box, !node.isPaused else { return }

@@ -1,10 +1,15 @@
 import KraftEngine
 import RaftCore
 
-/// What operators do to data folders by mistake.
+/// Simulates mistakes that operators make with a node's data folder: a volume that isn't mounted,
+/// an old backup that is put back, or an emptied disk.
+///
+/// Such a node has forgotten votes and entries. It must refuse to start, or its peers must refuse
+/// it until it is readmitted. `FaultInjector+Folders.swift` and tests call these methods.
 extension Simulation {
-    /// Kills a node, and starts it once without its log or without its snapshots. It must refuse.
-    /// Returns whether that was done.
+    /// Kills a node, and starts an engine on a copy of its disk that lacks the log or the
+    /// snapshots. Reports a violation unless the engine refuses to start. Returns false if the node
+    /// was down.
     func startWithoutPart(_ id: NodeID, isLog: Bool) -> Bool {
         let node = nodes[position(of: id)]
         guard node.isUp else { return false }
@@ -21,7 +26,8 @@ extension Simulation {
         return true
     }
 
-    /// A snapshot of a running node's volume.
+    /// A crash-consistent copy of a running node's disk, like a volume snapshot. Nil if the node is
+    /// down or its log was damaged.
     func copyFolder(of id: NodeID) -> SimulatedDisk? {
         let node = nodes[position(of: id)]
         guard node.isUp, !node.disk.hasDecayed else { return nil }
@@ -30,15 +36,18 @@ extension Simulation {
         return copy
     }
 
-    /// Cuts a node's power and puts an older copy of its folder back, if each group can do without the
-    /// node, and all others have logged more about it than the copy holds. Returns whether that was done.
+    /// Cuts a node's power and puts an older copy of its folder back. Returns whether that was
+    /// done.
+    ///
+    /// It is done only if each group can do without the node, and every peer has logged more about
+    /// the node than the copy holds, so that the peers can detect the rollback.
     func rollBack(_ id: NodeID, to copy: SimulatedDisk) -> Bool {
         let node = nodes[position(of: id)]
         guard canSpare(node), !hasDecayed, let older = reopened(copy, of: node) else {
             return false
         }
-        // A group that is blank everywhere begins anew with the same replicas. The oracles would take
-        // this node's for lost.
+        // A group that is empty on all nodes starts again with the same replicas. The invariant
+        // checks would wrongly treat this node's replica as lost.
         guard let box = node.box,
             box.engine.slots.allSatisfy({ box.engine.summary(at: $0).lastIndex > .zero })
         else { return false }
@@ -56,8 +65,9 @@ extension Simulation {
         return true
     }
 
-    /// Cuts a node's power and empties its disk, if each group can do without the node, and all others
-    /// know its folder. Returns whether that was done. They refuse it until `readmit`.
+    /// Cuts a node's power and empties its disk, if each group can do without the node, and all
+    /// others know its folder. Returns whether that was done. The peers then refuse the node until
+    /// `readmit`.
     package func emptyDisk(of id: NodeID) -> Bool {
         let node = nodes[position(of: id)]
         guard canSpare(node), !hasDecayed, let box = node.box,
@@ -72,7 +82,7 @@ extension Simulation {
         return true
     }
 
-    /// One node lets another one in again, with this data folder.
+    /// Tells node `id` to accept a refused peer again. `store` is the id of the peer's data folder.
     package func readmit(_ peer: NodeID, store: UInt64, on id: NodeID) {
         let node = nodes[position(of: id)]
         guard node.isUp, !node.isPaused, !node.isFenced else { return }
@@ -86,7 +96,7 @@ extension Simulation {
         touch(node)
     }
 
-    /// An engine on what is certainly durable on a disk.
+    /// Starts a separate engine on the durable part of a disk, to inspect it. Nil if that fails.
     private func reopened(_ disk: SimulatedDisk, of node: SimulatedNode<Machine>) -> EngineBox? {
         var copy = disk.copy(random: diskRandom)
         copy.losePower(.lost)
@@ -97,8 +107,9 @@ extension Simulation {
             Engine(configuration, directory: &copy, boot: .max, seed: 1, now: .zero))
     }
 
-    /// Lets a node in again as soon as another one has refused it, as the directory does. That may
-    /// be needed again if damage to its log makes it forget the id that it has taken.
+    /// Polls the peers, and readmits the node as soon as one of them has refused it, as a real
+    /// cluster's directory does. Polling never ends, because later damage to the log can make the
+    /// node forget its folder id and be refused again.
     private func readmitWhenRefused(_ node: SimulatedNode<Machine>) {
         after(.milliseconds(300)) { [self] in
             let peers = node.box?.engine.peerStatus(now: instant(node)) ?? []
@@ -121,7 +132,7 @@ extension Simulation {
     }
 }
 
-/// A disk of which the log's or the snapshots' part is empty.
+/// A disk on which either the log or the snapshot folder appears empty.
 private struct PartlyMounted: LogDirectory {
     let disk: SimulatedDisk
     let lacksLog: Bool

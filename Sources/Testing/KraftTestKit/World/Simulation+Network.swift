@@ -3,6 +3,11 @@ import RaftCore
 
 /// Byte streams between nodes. Delivery is in order, and nothing is lost while a connection lives.
 /// Bytes that are held back by a cut link arrive after the cut, unless the connection is reset.
+///
+/// This is the simulator's TCP. `Simulation+Nodes.swift` calls `connect`, `send` and `close` for an
+/// engine's effects, and the event loop calls `dial`, `readable` and `closeNotice`. Throughout,
+/// `index` is a position in `connections`, and `side` is 0 for the dialler and 1 for the acceptor.
+/// An end `isKnown` while its engine still uses it.
 extension Simulation {
     /// The delay before something that waits for a cut link or a paused node is tried again.
     private var pollDelay: UInt64 { networkRandom.number(in: 10_000_000...50_000_000) }
@@ -43,6 +48,8 @@ extension Simulation {
         schedule(.dial(connection: index), after: delay(from: node.position, to: other.position))
     }
 
+    /// A connection request reaches its target. It is accepted, refused, or retried until its
+    /// deadline while the target is unreachable.
     func dial(_ index: Int) {
         let (dialler, target) = (connections[index].ends[0], nodes[connections[index].ends[1].node])
         guard dialler.isKnown, connections[index].state == .dialling else { return }
@@ -72,9 +79,11 @@ extension Simulation {
             node: target.position, bootEpoch: target.bootEpoch,
             id: ConnectionID(rawValue: target.nextInboundID), isKnown: true)
         target.connections.append((connections[index].ends[1].id, index, 1))
+        // Inbound connections have odd ids. The engine gives even ones to outbound connections.
         target.nextInboundID += 2
         deliver(.accepted(connection: index), to: target, bootEpoch: target.bootEpoch)
         let delay = delay(from: target.position, to: dialler.node)
+        // No bytes may reach the dialler before it learns that it is connected.
         connections[index].streams[1].lastArrival = time + delay
         schedule(
             .node(.connected(connection: index), node: dialler.node, bootEpoch: dialler.bootEpoch),
@@ -127,6 +136,8 @@ extension Simulation {
             after: networkRandom.number(in: 1_000...50_000))
     }
 
+    /// Moves queued blocks into the stream while the socket buffer has room. Ends the stream if
+    /// this side is closing and nothing is left.
     private func pump(_ index: Int, side: Int) {
         if connections[index].state == .dead || connections[index].state == .dying {
             // The connection was reset, and this end learns of it because it sends.
@@ -172,7 +183,7 @@ extension Simulation {
         }
     }
 
-    /// Ends a stream behind all that was sent.
+    /// Ends a stream after all bytes that were sent on it.
     func launchEnd(_ index: Int, side: Int) {
         launch(portion: UnsafeRawBufferPointer(start: nil, count: 0), index, side)
     }
@@ -187,6 +198,8 @@ extension Simulation {
 
     // MARK: Receiving
 
+    /// Delivers the bytes of a stream that have arrived, or retries later if the receiver can't
+    /// read.
     func readable(_ index: Int, stream side: Int, isPoll: Bool) {
         if isPoll { connections[index].streams[side].isPolling = false }
         guard connections[index].state != .dead, !connections[index].streams[side].isEmpty else {

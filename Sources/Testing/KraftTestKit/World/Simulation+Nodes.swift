@@ -2,7 +2,15 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// The driver. It does in simulated time what the production shell does around an engine.
+/// The simulated driver. It does in simulated time what `NodeDriver` does in production: it starts
+/// an engine, feeds it events, and executes its effects on the simulated network and disk.
+///
+/// Work happens in *turns*. Each event calls `touch`, which schedules the end of the turn.
+/// `endTurn` then applies committed commands, executes the effects, and runs the oracles (invariant
+/// checkers).
+///
+/// A node's `bootEpoch` counts its starts, so that events for an earlier process are dropped. A
+/// *track* is the number that `Oracles` gives to one incarnation of a group.
 extension Simulation {
     // MARK: Starting
 
@@ -60,7 +68,7 @@ extension Simulation {
         configuration.log = options.log
         configuration.limits = options.limits
         configuration.snapshots = options.snapshots
-        // Every other restart goes back, as long as no node has marked its folder.
+        // Every other start runs the old version of Kraft, until some disk has a later format.
         if options.beginsWithOldestFormat, node.bootEpoch % 2 == 1, rolledBack == nil,
             nodes.allSatisfy({ $0.disk.hasOldestFormat })
         {
@@ -94,6 +102,8 @@ extension Simulation {
         }
     }
 
+    /// Creates or opens a group on a node, with an empty state machine. The replica becomes usable
+    /// when the engine completes the request.
     func open(_ group: Int, voters: [NodeID]? = nil, on node: SimulatedNode<Machine>) {
         guard let box = node.box else { return }
         let token = begin(.open, on: node, group: group)
@@ -154,6 +164,7 @@ extension Simulation {
         schedule(.node(.endTurn, node: node.position, bootEpoch: node.bootEpoch), after: span)
     }
 
+    /// Passes an event to the node's engine, or queues it while the node is paused.
     func deliver(_ event: NodeEvent, to node: SimulatedNode<Machine>, bootEpoch: Int) {
         guard node.bootEpoch == bootEpoch, node.isUp else { return }
         guard !node.isPaused else {
@@ -285,6 +296,8 @@ extension Simulation {
         buffer.removeAll()
     }
 
+    /// Sets the node's timer to the engine's next wake-up. Raising `tickNumber` cancels the old
+    /// timer.
     func scheduleTick(_ node: SimulatedNode<Machine>) {
         guard let box = node.box else { return }
         guard let due = node.clock.time(of: box.engine.nextWakeUp) else {
@@ -304,6 +317,7 @@ extension Simulation {
 
     // MARK: Effects
 
+    /// Executes the effects of one turn, and reports those that break the engine's interface.
     private func perform(_ effects: borrowing Effects, of node: SimulatedNode<Machine>) {
         for (id, address) in effects.connects { connect(node, id: id, address: address) }
         for (position, send) in effects.sends.enumerated() {
@@ -331,6 +345,7 @@ extension Simulation {
         performSnapshots(effects, of: node)
         for job in effects.machineJobs where node.trap == nil { perform(job, of: node) }
         guard node.trap == nil else { return }
+        // In a `SimulatedCluster`, the node's host completes the requests that it has made itself.
         for ready in effects.readsReady where !SimulatedHost.owns(ready.token) {
             answer(node, token: ready.token, slot: ready.slot)
         }
@@ -341,6 +356,7 @@ extension Simulation {
         for notice in effects.notices { handleNotice(notice, from: node) }
     }
 
+    /// Logs a notice of the engine and acts on it. Damage that no fault explains is a violation.
     private func handleNotice(_ notice: Notice, from node: SimulatedNode<Machine>) {
         switch notice {
         case .groupCreated(let slot, let name):
@@ -401,6 +417,7 @@ extension Simulation {
         }
     }
 
+    /// Mixes an event into `traceHash`. `kind` is an arbitrary number for the type of the event.
     func trace(_ node: SimulatedNode<Machine>, _ kind: UInt64, _ value: UInt64) {
         trace.mix(time)
         trace.mix(UInt64(node.position) << 32 | kind)

@@ -1,14 +1,16 @@
 import KraftEngine
 import RaftCore
 
-/// Replays old bytes: someone between two nodes, such as a proxy, records what they send and sends
-/// it again on a new connection. The receiver must accept none of it.
+/// A replay fault for the peer protocol: someone between two nodes, such as a proxy, records what
+/// they send and sends it again on a new connection. The receiver must accept none of it.
 extension Simulation {
-    /// Sends a node again what another one sent on an earlier connection, up to `keptBytes`. A
-    /// dialler's old bytes arrive on a new connection. The other side's old bytes answer the next
-    /// dial; to cause one, the present connections are reset.
+    /// Replays to node `to` what node `from` sent it on an earlier connection, up to
+    /// `SimulationOptions.Network.keptBytes`. A dialler's old bytes arrive on a new connection. The
+    /// other side's old bytes answer the next dial; to cause one, the present connections are
+    /// reset.
     public func repeatOldBytes(from: NodeID, to: NodeID) {
         let (speaker, listener) = (position(of: from), position(of: to))
+        // The node with the lower id dials, and the dialler is side 0 of a connection.
         let side = from < to ? 0 : 1
         let ends = side == 0 ? [speaker, listener] : [listener, speaker]
         let earlier = connections.filter { connection in
@@ -16,7 +18,7 @@ extension Simulation {
                 && !connection.isAnsweredWithOldBytes
         }
         guard !earlier.isEmpty, nodes[listener].isUp else { return }
-        // The newest connections are from boot epochs of the nodes that are still valid.
+        // Prefer recent connections: their nodes are least likely to have restarted since.
         let bytes = networkRandom.pick(Array(earlier.suffix(3))).kept[side]
         note("node \(to) hears \(bytes.count) old bytes of node \(from) again")
         if side == 0 {
@@ -28,7 +30,8 @@ extension Simulation {
         }
     }
 
-    /// Whether a dial is answered by someone who only replays old bytes.
+    /// Answers a dial with recorded bytes, if `repeatOldBytes` has planned that. Returns whether it
+    /// did. The real target never sees the connection.
     func answerWithOldBytes(_ index: Int) -> Bool {
         let (dialler, target) = (connections[index].ends[0].node, connections[index].ends[1].node)
         guard let known = oldAnswers.firstIndex(where: { ($0.from, $0.to) == (dialler, target) })
@@ -45,7 +48,7 @@ extension Simulation {
             .node(
                 .connected(connection: index), node: dialler,
                 bootEpoch: connections[index].ends[0].bootEpoch), after: delay)
-        // Not before the dialler has sent something.
+        // Wait 2 ms more, so that the dialler has sent its hello before the old bytes arrive.
         connections[index].streams[1].lastArrival = time + delay + 2_000_000
         bytes.withUnsafeBytes { launch($0, index, side: 1) }
         launchEnd(index, side: 1)

@@ -2,9 +2,10 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// What a cluster that arranges itself asks of its nodes.
+/// Operations for simulations with automatic placement, in which the cluster creates and splits
+/// groups while it runs. `SimulatedNodeAgents` calls them to execute placement's orders.
 extension Simulation {
-    /// Lets a group of this name come into being, by a split or by `found`.
+    /// Registers a group name, so that a split or `found` can create a group with it later.
     package func allow(_ name: GroupName) {
         if let group = groupNames.firstIndex(of: name) {
             wishes[group].isReusable = true
@@ -14,7 +15,7 @@ extension Simulation {
         wishes.append(GroupWish(voters: [], isReusable: true))
     }
 
-    /// Creates a group on one node, unless it has had one of that name.
+    /// Creates a group on one node, unless the node has or once had a group of that name.
     package func found(_ name: GroupName, voters: [NodeID], on id: NodeID) {
         let node = nodes[position(of: id)]
         guard let box = node.box, !node.isPaused, box.engine.slot(of: name) == nil,
@@ -24,12 +25,12 @@ extension Simulation {
         open(position(of: name.string), voters: voters, on: node)
     }
 
-    /// Nil if the node isn't running.
+    /// The version of the disk and wire format that a node uses; nil if the node isn't running.
     package func format(on node: NodeID) -> FormatVersion? {
         nodes[position(of: node)].box?.engine.format
     }
 
-    /// Nil if the node can't answer now.
+    /// Calls `body` with a node's engine and its current time. Nil if the node is down or paused.
     package func inspect<Value>(_ id: NodeID, _ body: (borrowing Engine, Instant) -> Value)
         -> Value?
     {
@@ -38,7 +39,8 @@ extension Simulation {
         return body(box.engine, instant(node))
     }
 
-    /// `own`, and the group continues at a later epoch.
+    /// Like `own(_:by:at:on:timeout:)`, but the group's epoch (the version of its key ranges)
+    /// becomes at least `least`.
     package func own(
         _ part: KeyPart, by group: String, at epoch: Epoch, atLeast least: Epoch, on node: NodeID,
         timeout: Nanoseconds

@@ -4,21 +4,23 @@ import RaftCore
 /// The version of the program on a simulated node. The versions differ in how they handle new
 /// commands: see `Simulation.isNewCommand`.
 public enum ProgramVersion: Sendable {
-    /// Can't decode them.
+    /// Can't decode new commands, so its replicas halt at the first one.
     case old
     case current
-    /// Its state machines trap at them.
+    /// Its state machines trap at new commands, which crashes the process.
     case flawed
 }
 
 /// The command at which a state machine has trapped.
 struct SimulatedTrap: Hashable {
     var group: Int
-    /// The oracles' number for the incarnation of the group.
+    /// The invariant checkers' number for the incarnation of the group.
     var track: Int
     var index: LogIndex
 }
 
+/// Simulates upgrades and downgrades of the user's program. A replica that can't apply a command
+/// must halt there, and must not crash its node at the same command again after a restart.
 extension Simulation {
     /// Ends a node's process and installs another version of the program.
     public func install(_ program: ProgramVersion, on node: NodeID) {
@@ -34,6 +36,7 @@ extension Simulation {
         node.program = program
     }
 
+    /// The version of the program that is installed on a node.
     public func program(on node: NodeID) -> ProgramVersion { nodes[position(of: node)].program }
 
     /// How the program on a node checks commands before they go into the log.
@@ -52,7 +55,8 @@ extension Simulation {
         return batch.count
     }
 
-    /// From now on, the node's replicas report wrong states, or correct ones again if `error` is 0.
+    /// Makes the node's replicas report wrong state digests, as if they had diverged. An `error` of
+    /// 0 makes the digests correct again.
     public func spoilDigests(of node: NodeID, by error: UInt64) {
         nodes[position(of: node)].digestError = error
     }

@@ -38,6 +38,7 @@ struct Request<Machine: StateMachine> {
     var begun: UInt64
     /// The simulated time by which it must have ended.
     var due: UInt64 = .max
+    /// The hash of the proposed command.
     var command: UInt64 = 0
     var ticket = RequestOracle.Ticket()
     var query: Machine.Query?
@@ -56,16 +57,22 @@ struct Request<Machine: StateMachine> {
     var answeredThen: ((RequestOutcome<Machine.Answer>) -> Void)?
 }
 
+/// Client requests: proposals, reads and administrative commands.
+///
+/// Each request gets a record in `requests`, and a token that the engine returns with the outcome.
+/// The oracles (invariant checkers) note in a *ticket* what clients already knew when the request
+/// began, and check the outcome against that. A *track* is the number that `Oracles` gives to one
+/// incarnation of a group.
 extension Simulation {
     // MARK: Requests
 
     /// Proposes a command on a node, as a client of that node would. Never blocks: run the
     /// simulation and then check `outcome(of:)`, or pass `then` to be called.
     ///
-    /// - `session`: a session of the group that `changeSessions` opened. The command can then be
-    ///   proposed again, on any node, and takes effect once.
-    /// - `mayMove`: the command's key may go to another group before the command is proposed again. The
-    ///   oracles see each group alone, so the caller must compare the answers himself.
+    /// - Parameter session: A session of the group that `changeSessions` opened. The command can
+    ///   then be proposed again, on any node, and takes effect once.
+    /// - Parameter mayMove: The command's key may go to another group before the command is
+    ///   proposed again. The oracles see each group alone, so the caller must compare the answers.
     @discardableResult
     public func propose(
         on node: NodeID, group: String, _ command: Machine.Command, session: SessionTag? = nil,
@@ -139,8 +146,8 @@ extension Simulation {
         return RequestID(index: requestIndex)
     }
 
-    /// What a read must return at least. The staleness bound allows for a clock that runs a tenth
-    /// too slow.
+    /// What a read must see at least. A bounded read may be staler than its bound by the factor
+    /// 100/89, which allows for a clock that runs a tenth too slow.
     private func ticket(_ track: Int, _ freshness: ReadFreshness) -> RequestOracle.Ticket {
         oracles.requests.now = time
         guard case .bounded(let span) = freshness else { return oracles.requests.begin(track) }
@@ -220,8 +227,8 @@ extension Simulation {
         return request
     }
 
-    /// Removes a group from one node for good. Refused while another group may need this replica, see
-    /// `Engine.mayRemove`.
+    /// Removes a group from one node for good. Refused while another group may need this replica,
+    /// see `Engine.mayRemove`.
     @discardableResult
     public func removeGroup(_ group: String, on node: NodeID) -> RequestID {
         removeGroup(group, on: node, isReplaced: false)
@@ -273,6 +280,7 @@ extension Simulation {
 
     // MARK: The driver's part
 
+    /// Records a request, and returns its token for the engine.
     func begin(
         _ kind: Request<Machine>.Kind, on node: SimulatedNode<Machine>, group: Int,
         timeout: Nanoseconds? = nil
@@ -282,6 +290,7 @@ extension Simulation {
         if let timeout { request.due = time + timeout.rawValue }
         requests.append(request)
         pendingRequests += 1
+        // Ended requests are removed from this list only now and then, which is cheaper.
         if node.openRequests.count >= 256 { node.openRequests.removeAll { requests[$0].isEnded } }
         node.openRequests.append(requests.count - 1)
         return RequestToken(requests.count)
@@ -292,6 +301,8 @@ extension Simulation {
         pendingRequests -= 1
     }
 
+    /// A node's engine and its replica of a group; nil if the node is down or paused, or the
+    /// replica isn't open.
     func usable(
         _ node: SimulatedNode<Machine>, group: Int
     ) -> (EngineBox, Replica<Machine>)? {
@@ -346,7 +357,8 @@ extension Simulation {
         }
     }
 
-    /// Each token ends exactly once, on the node that it was given to.
+    /// The index of the request that a node wants to end. Reports a violation and returns nil
+    /// unless the request is pending and was given to this process.
     private func pending(_ token: RequestToken, _ node: SimulatedNode<Machine>) -> Int? {
         guard token >= 1, token <= UInt64(requests.count) else {
             report((.interface, "node \(node.id) ends request \(token), which nobody made"))
@@ -362,6 +374,7 @@ extension Simulation {
         return requestIndex
     }
 
+    /// Ends a request that has succeeded.
     private func finish(_ position: Int, index: LogIndex, reply bytes: ArraySlice<UInt8>) {
         let request = requests[position]
         let node = nodes[request.node]
@@ -406,6 +419,7 @@ extension Simulation {
         }
     }
 
+    /// Ends a request that was refused or whose outcome is unknown, and calls its callback.
     func end(_ index: Int, _ outcome: RequestOutcome<Void>) {
         let kind = requests[index].kind
         close(index)
@@ -430,6 +444,8 @@ extension Simulation {
             default: break
             }
             refuseTries(index, reason: reason)
+            // Some machines refuse a malformed command only after it is committed, so the oracle
+            // has seen that command applied.
             let isInLog = reason == .malformed && Machine.refusesWhenApplying
             if kind == .propose, requests[index].sessionTickets.isEmpty, !isInLog {
                 let command = requests[index].command

@@ -1,7 +1,9 @@
 import KraftEngine
 import RaftCore
 
-/// What a test can ask about a running simulation.
+/// Read-only queries about a running simulation: leaders, members, and whether replicas agree. They
+/// inspect the engines directly, without messages or simulated time. Tests use them in assertions,
+/// and as conditions for `run(atMost:until:)`.
 extension Simulation {
     /// The node that leads a group in the highest term, according to the running nodes. A leader
     /// that is cut off or paused may still believe that it leads.
@@ -15,6 +17,7 @@ extension Simulation {
         return best?.node
     }
 
+    /// A node's view of a group; nil if the group isn't open there.
     func sample(_ group: Int, _ node: SimulatedNode<Machine>) -> GroupSample? {
         guard let box = node.box, let replica = node.replica(of: group), replica.isOpen else {
             return nil
@@ -37,6 +40,7 @@ extension Simulation {
         return node.box?.engine.peerStatus(now: instant(node)) ?? []
     }
 
+    /// A node's metrics; nil if the node isn't running.
     public func metrics(on node: NodeID) -> NodeMetrics? {
         nodes[position(of: node)].box?.engine.nodeMetrics
     }
@@ -54,7 +58,7 @@ extension Simulation {
     /// group, including its sessions, with nothing left to apply.
     public func isInStep(_ group: String) -> Bool { isInStep(group, without: []) }
 
-    /// The same for all members but these.
+    /// Like `isInStep(_:)`, but ignores the `absent` members.
     func isInStep(_ group: String, without absent: [NodeID]) -> Bool {
         let index = position(of: group)
         var first: (index: LogIndex, digest: UInt64, sessions: UInt64)?
@@ -98,7 +102,7 @@ extension Simulation {
         return membership.position(of: node.id) == nil || node.replica(of: group)?.isOpen == true
     }
 
-    /// The oracles' number for the incarnation of a group that a node holds.
+    /// The invariant checkers' number for the incarnation of a group that a node holds.
     func track(of group: Int, on node: NodeID) -> Int? {
         nodes[position(of: node)].replica(of: group)?.track
     }

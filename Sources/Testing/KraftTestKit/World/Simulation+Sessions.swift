@@ -1,10 +1,13 @@
 import KraftEngine
 import RaftCore
 
-/// Requests about sessions, and what the oracle is told about each attempt.
+/// Client sessions, which let a retried command take effect only once.
+///
+/// This extension opens, renews and closes sessions. It also tells `SessionOracle`, which checks
+/// that guarantee, when each attempt begins and how it ends.
 extension Simulation {
-    /// Opens, touches or closes sessions of a group. Check `sessionOutcome(of:)`, or pass `then` to
-    /// be called.
+    /// Opens, renews (touches) or closes sessions of a group. Check `sessionOutcome(of:)`, or pass
+    /// `then` to be called.
     @discardableResult
     public func changeSessions(
         on node: NodeID, group: String, _ change: SessionChange,
@@ -37,6 +40,9 @@ extension Simulation {
 
     // MARK: The oracle
 
+    /// Tells the oracle that the request at `index` is an attempt of a session's command. A retry
+    /// may be answered with an earlier attempt's log index, so it inherits the first attempt's
+    /// lower bound.
     func beginTry(_ index: Int, of tag: SessionTag, command: UInt64, track: Int) {
         let begun = oracles.sessions.begin(
             track, tag, command: options.checks.commandsAreUnique ? command : nil,
@@ -46,6 +52,7 @@ extension Simulation {
         if begun.isRetry { pastCoverage.count(.sessionRetries) }
     }
 
+    /// Checks that all attempts of a command get the same log index and reply.
     func compareAnswers(_ position: Int, index: LogIndex, reply: ArraySlice<UInt8>) {
         for ticket in requests[position].sessionTickets {
             let (wasCompared, finding) = oracles.sessions.acknowledge(
@@ -55,8 +62,10 @@ extension Simulation {
         }
     }
 
+    /// Completes a request that has opened, touched or closed sessions.
     func finishChange(_ position: Int, index: LogIndex, reply: [UInt8]) {
         guard let change = requests[position].change else { return }
+        // The reply lists the sessions that aren't open, as 8-byte little-endian ids.
         let missing = stride(from: 0, to: reply.count, by: 8).map { start in
             let bytes = reply[start..<min(start + 8, reply.count)]
             return SessionID(bytes.reversed().reduce(0) { $0 << 8 | UInt64($1) })
@@ -76,6 +85,8 @@ extension Simulation {
         then?(requests[position].sessions)
     }
 
+    /// Tells the oracle that the request at `index` was refused.
+    ///
     /// - `reason`: nil if the command is too old to tell whether it took effect.
     func refuseTries(_ index: Int, reason: Completion.Refusal?) {
         for ticket in requests[index].sessionTickets {

@@ -16,8 +16,12 @@ enum SnapshotStep {
     case restore(SnapshotRestore, replica: AnyObject)
 }
 
-/// The driver's part in snapshots: the work that takes time off the loop, and what a crash leaves
-/// of it.
+/// Executes an engine's snapshot effects on a simulated node: taking (capturing) a snapshot,
+/// writing one that is received, reading one to send it, and restoring a state machine.
+///
+/// Each operation is a sequence of scheduled `SnapshotStep`s, so that a crash can hit it at any
+/// point. The same path gives a group that was split off its first state, which is called a *part*.
+/// I5 and I6 are invariants in `Violation.Invariant`.
 extension Simulation {
     func performSnapshots(_ effects: borrowing Effects, of node: SimulatedNode<Machine>) {
         for name in effects.snapshotRemovals {
@@ -39,7 +43,7 @@ extension Simulation {
         for restore in effects.snapshotRestores {
             trace(node, 73, restore.name.nonce)
             if restore.isOfPart {
-                // A driver tells groups apart by their slots, and hears of removals only later.
+                // A driver tells groups apart by their slots, and learns of removals only later.
                 if let replica = node.replica(at: restore.slot),
                     oracles.ids[replica.track] != restore.name.group
                 {
@@ -80,7 +84,8 @@ extension Simulation {
             report((.interface, "node \(node.id) captures a group that it doesn't hold"))
             return
         }
-        // Off the loop, entries that aren't for the machine may follow in the same turn.
+        // If a worker runs the machine, the engine may already have applied later entries that hold
+        // no command.
         let (applied, index) = (
             box.engine.appliedIndex(of: capture.slot), capture.name.position.index
         )
@@ -93,6 +98,7 @@ extension Simulation {
             return schedule(
                 .node(failure, node: node.position, bootEpoch: node.bootEpoch), after: 1_000)
         }
+        // A stub is a snapshot file without state: the state stays in the machine's own folder.
         if capture.checkpoint != nil, !capture.name.isStub { workerCounts.copies += 1 }
         node.captures.append((capture.name, SnapshotFile.bytes(of: replica.machine, capture)))
         schedule(
@@ -178,6 +184,7 @@ extension Simulation {
 
     // MARK: Answers
 
+    /// Passes the result of a snapshot operation to the engine.
     func handleSnapshot(
         _ event: NodeEvent, _ node: SimulatedNode<Machine>, _ box: EngineBox, _ now: Instant
     ) {
@@ -241,6 +248,7 @@ extension Simulation {
         }
     }
 
+    /// Gives a group that was split off the state that its parent has cut off for it.
     private func restorePart(
         _ restore: SnapshotRestore, _ node: SimulatedNode<Machine>, _ box: EngineBox, _ now: Instant
     ) {
@@ -300,7 +308,7 @@ extension Simulation {
     }
 }
 
-/// A snapshot file in memory.
+/// Encodes and decodes snapshot files in memory, in the production format.
 enum SnapshotFile {
     static func bytes(of machine: some StateMachine, _ capture: SnapshotCapture) -> [UInt8] {
         var snapshot = machine.snapshot()
@@ -370,7 +378,7 @@ enum SnapshotFile {
         }
 
         func checkEnd() throws {
-            // There are more bytes after the end.
+            // No bytes may follow the end.
             guard offset == block.count else { throw ByteReader.Malformed() }
         }
     }

@@ -2,11 +2,15 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// Groups that keep track of their keys, and are split. A new group's name must be among the
-/// simulation's groups, without voters.
+/// Requests that change which keys a group owns, and the code that applies them to state machines.
+///
+/// A *part* is a set of keys, and a group's *epoch* is the version of the part that it owns. A
+/// split moves a part to a child group, whose name must be among the simulation's groups, without
+/// voters. `give` moves a part to an existing group.
 extension Simulation {
     /// Makes a group keep track of the keys that it owns.
     @discardableResult
+    /// Records in a group's log which keys it owns. From then on, requests must name its epoch.
     public func own(
         _ part: KeyPart, by group: String, at epoch: Epoch = .first, on node: NodeID,
         timeout: Nanoseconds = .seconds(5)
@@ -18,6 +22,7 @@ extension Simulation {
 
     /// Splits a group. `sessionOutcome(of:)` says what becomes of that.
     @discardableResult
+    /// Splits `part` off a group into the group `child`. `sessionOutcome(of:)` has the outcome.
     public func split(
         _ group: String, off part: KeyPart, into child: String, at epoch: Epoch, on node: NodeID,
         timeout: Nanoseconds = .seconds(5)
@@ -31,11 +36,11 @@ extension Simulation {
         }
     }
 
-    /// Gives a part of a group's keys to another group. `sessionOutcome(of:)` says whether it was cut
-    /// off; the rest happens by itself.
+    /// Gives a part of a group's keys to another group. `sessionOutcome(of:)` says whether it was
+    /// cut off; the rest happens by itself.
     ///
-    /// - `receiverEpoch`: the receiver takes the part only at this epoch. Nil: the one that the node
-    ///   knows.
+    /// - Parameter receiverEpoch: The receiver takes the part only at this epoch. Nil means the
+    ///   epoch that the node knows.
     @discardableResult
     public func give(
         _ part: KeyPart, of group: String, at epoch: Epoch, to receiver: String,
@@ -54,6 +59,7 @@ extension Simulation {
         }
     }
 
+    /// Begins a request about a group's keys. `body` passes it to the engine.
     func order(
         _ group: String, on node: NodeID, _ timeout: Nanoseconds,
         _ body: (inout Engine, GroupSlot, RequestToken, Instant) -> Void
@@ -71,8 +77,8 @@ extension Simulation {
         return RequestID(index: index)
     }
 
-    /// The keys that a group owns and its epoch, as far as a node has applied its log. Nil if the group
-    /// doesn't keep track of them or isn't open there.
+    /// The keys that a group owns and its epoch, as far as a node has applied its log. Nil if the
+    /// group doesn't keep track of them or isn't open there.
     public func owned(by group: String, on node: NodeID) -> (part: KeyPart, epoch: Epoch)? {
         let node = nodes[position(of: node)]
         guard let (box, replica) = usable(node, group: position(of: group)) else { return nil }
@@ -90,13 +96,13 @@ extension Simulation {
 
     // MARK: The driver's part
 
-    /// What the oracle for commands sees where a state machine is divided.
+    /// The stand-in for a command's hash that `ApplyOracle` sees at a split.
     private static var splitCommand: UInt64 { 2 }
 
-    /// What it sees where a state machine gives keys to another group, or takes them from there.
+    /// The stand-in that it sees where keys move to or from another group.
     private static var exchangeCommand: UInt64 { 3 }
 
-    /// Returns the machine's next deadline.
+    /// Applies a split or a move of keys to a state machine. Returns the machine's next deadline.
     func divide(
         _ replica: Replica<Machine>, _ division: ApplyWork.Division, at index: LogIndex,
         _ node: SimulatedNode<Machine>, _ replies: inout ReplyBuffer
@@ -113,7 +119,7 @@ extension Simulation {
         }
     }
 
-    /// The state is the same on all replicas.
+    /// Checks that all replicas have the same state at this index.
     private func compare(
         _ machine: Machine, _ track: Int, at index: LogIndex, _ node: SimulatedNode<Machine>
     ) {
@@ -123,7 +129,8 @@ extension Simulation {
         report(finding)
     }
 
-    /// Returns the machine's next deadline.
+    /// Cuts the child's keys out of a state machine, and keeps them until the child is restored
+    /// from them. Returns the machine's next deadline.
     private func split(
         _ replica: Replica<Machine>, _ parting: ApplyWork.Parting, at index: LogIndex,
         _ node: SimulatedNode<Machine>

@@ -3,11 +3,15 @@ import RaftCore
 
 /// The nodes' wall clocks. All show the same time until a test changes one. `changeClock` changes
 /// how fast a node's monotonic clock runs.
+///
+/// Each group has a replicated clock, which its leader derives from the nodes' wall clocks, and by
+/// which state expires. `TimeOracle` checks that a minority of wrong wall clocks doesn't affect it.
 extension Simulation {
+    /// An arbitrary date, in milliseconds since 1970.
     private static var wallClockAtStart: UInt64 { 1_800_000_000_000 }
     private static var reportInterval: Nanoseconds { .seconds(1) }
 
-    /// The real time.
+    /// The true time in the simulation, which a correct wall clock shows.
     public var wallClock: GroupTime {
         GroupTime(milliseconds: Simulation.wallClockAtStart + time / 1_000_000)
     }
@@ -24,7 +28,7 @@ extension Simulation {
         if node.isUp, !node.isPaused { touch(node) }
     }
 
-    /// Whether enough wall clocks are right that the groups' clocks must be.
+    /// Whether a majority of the wall clocks is right. The groups' clocks must then be right too.
     private var isTimeKnown: Bool { nodes.count { $0.wallClockError != .zero } * 2 < nodes.count }
 
     /// Reports the wall clock about once a second, as a driver does.
@@ -34,8 +38,8 @@ extension Simulation {
         node.box?.engine.step(.wallClock(wallClock + node.wallClockError), now: now)
     }
 
-    /// A node that reaches too few others can't know that its wall clock is wrong. Neither can the
-    /// groups that it leads.
+    /// Exempts the groups that a node leads from the check against the true time, if the node
+    /// reaches too few peers to know whether its wall clock is wrong.
     func excuseGuesses(of node: SimulatedNode<Machine>, _ box: EngineBox) {
         guard box.engine.isTimeGuessed else { return }
         for replica in node.replicas where replica.lastSample?.role == .leader {
@@ -43,7 +47,9 @@ extension Simulation {
         }
     }
 
-    /// - `command`: nil if the machine is only advanced.
+    /// Checks the group's time at an entry that a replica applies.
+    ///
+    /// - `command`: the command's hash; nil if the entry only advances the machine's time.
     func checkTime(
         _ context: ApplyContext, command: UInt64?, _ replica: Replica<Machine>,
         _ node: SimulatedNode<Machine>

@@ -1,7 +1,8 @@
 import KraftEngine
 import RaftCore
 
-/// How someone who isn't a node of the cluster behaves at a peer port (I15).
+/// How someone who isn't a node of the cluster misbehaves at a node's peer port. A hello is the
+/// first frame of the handshake.
 public enum UnknownPeerConduct: CaseIterable, Sendable {
     /// Sends bytes that don't start a frame.
     case garbage
@@ -34,6 +35,9 @@ enum UnknownPeerStep {
     case hangUp
 }
 
+/// Connections from programs that aren't nodes of the cluster, such as port scanners or
+/// misconfigured nodes. Their bytes go straight to the engine, without a `SimulatedConnection`, and
+/// the engine's replies are dropped.
 extension Simulation {
     /// An unknown peer connects to a node and misbehaves. This must cost nothing but that peer's
     /// own connection.
@@ -50,6 +54,7 @@ extension Simulation {
         _ target: SimulatedNode<Machine>, saying portions: [[UInt8]], hangsUp: Bool = true
     ) {
         let id = ConnectionID(rawValue: target.nextInboundID)
+        // Inbound connections have odd ids.
         target.nextInboundID += 2
         target.unknownPeers.append(id)
         var time: UInt64 = 0
@@ -77,6 +82,7 @@ extension Simulation {
         case .truncatedHello: return [Array(hello.prefix(1 + networkRandom.below(hello.count - 1)))]
         case .enormousLength:
             var bytes = hello
+            // Overwrite the length field of the frame's header.
             bytes.replaceSubrange(4..<8, with: [0xFF, 0xFF, 0xFF, 0x7F])
             return [bytes]
         case .wrongChecksum:
@@ -111,7 +117,8 @@ extension Simulation {
         let expected = conduct == .wrongNode ? NodeID(77) : target
         let format = StandardWireFormat()
         bytes.withUnsafeMutableBytes { frame in
-            // The body begins with magic and versions, 4 bytes each. These two follow.
+            // The body begins with magic and versions, 4 bytes each. The ids of the sender and the
+            // receiver follow.
             let body = format.headerSize + 8
             guard frame.count >= body + 8 else { return }
             frame.storeBytes(of: speaker.rawValue.littleEndian, toByteOffset: body, as: UInt32.self)

@@ -2,7 +2,7 @@ import KraftEngine
 import KraftRouting
 import RaftCore
 
-/// What a worker reports.
+/// The result of a worker's job, on its way back to the engine.
 enum WorkerReport {
     case applied(DetachedWork, ReplyBuffer, deadline: GroupTime?)
     case failed(DetachedWork?, replica: AnyObject)
@@ -15,15 +15,17 @@ struct SimulatedFolder {
     var state: [UInt8]
 }
 
-/// How often machines off the loop have done what.
+/// How often workers have run commands, persisted or copied a state, reopened a machine, or failed.
 package struct WorkerCounts: Sendable {
     package var runs = 0, persists = 0, copies = 0, reopenings = 0, failures = 0
 }
 
-/// Machines off the loop and on disk.
+/// Simulates state machines that run on a worker thread instead of the node's event loop, and those
+/// that keep their state on disk.
 ///
-/// A worker does its jobs in order, queries too. So a job takes effect here when it is given, and only its report
-/// comes late. A machine on disk works in memory, and a copy of it stands for its folder.
+/// A real worker does its jobs and queries in order. So the simulator can execute a job at once,
+/// and delay only its report to the engine. A machine on disk runs in memory here, and a serialized
+/// copy of its state stands in for its folder.
 extension Simulation {
     var machineKind: MachineKind {
         switch options.machines.place {
@@ -33,8 +35,8 @@ extension Simulation {
         }
     }
 
-    /// The disk of a group's state machine fails at its next use, and stays so until the node restarts or the
-    /// replica is replaced. Only for machines on disk.
+    /// The disk of a group's state machine fails at its next use, and stays so until the node
+    /// restarts or the replica is replaced. Only for machines on disk.
     public func failMachine(of group: String, on node: NodeID) {
         guard machineKind == .onDisk else { return }
         nodes[position(of: node)].replica(of: position(of: group))?.isFailing = true
@@ -74,6 +76,7 @@ extension Simulation {
             .node(.worker(report), node: node.position, bootEpoch: node.bootEpoch), after: span)
     }
 
+    /// Whether a machine's disk has failed. May draw a failure, which then lasts.
     private func fails(_ replica: Replica<Machine>, _ node: SimulatedNode<Machine>) -> Bool {
         let rate = options.machines.failurePerMillion
         if machineKind == .onDisk, rate > 0, workerRandom.below(1_000_000) < rate {
@@ -82,7 +85,8 @@ extension Simulation {
         return replica.isFailing
     }
 
-    /// False if the machine has failed.
+    /// Saves a machine's state as its folder, if a checkpoint is given. False if the machine has
+    /// failed.
     func persist(
         _ checkpoint: DiskCheckpoint?, _ replica: Replica<Machine>, _ node: SimulatedNode<Machine>
     ) -> Bool {
@@ -125,6 +129,7 @@ extension Simulation {
         box.engine.machineFailed(replica.slot, reason: "simulated failure", now: now)
     }
 
+    /// Loads what a machine has persisted, and lets the engine decide whether to resume from there.
     private func open(
         _ replica: Replica<Machine>, _ name: SnapshotName, _ node: SimulatedNode<Machine>,
         _ box: EngineBox, _ now: Instant
@@ -144,6 +149,8 @@ extension Simulation {
             compare(replica, at: folder.checkpoint.index, node)
         } else if box.engine.status(of: replica.slot).state == .unrestored {
             replica.isFailing = true
+            // A stub snapshot holds no state, so the folder must be usable unless the disk was
+            // damaged.
             guard name.isStub, !node.disk.wasRolledBack, !node.disk.isDecayed else { return }
             report((.durability, "node \(node.id) can't go on from what a machine has persisted"))
         }
@@ -151,7 +158,7 @@ extension Simulation {
 }
 
 extension SimulatedNode {
-    /// Nil if the replica has been removed.
+    /// The replica that a report was meant for; nil if it has been removed since.
     func holds(_ intended: AnyObject) -> Replica<Machine>? {
         replicas.first { $0 === intended && !$0.isRemoved }
     }

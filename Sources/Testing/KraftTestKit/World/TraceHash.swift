@@ -1,5 +1,5 @@
-/// A running 64-bit hash over everything that has happened. Equal runs have equal hashes, in any
-/// process.
+/// A running 64-bit hash over everything that has happened in a simulation. Equal runs have equal
+/// hashes, in any process.
 ///
 /// The standard library's `Hasher` can't be used, because its key differs in each process.
 public struct TraceHash: Hashable, Sendable {
