@@ -279,7 +279,8 @@ public final class Simulation<Machine: StateMachine> {
             let incarnation = slot.flatMap { node.box?.engine.status(of: $0).incarnation } ?? 0
             log(
                 """
-                  \(name) on node \(node.id), life \(incarnation): \(sample.role) in term \(sample.term), \
+                  \(name) on node \(node.id), life \(incarnation): \
+                \(sample.role) in term \(sample.term), \
                 leader \(sample.leader), commit \(sample.commit), applied \(sample.applied), \
                 last \(sample.last)\(node.isPaused ? ", paused" : "")
                 """)
