@@ -27,12 +27,12 @@ package struct Readback: Sendable {
     /// - `timeLimit`: for how long after the first failure reads are repeated, through the same node.
     /// - `progress`: is told how many of how many keys have been read.
     package static func of(
-        _ books: [WriteLedger], through nodes: [Int], timeLimit: Duration,
+        _ ledgers: [WriteLedger], through nodes: [Int], timeLimit: Duration,
         wire: @escaping @Sendable (_ node: Int) -> CommandWire,
         progress: @escaping @Sendable (Int, Int) -> Void = { _, _ in }
     ) async -> Readback {
         await onThread {
-            let (keys, wires) = (books.flatMap(\.keys), nodes.map(wire))
+            let (keys, wires) = (ledgers.flatMap(\.keys), nodes.map(wire))
             var (result, deadline) = (Readback(), ContinuousClock.Instant?.none)
             for start in stride(from: 0, to: keys.count, by: partCount) {
                 let index = start / partCount % nodes.count

@@ -69,7 +69,7 @@ package struct WriteLedger: Sendable {
 
     /// How many slots there are.
     package var count: Int { current.count }
-    package subscript(place: Int) -> Key { current[place] }
+    package subscript(index: Int) -> Key { current[index] }
     /// All that have been written to.
     package var keys: [Key] { current.filter(\.isUsed) + abandoned }
     package var hasRoom: Bool { abandoned.count < WriteLedger.openLimit }

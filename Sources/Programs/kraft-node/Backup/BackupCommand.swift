@@ -172,7 +172,7 @@ struct BackupCommand: AsyncParsableCommand {
     }
 
     /// How often to look whether the groups' keys have stopped moving.
-    private static let lookLimit = 10
+    private static let retryLimit = 10
 
     /// For nodes that can't take a cut. Backs up all groups one by one, and those whose keys have
     /// changed meanwhile again, until each key is in exactly one file.
@@ -180,9 +180,9 @@ struct BackupCommand: AsyncParsableCommand {
         of cluster: ClusterClient, into folder: BackupFolder
     ) async throws -> [BackupManifest.Item] {
         var items: [String: BackupManifest.Item] = [:]
-        for look in 0...BackupCommand.lookLimit {
+        for pass in 0...BackupCommand.retryLimit {
             // The first time, everything is backed up. Usually nothing has changed the second time.
-            if look > 1 { try await Task.sleep(for: .seconds(1)) }
+            if pass > 1 { try await Task.sleep(for: .seconds(1)) }
             let names = Set(await cluster.groups().map(\.name)).sorted()
             var owned: [GroupInfo] = []
             for name in names {
@@ -263,10 +263,10 @@ struct BackupDownload {
         }
     }
 
-    /// Reads the backup completely, checks it, and describes it. Throws `Failure`, and what `take`
+    /// Reads the backup completely, checks it, and describes it. Throws `Failure`, and what `sink`
     /// throws.
     @discardableResult
-    func run(_ take: ([UInt8]) throws(KraftError) -> Void) async throws -> BackupFacts {
+    func run(_ sink: ([UInt8]) throws(KraftError) -> Void) async throws -> BackupFacts {
         let (_, client) = try await cluster.leader(of: group)
         let parts = try await request(client)
         var check = BackupCheck()
@@ -282,16 +282,16 @@ struct BackupDownload {
             }
             guard let part else { break }
             if let damage = part.withUnsafeBytes({ BackupDownload.add($0, to: &check) }) {
-                throw BackupDownload.spoilt(damage, client)
+                throw BackupDownload.damageFailure(damage, client)
             }
-            try take(part)
+            try sink(part)
         }
         do throws(SnapshotDecoder.Damage) {
             let facts = try check.finish()
             if facts.owner.name.string == group { return facts }
             throw SnapshotDecoder.Damage(offset: 0, reason: "it belongs to another group")
         } catch {
-            throw BackupDownload.spoilt(error, client)
+            throw BackupDownload.damageFailure(error, client)
         }
     }
 
@@ -306,7 +306,9 @@ struct BackupDownload {
         }
     }
 
-    private static func spoilt(_ damage: SnapshotDecoder.Damage, _ client: NodeClient) -> Failure {
+    private static func damageFailure(_ damage: SnapshotDecoder.Damage, _ client: NodeClient)
+        -> Failure
+    {
         Failure(
             message: "the data from \(client.url) is \(damage)", isTransient: true,
             exit: NodeExit.storage)

@@ -147,10 +147,10 @@ struct ClusterOptions: ParsableArguments {
     func tell(_ line: String) { if json { complain(line) } else { say(line) } }
 
     /// The selected groups. Throws if one of the names isn't in `known`.
-    func chosen(from known: [String], _ index: String) throws -> [String] {
+    func chosen(from known: [String], _ location: String) throws -> [String] {
         guard !group.isEmpty else { return known }
         if let unknown = group.first(where: { !known.contains($0) }) {
-            complain("\(unknown): no such group \(index)")
+            complain("\(unknown): no such group \(location)")
             throw NodeExit.usage
         }
         return group

@@ -12,10 +12,10 @@ extension GroupInfo {
         }
         // Each interval must begin where another one ends, from the lowest position to infinity.
         let hasKeys = ["range", "prefix"].contains(router)
-        var index = hasKeys ? "" : String(repeating: "0", count: 16)
-        while let end = ends.removeValue(forKey: index) {
+        var position = hasKeys ? "" : String(repeating: "0", count: 16)
+        while let end = ends.removeValue(forKey: position) {
             guard let next = end else { return ends.isEmpty }
-            index = next
+            position = next
         }
         return false
     }

@@ -30,7 +30,7 @@ extension Demo {
         var held = 0
         try await wait("node \(node) to get its share of the replicas") {
             let views = await cluster.survey()
-            self.take(views)
+            self.updateLeaders(views)
             held = views[node]?.count ?? 0
             let isMoving = views.values.joined().contains { $0.joint || $0.role == "learner" }
             return held >= wanted && !isMoving

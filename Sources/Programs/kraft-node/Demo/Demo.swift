@@ -71,7 +71,7 @@ final class Demo: Sendable {
     private func waitUntilReady(_ cluster: DemoCluster) async throws {
         try await wait("every group to have a leader") {
             let views = await cluster.survey()
-            self.take(views)
+            self.updateLeaders(views)
             let led = views.values.joined().filter { $0.role == "leader" }.map(\.name)
             return views.count == self.options.nodes && Set(led).count == self.options.groups
         }
@@ -96,7 +96,7 @@ final class Demo: Sendable {
 
     private func killBusiest(_ cluster: DemoCluster) async throws -> (Int, OutageMeter) {
         let views = await cluster.survey()
-        take(views)
+        updateLeaders(views)
         let ledBy = views.mapValues { groups in
             groups.filter { $0.role == "leader" }.map(\.name)
         }
@@ -116,7 +116,7 @@ final class Demo: Sendable {
             try? await Task.sleep(
                 for: self.options.groups > 16 ? .milliseconds(50) : .milliseconds(15))
             let views = await cluster.survey()
-            self.take(views)
+            self.updateLeaders(views)
             return self.view.withLock { $0.outage?.isOver ?? true }
         }
         guard let meter = view.withLock({ $0.outage }) else {
@@ -146,7 +146,7 @@ final class Demo: Sendable {
         update { $0.nodes[victim - 1].state = .catchingUp(percent: 0) }
         try await wait("node \(victim) to catch up", every: .milliseconds(50)) {
             let views = await cluster.survey()
-            self.take(views)
+            self.updateLeaders(views)
             let percent = Demo.percent(of: goal, appliedBy: views[victim] ?? [])
             self.update { $0.nodes[victim - 1].state = .catchingUp(percent: percent) }
             return percent == 100
@@ -183,7 +183,7 @@ final class Demo: Sendable {
         var countThen = 0
         while !Task.isCancelled {
             try? await Task.sleep(for: .milliseconds(200))
-            take(await cluster.survey())
+            updateLeaders(await cluster.survey())
             let tally = workload.tally.counts
             let span = ContinuousClock.now - secondBegan
             let isSecond = span >= .seconds(1)
@@ -203,7 +203,7 @@ final class Demo: Sendable {
     }
 
     /// Updates the view with the nodes' reports.
-    func take(_ views: [Int: [GroupInfo]]) {
+    func updateLeaders(_ views: [Int: [GroupInfo]]) {
         let now = ContinuousClock.now
         update { view in
             for (id, groups) in views where view.nodes[id - 1].isRunning {

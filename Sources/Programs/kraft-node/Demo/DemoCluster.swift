@@ -13,7 +13,7 @@ final class DemoCluster: Sendable {
     /// Those that can join the cluster.
     let newcomers: [Int]
     /// The nodes that clients use.
-    private let places: Mutex<[Int]>
+    private let clientTargets: Mutex<[Int]>
 
     /// - `newcomers`: how many nodes can join.
     /// - `settings`: further arguments of all nodes.
@@ -24,7 +24,7 @@ final class DemoCluster: Sendable {
             flags: ["--redis", "127.0.0.1:0", "--router", "consistent-hash"] + settings, remains)
         founders = Array(1...options.nodes)
         self.newcomers = (1...newcomers).map { options.nodes + $0 }
-        places = Mutex(founders)
+        clientTargets = Mutex(founders)
     }
 
     var running: [Int] { nodes.running.filter(nodes.isAlive) }
@@ -40,7 +40,7 @@ final class DemoCluster: Sendable {
     /// Connects to the node at `index`, or to the next node while that node is down.
     func wire(from index: Int) -> CommandWire {
         RedisConnection.wire { [self] _ in
-            nodes.redisPort(from: index, among: places.withLock { $0 })
+            nodes.redisPort(from: index, among: clientTargets.withLock { $0 })
         }
     }
 
@@ -58,13 +58,13 @@ final class DemoCluster: Sendable {
         _ load: WriteLoad, progress: @escaping @Sendable (Int, Int) -> Void = { _, _ in }
     ) async -> Readback {
         await Readback.of(
-            load.books, through: places.withLock { $0 }, timeLimit: Demo.timeLimit,
+            load.books, through: clientTargets.withLock { $0 }, timeLimit: Demo.timeLimit,
             wire: { [nodes] id in RedisConnection.wire { _ in try? nodes.port("redis", of: id) } },
             progress: progress)
     }
 
-    func sendClients(to node: Int) { places.withLock { $0.append(node) } }
-    func sendClientsAway(from node: Int) { places.withLock { $0.removeAll { $0 == node } } }
+    func sendClients(to node: Int) { clientTargets.withLock { $0.append(node) } }
+    func sendClientsAway(from node: Int) { clientTargets.withLock { $0.removeAll { $0 == node } } }
 
     // MARK: Requests
 

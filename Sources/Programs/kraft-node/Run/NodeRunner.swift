@@ -25,7 +25,7 @@ struct NodeRunner {
     private enum Event: Sendable {
         case listening(http: String, redis: String?)
         case learned(BootstrapRouting, isManualByDefault: Bool)
-        case asked(signal: Int32)
+        case signalled(signal: Int32)
         case httpEnded(reason: String)
         case fenced(reason: String)
         case notOpened(KraftError)
@@ -46,7 +46,7 @@ struct NodeRunner {
     func run() async throws(NodeFailure) {
         let (events, post) = AsyncStream.makeStream(
             of: Event.self, bufferingPolicy: .bufferingOldest(64))
-        let signals = ShutdownSignals { post.yield(.asked(signal: $0)) }
+        let signals = ShutdownSignals { post.yield(.signalled(signal: $0)) }
         defer { withExtendedLifetime(signals) {} }
         let entry = try enter()
         let hadFolder = FileManager.default.fileExists(atPath: settings.dataDirectory)
@@ -229,7 +229,7 @@ struct NodeRunner {
             switch event {
             case .listening(let bound, let redis):
                 http = settings.reachableHTTP(own: entry.address, bound: bound)
-                await tell(manager, http, record)
+                await publishInfo(manager, http, record)
                 announce(bound, redis, peer: manager.boundAddress ?? settings.listen.description)
             case .learned(let routing, let isManualByDefault):
                 (record.routing, record.isManualByDefault) = (
@@ -241,13 +241,13 @@ struct NodeRunner {
                 } catch {
                     return error
                 }
-                await tell(manager, http, record)
+                await publishInfo(manager, http, record)
                 logger.notice(
                     "learned the cluster's routing",
                     metadata: [
                         "router": "\(routing.name)", "groups": "\(routing.groupCount)",
                     ])
-            case .asked(let signal):
+            case .signalled(let signal):
                 logger.info("shutting down", metadata: ["signal": "\(signal)"])
                 return nil
             case .notOpened(let error): return error
@@ -263,7 +263,7 @@ struct NodeRunner {
     }
 
     /// Tells the other nodes, and this one's next start, what they need to know about it.
-    private func tell(
+    private func publishInfo(
         _ manager: KraftMultiRaft, _ http: String?, _ record: NodeRecord
     ) async {
         let protection = Protection(manager.configuration)

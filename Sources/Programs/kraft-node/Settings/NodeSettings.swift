@@ -113,14 +113,14 @@ struct NodeSettings: Equatable {
         (timing, storage) = (TimingSettings(reader), StorageSettings(reader))
         (security, memory) = (SecuritySettings(reader), MemorySettings(reader))
         (peers, join) = ([:], [])
-        readEntrance(reader)
+        readPeersOrJoin(reader)
         warnings = reader.warnings
         try reader.finish()
     }
 
     /// Either `peers` or `join` says how the node enters its cluster. So the highest layer that has one
     /// decides, and the other in a lower layer doesn't count.
-    private mutating func readEntrance(_ reader: SettingsReader) {
+    private mutating func readPeersOrJoin(_ reader: SettingsReader) {
         let (ofPeers, ofJoin) = (
             reader.position(of: .peers) ?? .max, reader.position(of: .join) ?? .max
         )

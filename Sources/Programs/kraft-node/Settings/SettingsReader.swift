@@ -4,7 +4,7 @@ import KraftBase
 final class SettingsReader {
     private let layers: [SettingsLayer]
     /// Each setting from the first layer in which it is set, and the index of that layer.
-    private var found: [SettingsField: (entry: SettingsLayer.Entry, place: Int)] = [:]
+    private var found: [SettingsField: (entry: SettingsLayer.Entry, layerIndex: Int)] = [:]
     private var problems: [(field: SettingsField?, line: String)]
     var warnings: [String]
 
@@ -40,7 +40,7 @@ final class SettingsReader {
     func text(_ field: SettingsField) -> String? { found[field]?.entry.text }
 
     /// The index of the layer that sets the field.
-    func position(of field: SettingsField) -> Int? { found[field]?.place }
+    func position(of field: SettingsField) -> Int? { found[field]?.layerIndex }
 
     /// Whether the field is named somewhere, but has no value.
     func isEmpty(_ field: SettingsField) -> Bool {

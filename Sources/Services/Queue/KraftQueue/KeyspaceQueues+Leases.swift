@@ -4,7 +4,7 @@ import KraftQueueMachine
 extension KeyspaceQueues {
     /// The longest single long poll. A partitioned replica learns of no jobs, so the poll must
     /// restart regularly.
-    private static let watchTime = Duration.seconds(2)
+    private static let pollTimeLimit = Duration.seconds(2)
 
     /// Leases jobs, waiting for them if necessary. It proposes a lease only when it expects a ready
     /// job, so polling an empty queue doesn't grow the log.
@@ -17,23 +17,24 @@ extension KeyspaceQueues {
     ) async throws(KraftError) -> [Delivery] {
         let start = Environment.now
         var end = start + (wait ?? .zero)
-        var (isWatching, maySkipLook) = (false, waiters.takeCredit(of: queue, count: request.count))
+        var (isWatching, maySkipPoll) = (false, waiters.takeCredit(of: queue, count: request.count))
         defer { if isWatching { waiters.handOver(queue) } }
         while !Task.isCancelled {
-            if !maySkipLook, !isWatching, end > Environment.now {
+            if !maySkipPoll, !isWatching, end > Environment.now {
                 let turn = await waiters.wait(for: queue, count: request.count, until: end)
-                (isWatching, maySkipLook) = (turn == .watch, turn == .lease)
+                (isWatching, maySkipPoll) = (turn == .watch, turn == .lease)
             }
             var summary: QueueSummary?
             do throws(KraftError) {
-                if !maySkipLook {
-                    summary = try await look(at: queue, until: end, mustExist: mustExist, timeout)
+                if !maySkipPoll {
+                    summary = try await pollSummary(
+                        of: queue, until: end, mustExist: mustExist, timeout)
                 }
                 if isWatching, let summary {
                     waiters.wake(queue, jobCount: summary.readyCount - request.count)
                 }
-                if maySkipLook || summary?.readyCount ?? 0 > 0, !Task.isCancelled {
-                    let (jobs, rest) = try await take(request, from: queue, timeout)
+                if maySkipPoll || summary?.readyCount ?? 0 > 0, !Task.isCancelled {
+                    let (jobs, rest) = try await proposeLease(request, from: queue, timeout)
                     summary = rest
                     guard jobs.isEmpty else { return jobs }
                 } else if summary?.leavingCount ?? 0 > 0 {
@@ -49,16 +50,16 @@ extension KeyspaceQueues {
             if wait == nil, let summary { end = start + .milliseconds(summary.waitMilliseconds) }
             // A lease that set many jobs aside may return none although ready jobs remain.
             guard end > Environment.now || summary?.readyCount ?? 0 > 0 else { break }
-            maySkipLook = false
+            maySkipPoll = false
         }
         return []
     }
 
     /// Long-polls the queue's summary until a job is ready. Nil if there is no such queue.
-    private func look(
-        at queue: String, until end: ContinuousClock.Instant, mustExist: Bool, _ timeout: Duration
+    private func pollSummary(
+        of queue: String, until end: ContinuousClock.Instant, mustExist: Bool, _ timeout: Duration
     ) async throws(KraftError) -> QueueSummary? {
-        let wait = min(end.timeLeft, KeyspaceQueues.watchTime)
+        let wait = min(end.timeLeft, KeyspaceQueues.pollTimeLimit)
         // Rounded up, or the last millisecond would be spent asking again and again.
         let milliseconds = UInt32((wait / .milliseconds(1)).rounded(.up))
         let query = QueueQuery.glance(queue, waitMilliseconds: milliseconds, mustExist: mustExist)
@@ -69,7 +70,7 @@ extension KeyspaceQueues {
         return nil
     }
 
-    private func take(
+    private func proposeLease(
         _ request: LeaseRequest, from queue: String, _ timeout: Duration
     ) async throws(KraftError) -> ([Delivery], QueueSummary) {
         // A separate task isn't cancelled with the caller, which must learn which jobs it has
@@ -108,10 +109,10 @@ extension KeyspaceQueues {
         guard moving.withLock({ $0.insert(queue).inserted }) else { return }
         defer { _ = moving.withLock { $0.remove(queue) } }
         let deadline = Environment.now + timeout / 2
-        while (try? await moveSome(of: queue, until: deadline)) == true {}
+        while (try? await moveDeadLetterBatch(of: queue, until: deadline)) == true {}
     }
 
-    private func moveSome(of queue: String, until deadline: ContinuousClock.Instant)
+    private func moveDeadLetterBatch(of queue: String, until deadline: ContinuousClock.Instant)
         async throws(KraftError) -> Bool
     {
         let query = QueueQuery.failed(queue, isLeaving: true, from: 0, limit: 100)

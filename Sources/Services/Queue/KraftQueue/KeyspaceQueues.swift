@@ -42,11 +42,11 @@ package final class KeyspaceQueues: Sendable {
         return status
     }
 
-    /// Calls `takes` with each queue from `start` on, in name order, until it returns false.
+    /// Calls `body` with each queue from `start` on, in name order, until it returns false.
     package func visit(
         from start: String = "", _ consistency: ReadConsistency = .linearizable,
         _ timeout: Duration,
-        _ takes: (QueueStatus) -> Bool
+        _ body: (QueueStatus) -> Bool
     ) async throws(KraftError) {
         let (deadline, pageSize) = (Environment.now + timeout, 1_000)
         var start = start
@@ -62,7 +62,7 @@ package final class KeyspaceQueues: Sendable {
             let last = pages.filter { $0.count == pageSize }.compactMap(\.last?.name).min()
             for status in pages.joined().sorted(by: { $0.name < $1.name })
             where status.name <= last ?? status.name {
-                guard takes(status) else { return }
+                guard body(status) else { return }
             }
             guard let last else { return }
             start = last + " "
@@ -99,8 +99,8 @@ extension KeyspaceQueues: QueueBackend {
     func enqueue(_ jobs: [JobRequest], to queue: String, _ timeout: Duration)
         async throws(KraftError) -> [String]
     {
-        let new = try jobs.indices.map { place throws(KraftError) in
-            try jobs[place].checked(at: jobs.count == 1 ? "" : "jobs[\(place)].")
+        let new = try jobs.indices.map { jobIndex throws(KraftError) in
+            try jobs[jobIndex].checked(at: jobs.count == 1 ? "" : "jobs[\(jobIndex)].")
         }
         guard new.reduce(0, { $0 + Int($1.sizeBytes) }) <= JobContent.sizeLimitBytes else {
             throw KraftError(.tooLarge, "jobs: over \(JobContent.sizeLimitBytes) bytes together")
@@ -128,27 +128,27 @@ extension KeyspaceQueues: QueueBackend {
     }
 
     func settle(_ receipts: [JobReceipt], _ timeout: Duration) async throws(KraftError) {
-        typealias Part = [(place: Int, settlement: Settlement)]
+        typealias Part = [(jobIndex: Int, settlement: Settlement)]
         var parts: [(queue: String, part: Part)] = []
         var indexes: [String: Int] = [:]
-        func failure(_ outcome: Settlement.Outcome, at place: Int) -> KraftError {
-            KraftError(outcome, path: receipts.count == 1 ? "" : "jobs[\(place)].")
+        func failure(_ outcome: Settlement.Outcome, at jobIndex: Int) -> KraftError {
+            KraftError(outcome, path: receipts.count == 1 ? "" : "jobs[\(jobIndex)].")
         }
-        for (place, receipt) in receipts.enumerated() {
+        for (jobIndex, receipt) in receipts.enumerated() {
             guard let (queue, id) = JobReceipt.parts(of: receipt.jobID) else {
-                throw failure(.unknown, at: place)
+                throw failure(.unknown, at: jobIndex)
             }
             let lease = UInt64(receipt.leaseID, radix: 16) ?? 0
             let index = indexes[queue] ?? parts.count
             indexes[queue] = index
             if index == parts.count { parts.append((queue, [])) }
             parts[index].part.append(
-                (place, Settlement(job: id, lease: lease, receipt.verdict)))
+                (jobIndex, Settlement(job: id, lease: lease, receipt.verdict)))
         }
         let deadline = Environment.now + timeout
         func check(_ outcomes: [Settlement.Outcome], of part: Part) throws(KraftError) {
             guard let first = outcomes.firstIndex(where: { $0 != .done }) else { return }
-            throw failure(outcomes[first], at: part[first].place)
+            throw failure(outcomes[first], at: part[first].jobIndex)
         }
         // Settling is atomic only within one queue, so check all queues before changing any.
         for (queue, part) in parts where parts.count > 1 {

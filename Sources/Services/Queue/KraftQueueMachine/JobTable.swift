@@ -36,8 +36,8 @@ struct JobTable: Sendable {
 
     /// The earliest due time of all ready jobs.
     var earliestDue: UInt64? {
-        (0...UInt64(NewJob.highestPriority)).compactMap { lane in
-            ready.first(from: Pair(lane << JobTable.priorityShift, 0)).map {
+        (0...UInt64(NewJob.highestPriority)).compactMap { level in
+            ready.first(from: Pair(level << JobTable.priorityShift, 0)).map {
                 $0.key.first & (1 << JobTable.priorityShift - 1)
             }
         }.min()
@@ -45,8 +45,8 @@ struct JobTable: Sendable {
 
     /// The ids of dead or of leaving jobs, ascending.
     func ids(in state: StoredJob.State, from start: UInt64 = 0, limit: Int) -> [UInt64] {
-        let mark = UInt64(state.rawValue)
-        return failed.entries(from: Pair(mark, start)).prefix(limit).filter { $0.key.first == mark }
+        let rank = UInt64(state.rawValue)
+        return failed.entries(from: Pair(rank, start)).prefix(limit).filter { $0.key.first == rank }
             .map(\.key.second)
     }
 
@@ -54,14 +54,14 @@ struct JobTable: Sendable {
 
     mutating func insert(_ job: StoredJob, as id: UInt64) {
         jobs.insert(job, for: id)
-        note(job, id, isAdded: true)
+        account(for: job, id, isAdded: true)
         digest &+= mix(id, job.content.stableHash)
     }
 
     @discardableResult
     mutating func remove(_ id: UInt64) -> StoredJob? {
         guard let job = jobs.remove(id) else { return nil }
-        note(job, id, isAdded: false)
+        account(for: job, id, isAdded: false)
         digest &-= mix(id, job.content.stableHash)
         return job
     }
@@ -78,12 +78,12 @@ struct JobTable: Sendable {
         guard let (old, new) = both else {
             preconditionFailure("job \(id) is in an order, but not in its queue")
         }
-        note(old, id, isAdded: false)
-        note(new, id, isAdded: true)
+        account(for: old, id, isAdded: false)
+        account(for: new, id, isAdded: true)
         return new
     }
 
-    private mutating func note(_ job: StoredJob, _ id: UInt64, isAdded: Bool) {
+    private mutating func account(for job: StoredJob, _ id: UInt64, isAdded: Bool) {
         func list(_ order: inout Order, _ rank: UInt64) {
             if isAdded {
                 order.insert((), for: Pair(rank, id))
@@ -97,8 +97,8 @@ struct JobTable: Sendable {
         digest &+= job.stateHash(id) &* UInt64(truncatingIfNeeded: sign)
         switch job.state {
         case .ready:
-            let lane = UInt64(NewJob.highestPriority - job.priority)
-            list(&ready, lane << JobTable.priorityShift | job.due)
+            let level = UInt64(NewJob.highestPriority - job.priority)
+            list(&ready, level << JobTable.priorityShift | job.due)
         case .delayed, .leased: list(&timers, job.due)
         case .held: return list(&held, job.group)
         case .dead, .leaving: return list(&failed, UInt64(job.state.rawValue))

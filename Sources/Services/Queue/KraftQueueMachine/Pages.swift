@@ -15,7 +15,7 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
     var first: Entry? { pages.first?[0] }
 
     /// Where a key is, or would be inserted.
-    private func spot(of key: Key) -> (page: Int, place: Int, isThere: Bool) {
+    private func location(of key: Key) -> (page: Int, index: Int, isThere: Bool) {
         var (page, end) = (0, pages.count)
         while page < end {
             let middle = (page + end) / 2
@@ -27,41 +27,41 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
         }
         guard page < pages.count else { return (page, 0, false) }
         return pages[page].withUnsafeBufferPointer { entries in
-            var (place, end) = (0, entries.count)
-            while place < end {
-                let middle = (place + end) / 2
-                if entries[middle].key < key { place = middle + 1 } else { end = middle }
+            var (index, end) = (0, entries.count)
+            while index < end {
+                let middle = (index + end) / 2
+                if entries[middle].key < key { index = middle + 1 } else { end = middle }
             }
-            return (page, place, entries[place].key == key)
+            return (page, index, entries[index].key == key)
         }
     }
 
     subscript(key: Key) -> Value? {
-        let (page, index, isThere) = spot(of: key)
+        let (page, index, isThere) = location(of: key)
         return isThere ? pages[page][index].value : nil
     }
 
     /// The first entry whose key is `key` or later.
     func first(from key: Key) -> Entry? {
-        let (page, index, _) = spot(of: key)
+        let (page, index, _) = location(of: key)
         return page < pages.count ? pages[page][index] : nil
     }
 
     /// The entries from `key` on, or all entries if `key` is nil.
     func entries(from key: Key? = nil) -> some Sequence<Entry> {
-        let (page, index, _) = key.map(spot) ?? (0, 0, false)
+        let (page, index, _) = key.map(location) ?? (0, 0, false)
         return pages[page...].joined().dropFirst(index)
     }
 
     /// Changes a value in place. Returns nil if the key is missing.
     mutating func change<Result>(_ key: Key, _ body: (inout Value) -> Result) -> Result? {
-        let (page, index, isThere) = spot(of: key)
+        let (page, index, isThere) = location(of: key)
         return isThere ? body(&pages[page][index].value) : nil
     }
 
     /// Inserts an entry. The key must not be in the map.
     mutating func insert(_ value: Value, for key: Key) {
-        let (page, index, isThere) = spot(of: key)
+        let (page, index, isThere) = location(of: key)
         precondition(!isThere, "a key is inserted twice")
         count += 1
         // Most entries are appended to a run of similar keys. Prefer the previous page, so that it
@@ -82,7 +82,7 @@ struct Pages<Key: Comparable & Sendable, Value: Sendable>: Sendable {
 
     @discardableResult
     mutating func remove(_ key: Key) -> Value? {
-        let (page, index, isThere) = spot(of: key)
+        let (page, index, isThere) = location(of: key)
         guard isThere else { return nil }
         count -= 1
         let value = pages[page].remove(at: index).value

@@ -42,12 +42,12 @@ public struct QueueShard: KeyedStateMachine, Sendable {
 
     mutating func insert(_ queue: Queue) {
         queues.insert(queue, for: queue.head.name)
-        note(Summary(queue), queue.head.name, sign: 1)
+        account(for: Summary(queue), queue.head.name, sign: 1)
     }
 
     mutating func remove(_ name: String) -> Queue? {
         guard let queue = queues.remove(name) else { return nil }
-        note(Summary(queue), name, sign: -1)
+        account(for: Summary(queue), name, sign: -1)
         return queue
     }
 
@@ -57,8 +57,8 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         guard
             let (old, result, new) = queues.change(name, { (Summary($0), body(&$0), Summary($0)) })
         else { return nil }
-        note(old, name, sign: -1)
-        note(new, name, sign: 1)
+        account(for: old, name, sign: -1)
+        account(for: new, name, sign: 1)
         return result
     }
 
@@ -74,7 +74,7 @@ public struct QueueShard: KeyedStateMachine, Sendable {
         }
     }
 
-    private mutating func note(_ summary: Summary, _ name: String, sign: Int) {
+    private mutating func account(for summary: Summary, _ name: String, sign: Int) {
         sum.digest &+= summary.digest &* UInt64(truncatingIfNeeded: sign)
         sum.size.keyCount += sign
         keyBytes += sign * summary.keyBytes

@@ -51,8 +51,8 @@ struct QueueRoutes: Sendable {
     private static func items(of body: JSON, known: [String]) throws(KraftError) -> [JSONFields] {
         guard body["jobs"] != nil else { return [try JSONFields(body, known: known)] }
         let items = try JSONFields(body, known: ["jobs"]).list("jobs") ?? []
-        return try items.indices.map { place throws(KraftError) in
-            try JSONFields(items[place], known: known, at: "jobs[\(place)].")
+        return try items.indices.map { index throws(KraftError) in
+            try JSONFields(items[index], known: known, at: "jobs[\(index)].")
         }
     }
 

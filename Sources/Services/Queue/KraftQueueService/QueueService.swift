@@ -27,7 +27,7 @@ public final class QueueService: KraftService {
     public let keyspaces = [TaskQueues.keyspace]
     private let tokens: AccessTokens?
     private let opened = AtomicLazyReference<OnDemandKeyspace<QueueShard>>()
-    private let begun = AtomicLazyReference<KeyspaceQueues>()
+    private let sharedQueues = AtomicLazyReference<KeyspaceQueues>()
 
     /// - `tokens`: with whose secrets clients of SQS sign their requests, if the node has a gate.
     public init(tokens: AccessTokens? = nil) { self.tokens = tokens }
@@ -50,11 +50,11 @@ public final class QueueService: KraftService {
     }
 
     func queues(_ timeout: Duration) async throws(KraftError) -> KeyspaceQueues {
-        if let queues = begun.load() { return queues }
+        if let queues = sharedQueues.load() { return queues }
         guard let opened = opened.load() else {
             throw KraftError(.unavailable, "the queue is starting")
         }
-        return begun.storeIfNil(KeyspaceQueues(try await opened.get(timeout: timeout)))
+        return sharedQueues.storeIfNil(KeyspaceQueues(try await opened.get(timeout: timeout)))
     }
 
     public func metrics() async -> [ServiceMetric] {

@@ -6,11 +6,11 @@ extension Filter {
     private static let depthLimit = 8
     private static let conditionLimit = 1_000
     private static let clauses = ["must", "should", "must_not", "min_should"]
-    private static let otherKinds = ["nested", "has_vector", "slice"]
-    private static let otherTests = [
+    private static let unsupportedKinds = ["nested", "has_vector", "slice"]
+    private static let unsupportedTests = [
         "geo_bounding_box", "geo_radius", "geo_polygon", "values_count",
     ]
-    private static let otherMatches = ["text_any", "phrase", "prefix", "substring"]
+    private static let unsupportedMatches = ["text_any", "phrase", "prefix", "substring"]
 
     package init(_ json: JSON) throws(KraftError) {
         var left = Filter.conditionLimit
@@ -33,8 +33,8 @@ extension Filter {
             guard left >= 0 else {
                 throw KraftError(.badRequest, "filter: has over \(conditionLimit) conditions")
             }
-            return try items.indices.map { place throws(KraftError) in
-                try condition(items[place], at: "\(path).\(name)[\(place)]", depth: depth, &left)
+            return try items.indices.map { index throws(KraftError) in
+                try condition(items[index], at: "\(path).\(name)[\(index)]", depth: depth, &left)
             }
         }
         var parts =
@@ -57,11 +57,12 @@ extension Filter {
         throws(KraftError) -> Filter
     {
         let any = try JSONFields(json, known: nil, at: "\(path).")
-        try any.refuse(otherKinds + otherTests)
+        try any.refuse(unsupportedKinds + unsupportedTests)
         if any["key"] != nil {
             return try field(
                 JSONFields(
-                    json, known: ["key", "match", "range", "is_empty", "is_null"] + otherTests,
+                    json,
+                    known: ["key", "match", "range", "is_empty", "is_null"] + unsupportedTests,
                     at: "\(path)."))
         }
         guard let kind = ["has_id", "is_empty", "is_null"].first(where: { any[$0] != nil }) else {
@@ -83,9 +84,9 @@ extension Filter {
         let key = try PayloadPath(fields.required("key"))
         var parts: [Filter] = []
         if let match = try fields.object(
-            "match", known: ["value", "any", "except", "text"] + otherMatches)
+            "match", known: ["value", "any", "except", "text"] + unsupportedMatches)
         {
-            try match.refuse(otherMatches)
+            try match.refuse(unsupportedMatches)
             func terms(_ name: String, _ items: [JSON]) throws(KraftError) -> Set<Term> {
                 let terms = items.compactMap(Term.init)
                 guard terms.count == items.count else {

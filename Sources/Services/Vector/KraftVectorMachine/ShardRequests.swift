@@ -35,7 +35,7 @@ package struct ShardQuery: Sendable {
     package var start: [UInt8] = []
     // For a search:
     /// The index of the vector to search, among the collection's vectors.
-    package var place = 0
+    package var vectorIndex = 0
     package var vector: [Float] = []
     /// HNSW's ef; 0 for an exact search.
     package var effort = 0
@@ -116,7 +116,7 @@ extension ShardQuery: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.write(
             raw: [work.rawValue] + [wantsPayloads, wantsVectors, keysAreIDs].map { $0 ? 1 : 0 })
-        for number in [limit, place, effort] { writer.write(UInt32(number)) }
+        for number in [limit, vectorIndex, effort] { writer.write(UInt32(number)) }
         for bytes in [filter, start] { writer.write(numbers: bytes) }
         writer.write(numbers: vector)
     }
@@ -128,7 +128,7 @@ extension ShardQuery: BinaryCodable {
             work, head[1] != 0, head[2] != 0, head[3] != 0
         )
         func number() throws(ByteReader.Malformed) -> Int { Int(try reader.read(UInt32.self)) }
-        (limit, place, effort) = (try number(), try number(), try number())
+        (limit, vectorIndex, effort) = (try number(), try number(), try number())
         (filter, start, vector) = (
             try reader.readNumbers(), try reader.readNumbers(), try reader.readNumbers()
         )

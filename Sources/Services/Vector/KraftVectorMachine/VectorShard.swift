@@ -93,8 +93,8 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine {
             }
         case .list: answer.fill(with: list(filter, query), query)
         case .search:
-            guard cache.vectors.indices.contains(query.place),
-                cache.vectors[query.place].size == query.vector.count
+            guard cache.vectors.indices.contains(query.vectorIndex),
+                cache.vectors[query.vectorIndex].size == query.vector.count
             else { return .unreadable }
             var search = Search(query, filter, cache.vectors)
             if filter?.ids != nil, query.keysAreIDs {
@@ -124,24 +124,24 @@ package struct VectorShard: RecordStateMachine, CachingStateMachine {
             \.1)
     }
 
-    /// The points that match, ascending by key, until `takes` returns false.
+    /// The points that match, ascending by key, until `body` returns false.
     private func visit(
-        _ filter: Filter?, _ query: ShardQuery, _ takes: ([UInt8], StoredPoint) -> Bool
+        _ filter: Filter?, _ query: ShardQuery, _ body: ([UInt8], StoredPoint) -> Bool
     ) {
-        func goesOn(_ key: [UInt8], _ point: StoredPoint?) -> Bool {
+        func visitIfMatching(_ key: [UInt8], _ point: StoredPoint?) -> Bool {
             guard let point, filter?.matches(key, point) ?? true else { return true }
-            return takes(key, point)
+            return body(key, point)
         }
         let start = query.keysAreIDs ? Array(query.start.prefix(PointID.sizeBytes)) : []
         let named = query.keysAreIDs ? filter?.ids?.map(\.bytes) : nil
         guard let keys = named ?? filter.flatMap({ cache.candidates(for: $0, in: records) }) else {
-            _ = records[from: start].allSatisfy { goesOn($0.key, $0.value) }
+            _ = records[from: start].allSatisfy { visitIfMatching($0.key, $0.value) }
             return
         }
         _ = keys.filter { !$0.lexicographicallyPrecedes(start) }.sorted {
             $0.lexicographicallyPrecedes($1)
         }
-        .allSatisfy { goesOn($0, records[$0]) }
+        .allSatisfy { visitIfMatching($0, records[$0]) }
     }
 }
 

@@ -45,7 +45,7 @@ final class OpenCollection: Sendable {
     }
 
     /// The limits of one batch of commands in flight.
-    private static let piece = (count: 1_000, sizeBytes: 4 << 20)
+    private static let batchLimit = (count: 1_000, sizeBytes: 4 << 20)
 
     /// The spec as it was when the collection was opened. `indexes` has the current indexes.
     let spec: CollectionSpec
@@ -143,14 +143,14 @@ final class OpenCollection: Sendable {
         var (rest, refused) = (commands[...], [PointCommand]())
         while !rest.isEmpty {
             var size = 0
-            let piece = rest.prefix(OpenCollection.piece.count).prefix { command in
+            let batch = rest.prefix(OpenCollection.batchLimit.count).prefix { command in
                 defer { size += command.point.sizeBytes }
-                return size < OpenCollection.piece.sizeBytes
+                return size < OpenCollection.batchLimit.sizeBytes
             }
-            rest = rest.dropFirst(piece.count)
+            rest = rest.dropFirst(batch.count)
             var failure: KraftError?
             for (command, result) in zip(
-                piece, await keyspace.propose(Array(piece), timeout: timeout))
+                batch, await keyspace.propose(Array(batch), timeout: timeout))
             {
                 switch result {
                 case .success(true): progress.doneCount += 1
@@ -173,7 +173,9 @@ final class OpenCollection: Sendable {
     ) async throws(KraftError) {
         var (query, progress) = (ShardQuery(.list), Progress())
         (query.limit, query.wantsPayloads) = (
-            min(OpenCollection.piece.count, OpenCollection.piece.sizeBytes / (size + 1) + 1), true
+            min(
+                OpenCollection.batchLimit.count,
+                OpenCollection.batchLimit.sizeBytes / (size + 1) + 1), true
         )
         // `done` has the finished points of this page. They are skipped when a conflict makes it
         // necessary to read the page again.

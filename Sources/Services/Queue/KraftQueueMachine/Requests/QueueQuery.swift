@@ -68,7 +68,7 @@ public struct QueueStatus: Hashable, Codable, BinaryCodable, Sendable {
 extension QueueAnswer: BinaryCodable {
     public func encode(into writer: inout ByteWriter) {
         switch self {
-        case .glance(let glance): QueueReply.leased([], glance).encode(into: &writer)
+        case .glance(let summary): QueueReply.leased([], summary).encode(into: &writer)
         case .outcomes(let outcomes): QueueReply.settled(outcomes).encode(into: &writer)
         case .refusal(let refusal): (refusal.map(QueueReply.refused) ?? .done).encode(into: &writer)
         case .queues(let queues):
@@ -88,7 +88,7 @@ extension QueueAnswer: BinaryCodable {
         default:
             rest = reader
             switch try QueueReply(from: &rest) {
-            case .leased(_, let glance): self = .glance(glance)
+            case .leased(_, let summary): self = .glance(summary)
             case .settled(let outcomes): self = .outcomes(outcomes)
             case .refused(let refusal): self = .refusal(refusal)
             case .done: self = .refusal(nil)

@@ -6,13 +6,13 @@ enum QueueAttributes {
     private static let unsupported = [
         "Policy", "KmsMasterKeyId", "KmsDataKeyReusePeriodSeconds", "RedriveAllowPolicy",
     ]
-    private static let ofFIFO = [
+    private static let fifoOnly = [
         "ContentBasedDeduplication", "DeduplicationScope", "FifoThroughputLimit",
     ]
 
     /// All attribute names that a client may ask for.
     static let names =
-        unsupported + ofFIFO + [
+        unsupported + fifoOnly + [
             "All", "QueueArn", "ApproximateNumberOfMessages",
             "ApproximateNumberOfMessagesNotVisible",
             "ApproximateNumberOfMessagesDelayed", "CreatedTimestamp", "LastModifiedTimestamp",
@@ -92,7 +92,7 @@ enum QueueAttributes {
             }
             return value.lowercased() == first.lowercased()
         }
-        guard settings.isFIFO || !ofFIFO.contains(name) else {
+        guard settings.isFIFO || !fifoOnly.contains(name) else {
             throw SQSError("InvalidAttributeName", "\(name): only FIFO queues have it")
         }
         switch name {

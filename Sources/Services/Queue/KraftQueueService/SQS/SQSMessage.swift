@@ -20,7 +20,7 @@ struct SQSMessage {
     init(_ fields: JSONFields, isFIFO: Bool) throws {
         body = try fields.required("MessageBody")
         guard !body.isEmpty else { throw SQSError.missing("MessageBody") }
-        guard body.isOfXML else {
+        guard body.isValidInXML else {
             throw SQSError(
                 "InvalidMessageContents", "MessageBody: has a character that XML doesn't allow")
         }
@@ -175,7 +175,8 @@ struct MessageAttribute {
         }
         type = try fields.text("DataType") ?? ""
         let kind = type.prefix { $0 != "." }
-        guard ["String", "Number", "Binary"].contains(kind), type.utf8.count <= 256, type.isOfXML
+        guard ["String", "Number", "Binary"].contains(kind), type.utf8.count <= 256,
+            type.isValidInXML
         else {
             throw SQSError.invalid(
                 "\(path).DataType: must be String, Number or Binary, perhaps with a suffix after a dot"
@@ -183,7 +184,7 @@ struct MessageAttribute {
         }
         let text = try fields.text(kind == "Binary" ? "BinaryValue" : "StringValue") ?? ""
         value = kind == "Binary" ? Array(Data(base64Encoded: text) ?? Data()) : Array(text.utf8)
-        guard !value.isEmpty, text.isOfXML, kind != "Number" || Double(text)?.isFinite == true
+        guard !value.isEmpty, text.isValidInXML, kind != "Number" || Double(text)?.isFinite == true
         else {
             throw SQSError.invalid("\(path): needs a value of the type \(kind)")
         }
@@ -205,7 +206,7 @@ struct MessageAttribute {
 
     /// The bytes that the attribute adds to the MD5 digest: name, type and value, each after its
     /// size in four big-endian bytes. One byte before the value is 1 for text and 2 for binary.
-    fileprivate var summed: [UInt8] {
+    fileprivate var digestInput: [UInt8] {
         func sized(_ bytes: [UInt8]) -> [UInt8] {
             withUnsafeBytes(of: UInt32(bytes.count).bigEndian) { Array($0) } + bytes
         }
@@ -218,13 +219,13 @@ extension [MessageAttribute] {
     var checksum: JSON? {
         isEmpty
             ? nil
-            : .string(Cryptography.md5(sorted { $0.name < $1.name }.flatMap(\.summed)).hex)
+            : .string(Cryptography.md5(sorted { $0.name < $1.name }.flatMap(\.digestInput)).hex)
     }
 }
 
 extension String {
     /// Whether XML allows all characters of the text, as SQS requires.
-    fileprivate var isOfXML: Bool {
+    fileprivate var isValidInXML: Bool {
         unicodeScalars.allSatisfy {
             $0 >= " "
                 ? $0.value != 0xFFFE && $0.value != 0xFFFF : $0 == "\t" || $0 == "\n" || $0 == "\r"

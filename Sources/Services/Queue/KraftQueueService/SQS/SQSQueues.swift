@@ -130,8 +130,8 @@ struct SQSQueues {
 
     /// Lists one page of queues. `NextToken` is the name of the first queue of the next page.
     func list() async throws -> JSON {
-        let isOfSources = call.action == .listDeadLetterSourceQueues
-        if isOfSources { _ = try await status() }
+        let listsSources = call.action == .listDeadLetterSourceQueues
+        if listsSources { _ = try await status() }
         let (prefix, limit) = (
             try call.fields.text("QueueNamePrefix") ?? "",
             try call.fields.integer("MaxResults", in: 1...SQSQueues.listLimit)
@@ -142,7 +142,8 @@ struct SQSQueues {
             from: max(prefix, call.fields.text("NextToken") ?? ""), .linearizable, call.timeout
         ) { status in
             guard status.name.hasPrefix(prefix) else { return false }
-            if call.shows(status.name), !isOfSources || status.settings.redrive?.queue == call.queue
+            if call.shows(status.name),
+                !listsSources || status.settings.redrive?.queue == call.queue
             {
                 names.append(status.name)
             }
@@ -150,7 +151,7 @@ struct SQSQueues {
         }
         let urls = JSON.array(names.prefix(count).map { .string(call.url(of: $0)) })
         let next = limit != nil && names.count > count ? JSON.string(names[count]) : nil
-        guard isOfSources else { return .sparse(["QueueUrls": urls, "NextToken": next]) }
+        guard listsSources else { return .sparse(["QueueUrls": urls, "NextToken": next]) }
         // This list is a required field.
         return next.map { ["queueUrls": urls, "NextToken": $0] } ?? ["queueUrls": urls]
     }

@@ -17,7 +17,7 @@ struct FieldIndex {
     /// With the room that arrays and the hash table keep for growing.
     var memoryBytes: Int { slotsByTerm.count * 128 + postingCount * 6 + numbers.capacity * 16 }
 
-    private var isOfWords: Bool { field.type == "text" }
+    private var indexesWords: Bool { field.type == "text" }
 
     /// Slots beyond `end` are left for later.
     mutating func add(_ point: StoredPoint?, at slot: UInt32) {
@@ -25,21 +25,21 @@ struct FieldIndex {
         if slot == end { end += 1 } else { staleCount += 1 }
         for value in point.flatMap({ path?.flatValues(in: $0.json) }) ?? [] {
             let terms =
-                isOfWords
+                indexesWords
                 ? Filter.Term.words(of: value) : Set(Filter.Term(value).map { [$0] } ?? [])
             for term in terms { slotsByTerm[term, default: []].append(slot) }
             postingCount += terms.count
-            if !isOfWords, let number = value.double { numbers.append((number, slot)) }
+            if !indexesWords, let number = value.double { numbers.append((number, slot)) }
         }
     }
 
     /// Those below `end`; nil if the index doesn't help with this condition.
     func candidates(for condition: Filter) -> [UInt32]? {
         switch condition {
-        case .oneOf(path, let terms) where !isOfWords: terms.flatMap { slotsByTerm[$0] ?? [] }
-        case .words(path, let words) where isOfWords:
+        case .oneOf(path, let terms) where !indexesWords: terms.flatMap { slotsByTerm[$0] ?? [] }
+        case .words(path, let words) where indexesWords:
             words.map { slotsByTerm[$0] ?? [] }.min { $0.count < $1.count }
-        case .range(path, let least, let most) where !isOfWords:
+        case .range(path, let least, let most) where !indexesWords:
             numbers.compactMap { $0.value >= least && $0.value <= most ? $0.slot : nil }
         default: nil
         }

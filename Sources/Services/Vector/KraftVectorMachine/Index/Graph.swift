@@ -83,11 +83,11 @@ struct Graph {
         return Array(unsafeUninitializedCapacity: effort + 1) { buffer, size in
             guard let pool = buffer.baseAddress else { return }
             (pool[0], size) = (first, 1)
-            var turn = 0
+            var cursor = 0
             (level == 0 ? lowest : upper).withUnsafeBufferPointer { lists in
-                while turn < size {
-                    let list = start(of: pool[turn].slot, on: level)
-                    pool[turn].slot |= done
+                while cursor < size {
+                    let list = start(of: pool[cursor].slot, on: level)
+                    pool[cursor].slot |= done
                     var fresh = 0
                     for index in 0..<Int(lists[list]) {
                         let slot = lists[list &+ 1 &+ index]
@@ -105,9 +105,9 @@ struct Graph {
                             index &-= 1
                         }
                         pool[index] = Neighbour(distance: distances[each], slot: slots[each])
-                        (size, turn) = (min(size &+ 1, effort), min(turn, index))
+                        (size, cursor) = (min(size &+ 1, effort), min(cursor, index))
                     }
-                    while turn < size, pool[turn].slot & done != 0 { turn &+= 1 }
+                    while cursor < size, pool[cursor].slot & done != 0 { cursor &+= 1 }
                 }
             }
             for index in 0..<size { pool[index].slot &= ~done }
@@ -135,7 +135,7 @@ struct Graph {
         guard var nearest = descend(ruler, to: top) else { return }
         for level in (0...min(top, entry?.level ?? 0)).reversed() {
             let found = walk(ruler, from: nearest, on: level, effort: buildEffort)
-            let chosen = spread(found, limit: linkCount, ruler)
+            let chosen = selectNeighbours(found, limit: linkCount, ruler)
             setLinks(of: slot, on: level, to: chosen)
             for other in chosen { link(other, to: slot, on: level, ruler) }
             nearest = found[0]
@@ -151,7 +151,7 @@ struct Graph {
     }
 
     /// Leaves out those that are nearer to a chosen one than to the slot itself, so that links lead in all directions.
-    private func spread(_ sorted: [Neighbour], limit: Int, _ ruler: Ruler) -> [UInt32] {
+    private func selectNeighbours(_ sorted: [Neighbour], limit: Int, _ ruler: Ruler) -> [UInt32] {
         var chosen: [UInt32] = []
         chosen.reserveCapacity(limit)
         for candidate in sorted where chosen.count < limit {
@@ -176,7 +176,7 @@ struct Graph {
             let sorted = zip(distances, links).map(Neighbour.init).sorted {
                 $0.distance < $1.distance
             }
-            links = spread(sorted, limit: capacity(on: level), ruler)
+            links = selectNeighbours(sorted, limit: capacity(on: level), ruler)
         }
         setLinks(of: slot, on: level, to: links)
     }

@@ -124,12 +124,13 @@ struct PointIndex {
 
     /// - `changed`: the keys that are left out.
     func run(_ search: inout Search, without changed: [[UInt8]]) {
-        precondition(codes[search.query.place].count == slots.count, "each slot must have one code")
         precondition(
-            graphs[search.query.place].count == slots.count, "each slot must be in the graph")
+            codes[search.query.vectorIndex].count == slots.count, "each slot must have one code")
+        precondition(
+            graphs[search.query.vectorIndex].count == slots.count, "each slot must be in the graph")
         let hidden = Set(changed.compactMap { slotsByKey[$0] })
-        let probe = codes[search.query.place].probe(search.query.vector[...])
-        codes[search.query.place].withRuler(probe) { ruler in
+        let probe = codes[search.query.vectorIndex].probe(search.query.vector[...])
+        codes[search.query.vectorIndex].withRuler(probe) { ruler in
             if let candidates = candidates(for: search.filter) {
                 scan(Array(candidates), &search, hidden, ruler)
             } else if !walk(&search, hidden, ruler, probe) {
@@ -146,7 +147,7 @@ struct PointIndex {
     private func walk(
         _ search: inout Search, _ hidden: Set<UInt32>, _ ruler: Ruler, _ probe: Codes.Probe
     ) -> Bool {
-        let (index, limit) = (search.query.place, search.query.limit)
+        let (index, limit) = (search.query.vectorIndex, search.query.limit)
         var effort = max(search.query.effort, limit)
         let needed = max(limit, effort / 2)
         // A step of the walk costs about as much as 30 of a scan.
@@ -182,7 +183,7 @@ struct PointIndex {
 
     /// Without a filter it touches no point, each of which would miss the processor's cache.
     private func isUsable(_ slot: UInt32, for search: Search, _ hidden: Set<UInt32>) -> Bool {
-        guard (slots[Int(slot)].point?.mask ?? 0) >> search.query.place & 1 == 1,
+        guard (slots[Int(slot)].point?.mask ?? 0) >> search.query.vectorIndex & 1 == 1,
             hidden.isEmpty || !hidden.contains(slot)
         else { return false }
         guard let filter = search.filter, let point = slots[Int(slot)].point else { return true }
@@ -193,7 +194,7 @@ struct PointIndex {
     private func scan(
         _ some: [UInt32], _ search: inout Search, _ hidden: Set<UInt32>, _ ruler: Ruler
     ) {
-        let (codes, head) = (codes[search.query.place], ruler.head)
+        let (codes, head) = (codes[search.query.vectorIndex], ruler.head)
         var distances = [Float](repeating: 0, count: some.count)
         ruler.measure(some, count: some.count, into: &distances)
         for (slot, rough) in zip(some, distances) {

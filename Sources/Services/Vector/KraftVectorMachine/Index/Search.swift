@@ -1,6 +1,6 @@
 /// A search in one shard, and the nearest points that it has found so far.
 struct Search {
-    /// `query.place` is an index in `vectors`, and `query.vector` has that vector's size.
+    /// `query.vectorIndex` is an index in `vectors`, and `query.vector` has that vector's size.
     let query: ShardQuery
     let filter: Filter?
     private let vectors: [VectorSpec]
@@ -13,16 +13,18 @@ struct Search {
 
     init(_ query: ShardQuery, _ filter: Filter?, _ vectors: [VectorSpec]) {
         precondition(
-            query.vector.count == vectors[query.place].size,
+            query.vector.count == vectors[query.vectorIndex].size,
             "the shard must have checked the size of the query's vector")
         (self.query, self.filter, self.vectors, measure) = (
-            query, filter, vectors, vectors[query.place].distance
+            query, filter, vectors, vectors[query.vectorIndex].distance
         )
     }
 
     /// Measures a point exactly. Each may come once.
     mutating func consider(_ key: [UInt8], _ point: StoredPoint, isAccepted: Bool = false) {
-        guard query.limit > 0, let vector = point.vector(query.place, of: vectors) else { return }
+        guard query.limit > 0, let vector = point.vector(query.vectorIndex, of: vectors) else {
+            return
+        }
         let distance = measure.between(query.vector, vector)
         guard distance <= bound, isAccepted || filter?.matches(key, point) ?? true else { return }
         found.append(Hit(key, point, distance: distance))

@@ -90,13 +90,13 @@ final class ShardCache: @unchecked Sendable {
             guard records.count >= ShardCache.leastCount else { return nil }
             replaceIndex(by: PointIndex(vectors, like: records))
         }
-        let isBehind = follow(records)
-        let isRenewing = renew(records)
+        let isBehind = catchUp(records)
+        let isRebuilding = rebuild(records)
         let hasFieldWork = lock.sync(flags: .barrier) { index?.tendFields(indexes()) ?? false }
         fieldBytes.store(
             (index?.fieldBytes ?? 0) + (successor?.fieldBytes ?? 0), ordering: .relaxed)
         save(file)
-        return isBehind || isRenewing || hasFieldWork ? .zero : ShardCache.restTime
+        return isBehind || isRebuilding || hasFieldWork ? .zero : ShardCache.restTime
     }
 
     private func replaceIndex(by other: PointIndex?) {
@@ -104,7 +104,7 @@ final class ShardCache: @unchecked Sendable {
     }
 
     /// Applies some of the records' changes to the index. Returns true if there is more to do.
-    private func follow(_ records: Records<StoredPoint>) -> Bool {
+    private func catchUp(_ records: Records<StoredPoint>) -> Bool {
         precondition(index != nil, "there must be an index to bring up to date")
         let wasAtStart = next.index.isEmpty
         var changes = ShardCache.step(records, since: index?.base, from: &next.index)[...]
@@ -122,7 +122,7 @@ final class ShardCache: @unchecked Sendable {
     }
 
     /// Takes a step in rebuilding the index, if that is due. Returns true if there is more to do.
-    private func renew(_ records: Records<StoredPoint>) -> Bool {
+    private func rebuild(_ records: Records<StoredPoint>) -> Bool {
         if successor == nil {
             guard 2 * slotCount > 3 * records.count, replayEnd <= .now else { return false }
             successor = PointIndex(vectors, like: records)
@@ -132,7 +132,7 @@ final class ShardCache: @unchecked Sendable {
         for change in ShardCache.step(records, since: successor?.base, from: &next.successor) {
             successor?.apply(change, from: &source)
         }
-        // One pass is enough. `follow` adds what has changed behind it.
+        // One pass is enough. `catchUp` adds what has changed behind it.
         guard next.successor.isEmpty else { return true }
         replaceIndex(by: successor.take())
         saved.slotCount = -1

@@ -10,7 +10,7 @@ struct PointView {
     /// The payload paths to keep or to drop. Nil if no payload is returned.
     private let payload: (paths: [PayloadPath], keeps: Bool)?
     /// The indexes of the vectors to return. Nil if no vectors are returned.
-    private let places: [Int]?
+    private let vectorIndexes: [Int]?
 
     /// - `showsPayload`, `showsVectors`: the defaults, for a request that doesn't choose.
     init(
@@ -30,9 +30,9 @@ struct PointView {
         }
         let name = fields["with_vector"] == nil ? "with_vectors" : "with_vector"
         if case .bool(let isShown) = fields[name] ?? .bool(showsVectors) {
-            places = isShown ? Array(vectors.indices) : nil
+            vectorIndexes = isShown ? Array(vectors.indices) : nil
         } else {
-            places = Set(
+            vectorIndexes = Set(
                 try fields.texts(name).map { each throws(KraftError) in
                     try spec.position(of: each, for: name)
                 }
@@ -45,7 +45,7 @@ struct PointView {
 
     func query(_ work: ShardQuery.Work) -> ShardQuery {
         var query = ShardQuery(work)
-        (query.wantsPayloads, query.wantsVectors) = (payload != nil, places != nil)
+        (query.wantsPayloads, query.wantsVectors) = (payload != nil, vectorIndexes != nil)
         return query
     }
 
@@ -64,8 +64,8 @@ struct PointView {
                     value: paths.isEmpty && !keeps
                         ? hit.point.json : hit.point.json.selecting(paths, keeps: keeps)))
         }
-        guard let places else { return .object(members) }
-        let named = places.compactMap { index in
+        guard let vectorIndexes else { return .object(members) }
+        let named = vectorIndexes.compactMap { index in
             hit.point.vector(index, of: vectors).map {
                 JSON.Member(name: vectors[index].name, value: .floats(Array($0)))
             }

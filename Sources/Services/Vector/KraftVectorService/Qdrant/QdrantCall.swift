@@ -50,7 +50,8 @@ struct QdrantCall: Sendable {
         switch operation {
         case .list, .create, .exists, .drop, .createIndex, .dropIndex:
             return try await CollectionCalls(call: self).result()
-        case .query, .queryBatch: if let result = await guessedResult() { return try result.get() }
+        case .query, .queryBatch:
+            if let result = await optimisticResult() { return try result.get() }
         default: break
         }
         let collection = try await collections.existing(
@@ -68,7 +69,7 @@ struct QdrantCall: Sendable {
     /// Searches optimistically in the open collection of this name, while it checks the name in the
     /// catalog. The two reads then share one round trip to the other nodes. Returns nil if no such
     /// collection is open, or if the catalog doesn't confirm it.
-    private func guessedResult() async -> Result<JSON, KraftError>? {
+    private func optimisticResult() async -> Result<JSON, KraftError>? {
         guard let known = collections.ifOpen(named: name) else { return nil }
         let asking = Task { () -> Result<JSON, KraftError> in
             do throws(KraftError) {
@@ -104,8 +105,8 @@ extension JSON {
 extension JSONFields {
     func ids(_ name: String) throws(KraftError) -> [PointID]? {
         guard let items = try list(name) else { return nil }
-        return try items.indices.map { place throws(KraftError) in
-            try PointID(items[place], at: "\(name)[\(place)]")
+        return try items.indices.map { index throws(KraftError) in
+            try PointID(items[index], at: "\(name)[\(index)]")
         }
     }
 }

@@ -8,7 +8,7 @@ struct ReadCalls {
     static let pointLimit = 10_000
     private static let batchLimit = 256
     private static let defaultEffort = 64
-    private static let otherQueries = [
+    private static let unsupportedQueries = [
         "recommend", "discover", "context", "order_by", "fusion", "rrf", "dbsf", "formula",
         "sample", "relevance_feedback", "text",
     ]
@@ -156,7 +156,7 @@ struct ReadCalls {
     ) async throws(KraftError) -> [Hit] {
         var (input, mmr): (JSON, JSONFields?) = (fields["query"] ?? .null, nil)
         if case .object = input, input["indices"] == nil, input["model"] == nil {
-            if let other = ReadCalls.otherQueries.first(where: { input[$0] != nil }) {
+            if let other = ReadCalls.unsupportedQueries.first(where: { input[$0] != nil }) {
                 throw KraftError(.notImplemented, "\(path)query.\(other): isn't supported")
             }
             let nearest = try JSONFields(input, known: ["nearest", "mmr"], at: "\(path)query.")
@@ -174,7 +174,7 @@ struct ReadCalls {
             throw mmr.refusal("diversity", "must be from 0 to 1")
         }
         var (query, filter) = (view.query(.search), fields["filter"])
-        query.place = index
+        query.vectorIndex = index
         let shown = try fields.integer("limit") ?? 10
         query.limit =
             try mmr?.integer("candidates_limit", in: 0...1_000) ?? (mmr == nil ? count : shown)

@@ -114,11 +114,11 @@ struct WriteCalls {
         else {
             throw batch.refusal("ids", "there must be as many vectors and payloads")
         }
-        return try ids.indices.map { place throws(KraftError) in
+        return try ids.indices.map { index throws(KraftError) in
             try command(
-                ids[place],
-                .object(columns.map { .init(name: $0.name, value: $0.vectors?[place] ?? .null) }),
-                payloads?[place])
+                ids[index],
+                .object(columns.map { .init(name: $0.name, value: $0.vectors?[index] ?? .null) }),
+                payloads?[index])
         }
     }
 
@@ -132,14 +132,14 @@ struct WriteCalls {
         if case .object(let members) = vectors, vectors["indices"] == nil, vectors["model"] == nil {
             named = members
         }
-        let placed = try named.map { each throws(KraftError) in
+        let indexed = try named.map { each throws(KraftError) in
             if each.value["indices"] != nil {
                 throw KraftError(.notImplemented, "point \(id): sparse vectors aren't supported")
             }
             return (try spec.position(of: each.name, for: "point \(id)"), each.value)
         }
         var point = StoredPoint()
-        for (index, json) in placed.sorted(by: { $0.0 < $1.0 }) {
+        for (index, json) in indexed.sorted(by: { $0.0 < $1.0 }) {
             let vector = try spec.vector(json, at: index, for: "point \(id)")
             point.floats = point.floats.isEmpty ? vector : point.floats + vector
             point.mask |= 1 << index
