@@ -46,13 +46,13 @@ extension Engine {
             requestEntries(slot, at: first)
             return nil
         }
-        let most = first + (Engine.applyLimit - 1)
-        let isDetached = groups[slot].machine != .onLoop
-        var end = min(isDetached ? commit : min(run.last, commit), most).next
-        var mark: LogIndex?
+        let lastAllowed = first + (Engine.applyLimit - 1)
+        let isOffLoop = groups[slot].machine != .onLoop
+        var end = min(isOffLoop ? commit : min(run.last, commit), lastAllowed).next
+        var comparedIndex: LogIndex?
         if comparisons.hasMarks {
-            mark = comparisons.mark(of: slot, groups[slot].serial, from: first)
-            if let mark { end = min(end, mark.next) }
+            comparedIndex = comparisons.mark(of: slot, groups[slot].serial, from: first)
+            if let comparedIndex { end = min(end, comparedIndex.next) }
         }
         let hasKeyRange = groups[slot].hasKeyRange
         applyScratch.count = 0
@@ -74,7 +74,7 @@ extension Engine {
             } else if kind == .keyRange {
                 // It may divide the state, so it is applied alone.
                 guard index == first else { break }
-                return prepareRangeOrder(slot, index, bytes, isCompared: mark == index)
+                return prepareRangeOrder(slot, index, bytes, isCompared: comparedIndex == index)
             } else {
                 takeEntry(slot, index, kind, bytes, hasKeyRange: hasKeyRange)
             }
@@ -86,7 +86,7 @@ extension Engine {
             }
         }
         stampsApplied(slot, now: turnTime)
-        let isCompared = mark == index.previous
+        let isCompared = comparedIndex == index.previous
         if isCompared { comparisons.reached(slot) }
         guard applyScratch.count > 0 || advance != nil || isCompared else {
             settleSessions(slot, ReplyBuffer(), upTo: index.previous)
@@ -142,32 +142,32 @@ extension Engine {
         hasKeyRange: Bool
     ) {
         switch kind {
-        case .command: takeCommand(slot, index, bytes, hasKeyRange: hasKeyRange)
+        case .command: collectUnrouted(slot, index, bytes, hasKeyRange: hasKeyRange)
         case .stampedCommand:
             takeStamp(slot, bytes)
-            takeCommand(slot, index, EntryStamp.rest(bytes), hasKeyRange: hasKeyRange)
-        case .routedCommand: takeRouted(slot, index, bytes)
+            collectUnrouted(slot, index, EntryStamp.rest(bytes), hasKeyRange: hasKeyRange)
+        case .routedCommand: collectRouted(slot, index, bytes)
         case .stampedRoutedCommand:
             takeStamp(slot, bytes)
-            takeRouted(slot, index, EntryStamp.rest(bytes))
+            collectRouted(slot, index, EntryStamp.rest(bytes))
         case .membership: membershipApplied(slot, bytes)
         case .session: changeSessions(slot, index, bytes)
         case .sessionCommand: takeSessionCommand(slot, index, bytes)
         case .noOp: if bytes.isEmpty { groups[slot].sessions?.table.leaderChanged() }
         case .earlyCommand, .earlyRoutedCommand, .earlySessionCommand:
-            takeEarly(slot, index, kind, bytes)
+            collectEarly(slot, index, kind, bytes)
         case .earlyNoOp, .withheld, .advance, .keyRange, nil: break
         }
     }
 
     /// All entries of a run have the same term, so either all of its commands are early or none.
     @inline(never)
-    private mutating func takeEarly(
+    private mutating func collectEarly(
         _ slot: GroupSlot, _ index: LogIndex, _ kind: EntryKind?, _ bytes: UnsafeRawBufferPointer
     ) {
         applyScratch.isEarly = true
         switch kind {
-        case .earlyRoutedCommand: takeRouted(slot, index, bytes)
+        case .earlyRoutedCommand: collectRouted(slot, index, bytes)
         case .earlySessionCommand: takeSessionCommand(slot, index, bytes)
         default: collect(slot, index, bytes)
         }
@@ -176,14 +176,14 @@ extension Engine {
     /// A group that keeps track of its keys can't tell which of them a command without a route is
     /// about.
     @inline(__always)
-    private mutating func takeCommand(
+    private mutating func collectUnrouted(
         _ slot: GroupSlot, _ index: LogIndex, _ command: UnsafeRawBufferPointer, hasKeyRange: Bool
     ) {
         if hasKeyRange { return refuseStale(slot, at: index) }
         collect(slot, index, command)
     }
 
-    private mutating func takeRouted(
+    private mutating func collectRouted(
         _ slot: GroupSlot, _ index: LogIndex, _ bytes: UnsafeRawBufferPointer
     ) {
         let epoch = UInt64(littleEndian: bytes.loadUnaligned(as: UInt64.self))

@@ -32,30 +32,31 @@ extension Engine {
         let membership = groups[slot].raft.membership
         let missing = groups[slot].missingOn
         var present = MemberSet()
-        var without: [NodeID] = []
-        var away: [NodeID] = []
+        var lacking: [NodeID] = []
+        var unreachable: [NodeID] = []
         for (position, member) in membership.members.enumerated()
         where membership.kind(of: position) != .learner {
             if member.node == configuration.node {
                 present.insert(position)
             } else if !peers.isAlive(member.node) {
-                away.append(member.node)
+                unreachable.append(member.node)
             } else if missing.contains(member.node) {
-                without.append(member.node)
+                lacking.append(member.node)
             } else {
                 present.insert(position)
             }
         }
         guard !membership.isQuorum(present) else { return nil }
-        let total = present.count + without.count + away.count
+        let total = present.count + lacking.count + unreachable.count
         var reasons: [String] = []
-        if !away.isEmpty {
-            reasons.append("\(away.count) of \(total) voters can't be reached (\(names(away)))")
+        if !unreachable.isEmpty {
+            reasons.append(
+                "\(unreachable.count) of \(total) voters can't be reached (\(names(unreachable)))")
         }
-        if !without.isEmpty {
+        if !lacking.isEmpty {
             let have = present.count == 1 ? "has" : "have"
             reasons.append(
-                "\(present.count) of \(total) voters \(have) this group (not \(names(without)))")
+                "\(present.count) of \(total) voters \(have) this group (not \(names(lacking)))")
         }
         return reasons.joined(separator: ", ")
     }
@@ -86,9 +87,9 @@ extension Engine {
             let want = wantOfVoters(in: slot).map { ": \($0)" } ?? ""
             return "a majority of \(voters)" + want
         }
-        let away = late.filter { $0 != configuration.node && !peers.isAlive($0) }
+        let unreachable = late.filter { $0 != configuration.node && !peers.isAlive($0) }
         return "\(names(late)) to catch up"
-            + (away.isEmpty ? "" : " (\(names(away)) can't be reached)")
+            + (unreachable.isEmpty ? "" : " (\(names(unreachable)) can't be reached)")
     }
 
     /// Why a membership change of a group can't begin now, as far as this node knows.

@@ -37,7 +37,7 @@ extension Engine {
             }
             startTransfer(slot, to: transfer.target, now: now)
         case .unknownReplica(let unknown): onUnknownReplica(index, unknown)
-        case .damagedReplica(let told): onDamagedReplica(index, told, now: now)
+        case .damagedReplica(let report): onDamagedReplica(index, report, now: now)
         case .inquiry(let inquiry): onInquiry(index, inquiry, now: now)
         case .invitation(let invitation)
         where isImplausible(
@@ -50,7 +50,7 @@ extension Engine {
             badFrame(index, "an impossible generation of a node", now: now)
         case .roster(let entries): onRoster(entries, now: now)
         case .folders(let folders): onFolders(folders)
-        case .formats(let told): onFormats(index, told, now: now)
+        case .formats(let report): onFormats(index, report, now: now)
         case .durable(let batch): roster.heard(durable: batch, at: index)
         case .info(let info): peers[index].report.info = info
         case .reach(let nodes):
@@ -61,7 +61,7 @@ extension Engine {
             diskReportsChanged()
         case .server(let bytes): onServerMessage(index, bytes)
         case .compare(let wanted): onCompare(index, wanted)
-        case .digest(let told): onDigest(index, told)
+        case .digest(let report): onDigest(index, report)
         case .change(let change): onForwardedChange(index, change, now: now)
         case .changeReply(let reply): onChangeReply(index, reply, now: now)
         case .fetch(let fetch): onFetch(index, fetch, now: now)
@@ -161,9 +161,10 @@ extension Engine {
         guard !declined.isEmpty, hasLogRoom,
             log.waitingBytes <= configuration.limits.logQueueBytes / 2
         else { return }
-        for one in declined.takeAll() where groups.holds(one.slot, one.serial) {
-            groups[one.slot].raft.declined(one.append, by: one.from, effects: &raftEffects)
-            absorb(one.slot, now: now)
+        for waiting in declined.takeAll() where groups.holds(waiting.slot, waiting.serial) {
+            groups[waiting.slot].raft.declined(
+                waiting.append, by: waiting.from, effects: &raftEffects)
+            absorb(waiting.slot, now: now)
         }
     }
 
@@ -379,11 +380,11 @@ extension Engine {
     private func available(
         _ slot: GroupSlot, from first: LogIndex, most: Int, limitBytes: Int
     ) -> (count: Int, byteCount: Int) {
-        guard var index = groups[slot].index.position(of: first) else { return (0, 0) }
+        guard var runIndex = groups[slot].index.position(of: first) else { return (0, 0) }
         var count = 0
         var byteCount = 0
-        while count < most, index < groups[slot].index.runCount {
-            let run = groups[slot].index.run(at: index)
+        while count < most, runIndex < groups[slot].index.runCount {
+            let run = groups[slot].index.run(at: runIndex)
             guard let payload = log.payload(at: run.position, count: Int(run.payloadCount))
             else { break }
             let skip = first + count - run.first
@@ -392,7 +393,7 @@ extension Engine {
             if skip == 0, rest <= most - count, run.usedCount > 0, Int(run.usedCount) <= room {
                 count += rest
                 byteCount += Int(run.usedCount)
-                index += 1
+                runIndex += 1
                 continue
             }
             let start = EntryRun.size(payload, count: skip)
@@ -402,7 +403,7 @@ extension Engine {
             count += fitting.count
             byteCount += fitting.size
             if fitting.count < rest { break }
-            index += 1
+            runIndex += 1
         }
         return (count, byteCount)
     }
@@ -410,11 +411,11 @@ extension Engine {
     private func copyEntries(
         _ slot: GroupSlot, from first: LogIndex, count: Int, to target: UnsafeMutableRawPointer
     ) {
-        guard var index = groups[slot].index.position(of: first) else { return }
+        guard var runIndex = groups[slot].index.position(of: first) else { return }
         var target = target
         var copied = 0
         while copied < count {
-            let run = groups[slot].index.run(at: index)
+            let run = groups[slot].index.run(at: runIndex)
             guard let payload = log.payload(at: run.position, count: Int(run.payloadCount))
             else { preconditionFailure("entries went away between look and copy") }
             let skip = first + copied - run.first
@@ -426,7 +427,7 @@ extension Engine {
             if let source = tail.baseAddress { target.copyMemory(from: source, byteCount: size) }
             target += size
             copied += taken
-            index += 1
+            runIndex += 1
         }
     }
 }

@@ -10,8 +10,8 @@ import RaftCore
 extension Engine {
     /// Runs about once a second.
     mutating func checkReach(now: Instant) {
-        let writers = peers.indices.filter { isFitToLead($0) }
-        let reach = writers.map { peers[$0].node }
+        let healthyPeers = peers.indices.filter { isFitToLead($0) }
+        let reach = healthyPeers.map { peers[$0].node }
         let reporters = peers.indices.filter { hasFreshReach($0, now: now) }
         for index in peers.indices where !peers[index].liveness.isAlive {
             let since = peers[index].liveness.heardByOthersSince
@@ -21,10 +21,11 @@ extension Engine {
         let isNeeded = reporters.contains { index in
             reach.contains { $0 != peers[index].node && !peers[index].report.reach.contains($0) }
         }
-        guard isNeeded || writers.count < peers.indices.count(where: { !roster[$0].hasLeft }) else {
+        guard isNeeded || healthyPeers.count < peers.indices.count(where: { !roster[$0].hasLeft })
+        else {
             return
         }
-        sendReach(writers, now: now)
+        sendReach(healthyPeers, now: now)
         // A burdened leader hands over anyway.
         guard !disk.isBurdened else { return }
         avoidCutLinks(reach, now: now)
@@ -88,8 +89,8 @@ extension Engine {
         // The same broken link may also cut other nodes off. Ignore what they reported before they
         // could have noticed.
         var lastHeard = Instant.zero
-        for position in peers.indices where !peers[position].liveness.isAlive {
-            lastHeard = max(lastHeard, peers[position].liveness.lastHeard ?? .zero)
+        for index in peers.indices where !peers[index].liveness.isAlive {
+            lastHeard = max(lastHeard, peers[index].liveness.lastHeard ?? .zero)
         }
         let since = lastHeard + configuration.timing.electionTimeout
         for slot in groups.slots where groups.isLive(slot) && groups[slot].raft.isLeader {
@@ -113,9 +114,9 @@ extension Engine {
     }
 
     /// Names only the nodes that were heard from just now.
-    private mutating func sendReach(_ writers: [Int], now: Instant) {
+    private mutating func sendReach(_ healthyPeers: [Int], now: Instant) {
         let span = Nanoseconds(configuration.timing.electionTimeout.rawValue / 2)
-        let heard = writers.filter { now <= (peers[$0].liveness.lastHeard ?? .zero) + span }
+        let heard = healthyPeers.filter { now <= (peers[$0].liveness.lastHeard ?? .zero) + span }
         var writer = ByteWriter()
         writer.write(MessageTag.reach.rawValue)
         writer.write(UInt16(clamping: heard.count))

@@ -235,9 +235,9 @@ struct FrameWriter {
             larger.count = block.count
             block = larger
         }
-        let index = block.base + block.count
+        let target = block.base + block.count
         if advance { block.count += count }
-        return index
+        return target
     }
 
     mutating func seal(_ kind: FrameKind, format: some WireFormat) {

@@ -243,14 +243,14 @@ enum MessageTag: UInt8 {
 struct FieldWriter {
     private(set) var place: UnsafeMutableRawPointer
 
-    init(_ index: UnsafeMutableRawPointer, _ tag: MessageTag) {
-        self.place = index
+    init(_ target: UnsafeMutableRawPointer, _ tag: MessageTag) {
+        self.place = target
         put(tag.rawValue)
     }
 
     /// The start of a Raft message.
-    init(_ index: UnsafeMutableRawPointer, _ tag: MessageTag, _ envelope: RaftEnvelope) {
-        self.place = index
+    init(_ target: UnsafeMutableRawPointer, _ tag: MessageTag, _ envelope: RaftEnvelope) {
+        self.place = target
         put(tag.rawValue | (envelope.hasIDs ? MessageTag.replicaIDs : 0))
         put(envelope.group.rawValue)
         if envelope.hasIDs {
@@ -306,12 +306,12 @@ enum WireMessage {
         return envelope.size + 8 + body
     }
 
-    /// Writes `size(message)` bytes at `index`; `entriesCount` bytes of entries will follow.
+    /// Writes `size(message)` bytes at `target`; `entriesCount` bytes of entries will follow.
     static func write(
         _ message: Message, _ envelope: RaftEnvelope, entriesCount: Int,
-        to index: UnsafeMutableRawPointer
+        to target: UnsafeMutableRawPointer
     ) {
-        var out = FieldWriter(index, tag(message), envelope)
+        var out = FieldWriter(target, tag(message), envelope)
         out.put(message.term.rawValue)
         switch message {
         case .append(let m):

@@ -140,7 +140,7 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
 
     /// For each file, the indexes of the parts that it may have keys of. The parts must be
     /// disjoint.
-    private func takers(among parts: [KeyPart]) -> [[Int]] {
+    private func recipients(among parts: [KeyPart]) -> [[Int]] {
         var indexes: [KeyPart: Int] = [:]  // ordered: only for look-ups
         for (index, part) in parts.enumerated() { indexes[part] = index }
         return files.map { file -> [Int] in
@@ -155,8 +155,8 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
     /// About how many bytes the files have that groups with these keys get, for each of them.
     package func byteCounts(for parts: [KeyPart]) -> [UInt64] {
         var counts = parts.map { _ in UInt64(0) }
-        for (file, takers) in zip(files, self.takers(among: parts)) {
-            for index in takers { counts[index] += file.byteCount / UInt64(takers.count) }
+        for (file, recipients) in zip(files, self.recipients(among: parts)) {
+            for index in recipients { counts[index] += file.byteCount / UInt64(recipients.count) }
         }
         return counts
     }
@@ -171,17 +171,17 @@ package struct BackupContents<Machine: SplittableStateMachine & TransactionalSta
         var sessions: [SessionTable?] = parts.map { _ in nil }
         var united: SessionTable?
         var isExact = parts.map { _ in false }
-        let sources = zip(files, self.takers(among: parts))
-        for (summary, takers) in sources {
-            for index in takers { times[index] = max(times[index], summary.time) }
+        let sources = zip(files, self.recipients(among: parts))
+        for (summary, recipients) in sources {
+            for index in recipients { times[index] = max(times[index], summary.time) }
         }
-        for (summary, takers) in sources where !takers.isEmpty {
+        for (summary, recipients) in sources where !recipients.isEmpty {
             var file = try resolved(summary)
             if let table = unitesSessions ? file.state.sessions : file.state.sessions?.onlyBrief {
                 if united == nil { united = SessionTable() }
                 united?.unite(with: table, at: .zero)
             }
-            for index in takers {
+            for index in recipients {
                 let fits = summary.parcel == nil && summary.descriptor?.owned == parts[index]
                 if fits { (isExact[index], sessions[index]) = (true, file.state.sessions) }
                 let found = fits ? file.machine : file.machine.split(off: parts[index])

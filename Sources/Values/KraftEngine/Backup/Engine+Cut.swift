@@ -62,17 +62,18 @@ extension Engine {
     package func freeze(
         _ slot: GroupSlot, since mark: BackupMark, cut: UInt64, snapshot: () -> any StateSnapshot
     ) -> FrozenGroup? {
-        guard let now = backupMark(of: slot, firstPart: mark.owned), now.isUnchanged(since: mark),
-            !now.isClosed, !groups[slot].isApplying, mayPersist(slot),
-            let term = groups[slot].raft.log.term(at: now.appliedIndex)
+        guard let current = backupMark(of: slot, firstPart: mark.owned),
+            current.isUnchanged(since: mark),
+            !current.isClosed, !groups[slot].isApplying, mayPersist(slot),
+            let term = groups[slot].raft.log.term(at: current.appliedIndex)
         else { return nil }
         // Each file says which keys it has, so a reader can tell whether one is missing.
         var state = appliedState(of: slot)
-        state.keyRange = state.keyRange ?? KeyRangeState(descriptor: now.descriptor)
+        state.keyRange = state.keyRange ?? KeyRangeState(descriptor: current.descriptor)
         state.keyRange?.restoration = nil
-        let position = EntryPosition(index: now.appliedIndex, term: term)
+        let position = EntryPosition(index: current.appliedIndex, term: term)
         return FrozenGroup(
-            SnapshotName(group: now.id, position: position, nonce: cut), state, snapshot())
+            SnapshotName(group: current.id, position: position, nonce: cut), state, snapshot())
     }
 }
 

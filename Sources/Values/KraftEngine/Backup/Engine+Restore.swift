@@ -98,7 +98,7 @@ extension Engine {
             restoration.staged = []
             keyRange.descriptor.raiseVersions(above: slice.version, at: index)
             groups[slot].clockAdvanced(to: slice.time)
-            if let table = slice.sessions { takeSessions(table, slot) }
+            if let table = slice.sessions { restoreSessions(table, slot) }
             exchange = .unpack(slice.content)
         }
         keyRange.restoration = restoration
@@ -106,7 +106,7 @@ extension Engine {
         return exchange
     }
 
-    private mutating func takeSessions(_ table: SessionTable, _ slot: GroupSlot) {
+    private mutating func restoreSessions(_ table: SessionTable, _ slot: GroupSlot) {
         let own = sessions(of: slot)
         if own.table.isEmpty {
             own.table = table

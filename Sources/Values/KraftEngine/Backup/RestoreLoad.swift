@@ -3,13 +3,13 @@ import RaftCore
 
 /// What one group gets from a backup. It is cut into slices, so that no entry stops a node for long.
 package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable {
-    private struct Rest: Sendable {
+    private struct Remainder: Sendable {
         var machine: Machine
         var borders: ArraySlice<[UInt8]>
     }
 
     /// What hasn't been packed yet, the next last.
-    private var rests: [Rest]
+    private var remainders: [Remainder]
     private let time: GroupTime
     private let version: UInt64
     /// Encoded with the last slice.
@@ -23,12 +23,12 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
     ) {
         // By the keys themselves, because any number of them may have the same hash.
         let borders = machine.borders(in: KeyPart(allOf: .key), every: sliceSizeBytes)
-        rests = [Rest(machine: machine, borders: borders[...])]
+        remainders = [Remainder(machine: machine, borders: borders[...])]
         (self.time, self.version, self.sessions) = (time, version, sessions)
     }
 
     /// All keys of the group, until the first piece is taken.
-    package var machine: Machine? { pieceCount == 0 ? rests.first?.machine : nil }
+    package var machine: Machine? { pieceCount == 0 ? remainders.first?.machine : nil }
 
     /// The next piece for a group; nil after the last. Throws `tooLarge` if the state machine can't
     /// be cut into slices that a group takes.
@@ -45,7 +45,7 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
         pieceCount += 1
         return RestorePiece(
             attempt: plan.attempt, number: pieceCount - 1,
-            ends: !unsent.isEmpty ? .nothing : rests.isEmpty ? .group : .slice, bytes: bytes)
+            ends: !unsent.isEmpty ? .nothing : remainders.isEmpty ? .group : .slice, bytes: bytes)
     }
 
     /// Cuts and encodes all slices, which uses the load up. Returns the size of the largest.
@@ -58,22 +58,24 @@ package struct RestoreLoad<Machine: SplittableStateMachine & Sendable>: Sendable
     private mutating func nextEncodedSlice() -> [UInt8]? {
         guard let content = nextSlice()?.packed() else { return nil }
         return RestoreSlice(
-            time: time, version: version, sessions: rests.isEmpty ? sessions : nil, content: content
+            time: time, version: version, sessions: remainders.isEmpty ? sessions : nil,
+            content: content
         ).bytes
     }
 
     /// A split looks at all keys, so the state is halved again and again.
     private mutating func nextSlice() -> Machine? {
-        guard var rest = rests.popLast() else { return nil }
-        while !rest.borders.isEmpty {
-            let middle = rest.borders.startIndex + rest.borders.count / 2
-            if let upper = KeyPart(.key, from: rest.borders[middle]) {
-                let machine = rest.machine.split(off: upper)
-                rests.append(Rest(machine: machine, borders: rest.borders[(middle + 1)...]))
+        guard var remainder = remainders.popLast() else { return nil }
+        while !remainder.borders.isEmpty {
+            let middle = remainder.borders.startIndex + remainder.borders.count / 2
+            if let upper = KeyPart(.key, from: remainder.borders[middle]) {
+                let machine = remainder.machine.split(off: upper)
+                remainders.append(
+                    Remainder(machine: machine, borders: remainder.borders[(middle + 1)...]))
             }
-            rest.borders = rest.borders[..<middle]
+            remainder.borders = remainder.borders[..<middle]
         }
-        return rest.machine
+        return remainder.machine
     }
 }
 

@@ -41,9 +41,9 @@ package struct RestorePlan: Sendable {
     package func step(_ marks: [BackupMark], isOpening: Bool = false) -> Step {
         // A group that was merged into another gets nothing.
         let marks = marks.filter { !$0.owned.isEmpty || $0.descriptor.outgoing != nil }
-        func those(_ wanted: Standing) -> [BackupMark] { marks.filter { standing($0) == wanted } }
-        var used = those(.used).first
-        if those(.open).count == marks.count, !isOpening {
+        func groups(_ wanted: Standing) -> [BackupMark] { marks.filter { standing($0) == wanted } }
+        var used = groups(.used).first
+        if groups(.open).count == marks.count, !isOpening {
             // The restore is over. To repeat it must not look as if it had undone later writes.
             used = marks.first { $0.restoration?.phase != .open(digest: $0.digest) }
         }
@@ -51,9 +51,9 @@ package struct RestorePlan: Sendable {
             return .refuse(
                 used: used.name, cancel: marks.filter { $0.restoration?.isBlank == true })
         }
-        if case let unclosed = those(.unclosed), !unclosed.isEmpty { return .close(unclosed) }
-        if case let closed = those(.closed), !closed.isEmpty { return .load(closed) }
-        return .open(those(.whole))
+        if case let unclosed = groups(.unclosed), !unclosed.isEmpty { return .close(unclosed) }
+        if case let closed = groups(.closed), !closed.isEmpty { return .load(closed) }
+        return .open(groups(.whole))
     }
 
     /// Whether a group has all that it gets from the backup.

@@ -36,20 +36,20 @@ struct Comparison {
 
     /// Nil as long as all states are equal.
     var divergence: Divergence? {
-        let counts = digests.map { one in digests.count { $0.digest == one.digest } }
+        let counts = digests.map { report in digests.count { $0.digest == report.digest } }
         let most = counts.max() ?? 0
         guard most < digests.count, let position = counts.firstIndex(of: most) else { return nil }
-        let right = digests[position].digest
-        let isClear = zip(digests, counts).allSatisfy { $0.digest == right || $1 < most }
-        let odd = isClear ? digests.filter { $0.digest != right } : digests
-        return Divergence(index: index, nodes: odd.map(\.node).sorted())
+        let majorityDigest = digests[position].digest
+        let isClear = zip(digests, counts).allSatisfy { $0.digest == majorityDigest || $1 < most }
+        let differing = isClear ? digests.filter { $0.digest != majorityDigest } : digests
+        return Divergence(index: index, nodes: differing.map(\.node).sorted())
     }
 
     var isComplete: Bool { digests.count >= replicaCount }
 
     /// Whether more digests could still change who is right.
     var isOpen: Bool {
-        let most = digests.map { one in digests.count { $0.digest == one.digest } }.max() ?? 0
+        let most = digests.map { report in digests.count { $0.digest == report.digest } }.max() ?? 0
         return !isComplete && most * 2 <= replicaCount
     }
 }

@@ -29,21 +29,22 @@ extension Engine {
         writer.write(index.rawValue)
         writer.writeString(checks.machine(slot))
         for node in holders {
-            if let position = peers.readyPosition(of: node) { send(writer, to: position) }
+            if let peerIndex = peers.readyPosition(of: node) { send(writer, to: peerIndex) }
         }
     }
 
     /// The group's leader wants to know this replica's state at a future entry.
-    mutating func onCompare(_ index: Int, _ wanted: NodeMessage.Compare) {
+    mutating func onCompare(_ peerIndex: Int, _ wanted: NodeMessage.Compare) {
         guard let slot = groups.slot(of: wanted.group), groups[slot].isRunning,
-            groups[slot].raft.leader == peers[index].node, !groups[slot].isWitness,
+            groups[slot].raft.leader == peers[peerIndex].node, !groups[slot].isWitness,
             !groups[slot].isDamaged, !groups[slot].isRestoring
         else { return }
         let machine = checks.machine(slot)
         guard machine.isEmpty || wanted.machine.isEmpty || machine == wanted.machine else {
-            let other = "a \(wanted.machine.printable) on node \(peers[index].node)"
+            let other = "a \(wanted.machine.printable) on node \(peers[peerIndex].node)"
             return divide(
-                slot, "conflict: its state machine is a \(machine) here, but \(other)", at: index)
+                slot, "conflict: its state machine is a \(machine) here, but \(other)",
+                at: peerIndex)
         }
         guard groups[slot].appliedIndex < wanted.index else { return }
         comparisons.mark(slot, groups[slot].serial, at: wanted.index)
@@ -55,16 +56,16 @@ extension Engine {
         if groups[slot].raft.isLeader {
             return compare(slot, configuration.node, index, digest)
         }
-        guard let position = peers.readyPosition(of: groups[slot].raft.leader) else { return }
-        var out = FieldWriter(reserve(NodeMessage.Digest.size, to: position), .digest)
+        guard let peerIndex = peers.readyPosition(of: groups[slot].raft.leader) else { return }
+        var out = FieldWriter(reserve(NodeMessage.Digest.size, to: peerIndex), .digest)
         out.put(id.rawValue)
         out.put(index.rawValue)
         out.put(digest)
     }
 
-    mutating func onDigest(_ index: Int, _ told: NodeMessage.Digest) {
+    mutating func onDigest(_ peerIndex: Int, _ told: NodeMessage.Digest) {
         guard let slot = groups.slot(of: told.group), groups[slot].raft.isLeader else { return }
-        compare(slot, peers[index].node, told.index, told.digest)
+        compare(slot, peers[peerIndex].node, told.index, told.digest)
     }
 
     private mutating func compare(

@@ -57,14 +57,14 @@ enum LogMigration {
         guard let batch = BatchHeader.decode(block.bytes, at: offset, nonce: nonce),
             let records = batch.records(in: block.bytes, at: offset, nonce: nonce)
         else { return nil }
-        for (header, payload, index) in records {
+        for (header, payload, recordOffset) in records {
             let payload = UnsafeMutableRawBufferPointer(mutating: payload)
             switch header.kind {
             case .entries, .rewritten: convertRun(payload, count: header.count)
             case .nodeLists where !payload.isEmpty: payload[0] |= NodeLists.earlyFlag
             default: continue
             }
-            header.encode(to: block.base + index, nonce: nonce, offset: index)
+            header.encode(to: block.base + recordOffset, nonce: nonce, offset: recordOffset)
         }
         let byteCount = Int(batch.byteCount)
         SectorSums.seal(block.base + offset, byteCount: byteCount, nonce: nonce, offset: offset)

@@ -51,8 +51,8 @@ struct BootstrapMismatch {
                 named.append(node)
             }
         }
-        let friends = agreeing.count { node in !nodes.contains { $0.node == node } }
-        return friends * 2 <= named.count { !former.contains($0) }
+        let supporters = agreeing.count { node in !nodes.contains { $0.node == node } }
+        return supporters * 2 <= named.count { !former.contains($0) }
     }
 }
 

@@ -150,7 +150,7 @@ extension Engine {
 
     /// Answers an invitation to a different group with the same name, so that the leader there
     /// learns of this one.
-    mutating func tellOfGroup(_ slot: GroupSlot, to index: Int) {
+    mutating func reportConflictingGroup(_ slot: GroupSlot, to index: Int) {
         // A group without entries has never served anybody, so the other one can continue.
         guard groups[slot].raft.log.lastIndex > .zero else { return }
         var writer = ByteWriter()
@@ -162,7 +162,7 @@ extension Engine {
     }
 
     /// The answer to an invitation: the peer has a different group with this name.
-    mutating func hearOfGroup(_ record: GroupRecord, _ id: GroupID, at index: Int) {
+    mutating func onConflictingGroup(_ record: GroupRecord, _ id: GroupID, at index: Int) {
         guard let slot = groups.slot(named: record.name), groups[slot].id != id,
             groups[slot].incarnation == record.incarnation
         else { return }

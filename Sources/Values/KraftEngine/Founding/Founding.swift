@@ -85,10 +85,10 @@ public struct FoundingConflict: Hashable, Sendable, CustomStringConvertible {
 
     public var description: String {
         "this node was founded with \(own), but node \(node) with \(other)"
-            + (isOutvoted ? "; this node serves nothing" : "") + whereabouts
+            + (isOutvoted ? "; this node serves nothing" : "") + advice
     }
 
-    private var whereabouts: String {
+    private var advice: String {
         switch (holdings.own, holdings.other) {
         case (.nothing, .data):
             "; node \(node) has data and this one has none: start this one with --join, on a new folder"

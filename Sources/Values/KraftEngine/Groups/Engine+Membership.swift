@@ -133,7 +133,7 @@ extension Engine {
                 index, "an invitation whose group id doesn't match its contents", now: now)
         }
         if invitation.boot == NodeMessage.Invitation.isNoInvitation {
-            return hearOfGroup(record, id, at: index)
+            return onConflictingGroup(record, id, at: index)
         }
         if let former = groups.formerReplica(of: id), record.replica <= former { return }
         // A child's id says all about the split that it comes from.
@@ -161,12 +161,12 @@ extension Engine {
             guard raft.log.lastIndex == .zero, raft.hardState == HardState(),
                 here < record.incarnation || here == record.incarnation && !groups[slot].isOpened
             else {
-                // A split may choose a name that is in use here: see `isPendingSplitDue`.
+                // A split may choose a name that is in use here: see `needsFirstState`.
                 guard here == record.incarnation, record.origin == nil,
                     groups[slot].beginning.origin == nil
                 else { return }
                 divide(slot, from: record, at: index)
-                return tellOfGroup(slot, to: index)
+                return reportConflictingGroup(slot, to: index)
             }
             groups.noteFormer(raft.replica.id, of: groups[slot].id)
             _ = discard(slot, isFormerMember: true, now: now)

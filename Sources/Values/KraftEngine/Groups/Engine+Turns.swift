@@ -29,7 +29,7 @@ extension Engine {
         while let slot = schedule.nextDue(now: now) {
             if isTicking(slot), groups[slot].raft.nextDeadline <= now {
                 guard ticked < Engine.ticksPerTurn else {
-                    schedule.lookAgain(now: now)
+                    schedule.checkAgain(now: now)
                     continue
                 }
                 ticked += 1

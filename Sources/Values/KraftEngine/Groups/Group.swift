@@ -293,8 +293,8 @@ extension Group {
         snapshot = recovered.snapshot
         isStateAwaited = isUnsaved
         lastCapture = now
-        for index in 0..<recovered.index.runCount {
-            let run = recovered.index.run(at: index)
+        for runIndex in 0..<recovered.index.runCount {
+            let run = recovered.index.run(at: runIndex)
             if run.last > raft.snapshot.index { bytesSinceCapture += Int(run.payloadCount) }
         }
         metadataAt = recovered.metadataAt

@@ -20,7 +20,7 @@ struct Schedule: ~Copyable {
     /// The first of these deadlines.
     private(set) var nextDeadline: Instant = .never
     /// Progress of a pass over `awake`: how many were looked at, and how many of them stay.
-    private var looked = 0
+    private var checked = 0
     private var kept = 0
 
     /// A group has taken this slot.
@@ -80,14 +80,14 @@ struct Schedule: ~Copyable {
     /// nil.
     mutating func beginCheck() {
         nextDeadline = .never
-        (looked, kept) = (0, 0)
+        (checked, kept) = (0, 0)
     }
 
     /// The next group whose deadline has passed.
     mutating func nextDue(now: Instant) -> GroupSlot? {
-        while looked < awake.count {
-            let slot = awake[looked]
-            looked += 1
+        while checked < awake.count {
+            let slot = awake[checked]
+            checked += 1
             let deadline = deadlines[slot]
             guard deadline != .never else {
                 isAwake[slot] = false
@@ -103,7 +103,7 @@ struct Schedule: ~Copyable {
     }
 
     /// A group that was due couldn't be handled in this turn.
-    mutating func lookAgain(now: Instant) { nextDeadline = now }
+    mutating func checkAgain(now: Instant) { nextDeadline = now }
 
     // MARK: Applying
 

@@ -20,16 +20,16 @@ struct Slab<Element: ~Copyable>: ~Copyable {
 
     var indices: Range<Int> { 0..<count }
 
-    subscript(place: Int) -> Element {
+    subscript(index: Int) -> Element {
         @inline(__always)
         unsafeAddress {
-            precondition(place >= 0 && place < count, "beyond the slab")
-            return UnsafePointer(base + place)
+            precondition(index >= 0 && index < count, "beyond the slab")
+            return UnsafePointer(base + index)
         }
         @inline(__always)
         unsafeMutableAddress {
-            precondition(place >= 0 && place < count, "beyond the slab")
-            return base + place
+            precondition(index >= 0 && index < count, "beyond the slab")
+            return base + index
         }
     }
 

@@ -1,10 +1,10 @@
 /// A hash table that stores only slots, four bytes each. The keys stay in what the slots refer to,
 /// so callers compare the keys and supply the hashes. Uses open addressing.
 package struct SlotTable: Sendable {
-    private static let void: Int32 = -1
+    private static let empty: Int32 = -1
     private static let removed: Int32 = -2
 
-    private var slots: [Int32] = Array(repeating: SlotTable.void, count: 16)
+    private var slots: [Int32] = Array(repeating: SlotTable.empty, count: 16)
     private var live = 0
     /// The number of buckets in use, including those of removed slots.
     private var used = 0
@@ -15,7 +15,7 @@ package struct SlotTable: Sendable {
     package func slot(hash: Int, where isMatch: (Int) -> Bool) -> Int? {
         let mask = slots.count - 1
         var index = hash & mask
-        while slots[index] != SlotTable.void {
+        while slots[index] != SlotTable.empty {
             if slots[index] >= 0, isMatch(Int(slots[index])) { return Int(slots[index]) }
             index = (index + 1) & mask
         }
@@ -32,7 +32,7 @@ package struct SlotTable: Sendable {
     package mutating func remove(_ slot: Int, hash: Int) {
         let mask = slots.count - 1
         var index = hash & mask
-        while slots[index] != SlotTable.void {
+        while slots[index] != SlotTable.empty {
             if slots[index] == Int32(slot) {
                 slots[index] = SlotTable.removed
                 live -= 1
@@ -45,7 +45,7 @@ package struct SlotTable: Sendable {
     private mutating func put(_ slot: Int32, _ hash: Int) {
         let mask = slots.count - 1
         var index = hash & mask
-        while slots[index] != SlotTable.void { index = (index + 1) & mask }
+        while slots[index] != SlotTable.empty { index = (index + 1) & mask }
         slots[index] = slot
         used += 1
     }
@@ -54,7 +54,7 @@ package struct SlotTable: Sendable {
         let old = slots
         var size = 16
         while size < (live + 1) * 3 { size *= 2 }
-        slots = Array(repeating: SlotTable.void, count: size)
+        slots = Array(repeating: SlotTable.empty, count: size)
         used = 0
         for slot in old where slot >= 0 { put(slot, hashes(Int(slot))) }
     }

@@ -65,29 +65,33 @@ public struct CommandCheck {
 struct CommandChecks {
     private var checks: [CommandCheck] = []
     /// An index into `checks`, by slot; -1 for none.
-    private var places: [Int16] = []
+    private var checkIndexes: [Int16] = []
 
     mutating func set(_ check: CommandCheck, of slot: GroupSlot) {
-        while places.count <= slot.rawValue { places.append(-1) }
+        while checkIndexes.count <= slot.rawValue { checkIndexes.append(-1) }
         if let known = checks.firstIndex(where: { $0.machine == check.machine }) {
-            places[slot.rawValue] = Int16(known)
+            checkIndexes[slot.rawValue] = Int16(known)
         } else if checks.count < Int(Int16.max) {
-            places[slot.rawValue] = Int16(checks.count)
+            checkIndexes[slot.rawValue] = Int16(checks.count)
             checks.append(check)
         } else {
-            places[slot.rawValue] = -1
+            checkIndexes[slot.rawValue] = -1
         }
     }
 
     private func check(of slot: GroupSlot) -> CommandCheck? {
-        guard slot.rawValue < places.count, places[slot.rawValue] >= 0 else { return nil }
-        return checks[Int(places[slot.rawValue])]
+        guard slot.rawValue < checkIndexes.count, checkIndexes[slot.rawValue] >= 0 else {
+            return nil
+        }
+        return checks[Int(checkIndexes[slot.rawValue])]
     }
 
     @inline(__always)
     func allows(_ command: UnsafeRawBufferPointer, _ slot: GroupSlot) -> Bool {
-        guard slot.rawValue < places.count, places[slot.rawValue] >= 0 else { return true }
-        return checks[Int(places[slot.rawValue])].canDecode(command)
+        guard slot.rawValue < checkIndexes.count, checkIndexes[slot.rawValue] >= 0 else {
+            return true
+        }
+        return checks[Int(checkIndexes[slot.rawValue])].canDecode(command)
     }
 
     func addsData(_ command: UnsafeRawBufferPointer, _ slot: GroupSlot) -> Bool {

@@ -61,8 +61,8 @@ extension Engine {
             groups[slot].haltLookupEnded()
             return
         }
-        if let index = groups[slot].index.position(of: halt.index) {
-            let run = groups[slot].index.run(at: index)
+        if let runIndex = groups[slot].index.position(of: halt.index) {
+            let run = groups[slot].index.run(at: runIndex)
             guard let payload = log.payload(at: run.position, count: Int(run.payloadCount)) else {
                 return requestEntries(slot, at: halt.index)
             }

@@ -116,7 +116,7 @@ extension Engine {
         groups[slot].reshaped(keyRange)
         withdrawReads(slot)
         rare.partsTaken += 1
-        if let clocks = order.clocks { return (answer, takeIn(parcel, by: clocks, slot)) }
+        if let clocks = order.clocks { return (answer, alignClocks(parcel, by: clocks, slot)) }
         groups[slot].clockAdvanced(to: parcel.time)
         if let sessions = parcel.sessions {
             self.sessions(of: slot).table.unite(with: sessions, at: groups[slot].time)
@@ -125,7 +125,7 @@ extension Engine {
     }
 
     /// Brings the group and the part to the later of their clocks, and merges their sessions.
-    private mutating func takeIn(
+    private mutating func alignClocks(
         _ parcel: Parcel, by stamps: HandOverClocks, _ slot: GroupSlot
     ) -> PartExchange {
         var clocks = stamps

@@ -85,7 +85,7 @@ extension Engine {
             if let origin = takePending(slot, at: index) {
                 // Only the leader that appended the entry has a pending request for it.
                 let change = KeyChange(
-                    order, before: before, hasTaken: work != nil, refusal: refusal)
+                    order, before: before, hasAbsorbed: work != nil, refusal: refusal)
                 if let change {
                     effects.notices.append(.keysChanged(slot: slot, change))
                 }
@@ -188,7 +188,7 @@ extension Engine {
         updateNodeDeadline()
         var name: SnapshotName?
         if membership.position(of: groups[slot].raft.replica) != nil,
-            isPendingSplitDue(child, record, now: turnTime)
+            needsFirstState(child, record, now: turnTime)
         {
             var first = KeyRangeState(descriptor: descriptor)
             // A repeated restore must see that these keys were already loaded from the backup.
@@ -199,7 +199,7 @@ extension Engine {
                 configuration: .init(index: .zero, membership: firstMembers(of: child) ?? members),
                 sessions: groups[slot].sessions?.table, keyRange: first,
                 rules: groups[slot].rules)
-            name = beginPendingSplit(child, index, state, slot)
+            name = deliverFirstState(child, index, state, slot)
         }
         return ApplyWork.Parting(part: part, child: child, name: name)
     }
@@ -220,7 +220,7 @@ extension Engine {
 
     /// Whether this node needs the first state of a child. Creates the child's replica if
     /// necessary.
-    private mutating func isPendingSplitDue(
+    private mutating func needsFirstState(
         _ child: GroupID, _ record: GroupRecord, now: Instant
     ) -> Bool {
         // The child was removed from this node. A restart has repeated the split.
@@ -242,7 +242,7 @@ extension Engine {
         return true
     }
 
-    private mutating func beginPendingSplit(
+    private mutating func deliverFirstState(
         _ child: GroupID, _ index: LogIndex, _ state: EngineState, _ slot: GroupSlot
     ) -> SnapshotName? {
         guard let childSlot = groups.slot(of: child) else { return nil }

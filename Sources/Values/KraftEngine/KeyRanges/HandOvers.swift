@@ -152,13 +152,13 @@ struct HandOvers {
     /// Handles the answer to the order in flight. Ignores answers to earlier orders.
     mutating func answered(_ request: UInt64, _ answer: Answer, now: Instant) {
         guard let index = all.firstIndex(where: { $0.request == request }) else { return }
-        all[index].take(answer, now: now)
+        all[index].handle(answer, now: now)
         deadline = min(deadline, all[index].due)
     }
 }
 
 extension HandOvers.HandOver {
-    fileprivate mutating func take(_ answer: HandOvers.Answer, now: Instant) {
+    fileprivate mutating func handle(_ answer: HandOvers.Answer, now: Instant) {
         request = 0
         due = now
         switch answer {
@@ -174,7 +174,7 @@ extension HandOvers.HandOver {
                 step = .deliver(pieceCount)
             }
         case .refused(let refusal, let leader):
-            take(refusal, now: now)
+            handle(refusal, now: now)
             // That node may no longer lead the receiver.
             failureCount += 1
             target = leader
@@ -188,7 +188,7 @@ extension HandOvers.HandOver {
         }
     }
 
-    private mutating func take(_ refusal: Completion.Refusal, now: Instant) {
+    private mutating func handle(_ refusal: Completion.Refusal, now: Instant) {
         guard case .deliver = step else {
             due = now + HandOvers.pause
             return

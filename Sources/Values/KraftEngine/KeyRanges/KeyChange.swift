@@ -25,10 +25,10 @@ extension KeyChange {
     /// reporting, such as an intermediate step of a hand-over.
     ///
     /// - `before`: the group's `KeyRangeState` before the order was applied.
-    /// - `hasTaken`: whether keys have arrived.
+    /// - `hasAbsorbed`: whether keys have arrived.
     /// - `refusal`: why the receiver didn't take the part, if that is known.
     init?(
-        _ order: RangeOrder, before: KeyRangeState?, hasTaken: Bool, refusal: Completion.Refusal?
+        _ order: RangeOrder, before: KeyRangeState?, hasAbsorbed: Bool, refusal: Completion.Refusal?
     ) {
         switch order {
         case .split(let part, _, let name, _, _): self = .split(part, into: name)
@@ -38,7 +38,7 @@ extension KeyChange {
             self = .splitEnded(child)
         case .give(let part, _, let receiver, _, _): self = .leaving(part, to: receiver)
         case .absorb(let absorption):
-            guard hasTaken else { return nil }
+            guard hasAbsorbed else { return nil }
             self = .arrived(absorption.part, from: absorption.id.giver)
         case .settle(let id, let settlement):
             guard let outgoing = before?.descriptor.outgoing, outgoing.id == id else { return nil }

@@ -7,7 +7,7 @@ import RaftCore
 /// A child serves as soon as its state machine has its first state, but writing that state to disk
 /// may take long. Until the state is durable, a restart rebuilds it from the parent's log: see
 /// `Engine.keepsForChild`. Three lists track what a split still waits for:
-/// - `pendingSplits`: the child's state machine is being given its first state.
+/// - `firstStates`: the child's state machine is being given its first state.
 /// - `children`: the child's first snapshot isn't durable on this node yet.
 /// - `splits`: the parent's log doesn't say yet that a majority has the child's first state.
 struct PendingSplits {
@@ -36,7 +36,7 @@ struct PendingSplits {
         var nextCheck = Instant.zero
     }
 
-    private var pendingSplits: [PendingSplit] = []
+    private var firstStates: [PendingSplit] = []
     private(set) var children: [Child] = []
     private(set) var splits: [Split] = []
     /// How often splits and children are checked.
@@ -45,14 +45,14 @@ struct PendingSplits {
 
     // MARK: First states
 
-    func isUnderWay(_ id: GroupID) -> Bool { pendingSplits.contains { $0.name.group == id } }
+    func isUnderWay(_ id: GroupID) -> Bool { firstStates.contains { $0.name.group == id } }
 
-    mutating func begin(_ split: PendingSplit) { pendingSplits.append(split) }
+    mutating func begin(_ split: PendingSplit) { firstStates.append(split) }
 
     /// Removes and returns the first state with this name. Nil if there is none, as for the name of
     /// an ordinary snapshot.
     mutating func end(_ name: SnapshotName) -> PendingSplit? {
-        pendingSplits.firstIndex { $0.name == name }.map { pendingSplits.remove(at: $0) }
+        firstStates.firstIndex { $0.name == name }.map { firstStates.remove(at: $0) }
     }
 
     // MARK: Children

@@ -90,7 +90,7 @@ extension Engine {
         } else if claim.hello.isBulk {
             acceptBulk(handshake, claim.hello, now: now)
         } else if claim.hello.node > configuration.node {
-            called(handshake, claim.hello, now: now)
+            onCall(handshake, claim.hello, now: now)
         } else {
             acceptLink(handshake, claim.hello, now: now)
         }
@@ -156,7 +156,7 @@ extension Engine {
     }
 
     /// A node that this one should dial says where it is. See `isCall`.
-    private mutating func called(_ handshake: Handshake, _ hello: Hello, now: Instant) {
+    private mutating func onCall(_ handshake: Handshake, _ hello: Hello, now: Instant) {
         effects.closes.append(handshake.connection)
         guard !hello.address.isEmpty else { return }
         if peers.position(of: hello.node) == nil { meet(hello, now: now) }

@@ -233,9 +233,10 @@ extension Engine {
         if hello.node != peers[index].node {
             return "dialled node \(peers[index].node), but node \(hello.node) answered"
         }
-        let unknownPeer = roster.rejection(to: hello)
-        if unknownPeer != nil { rare.identitiesRefused += 1 }
-        return unknownPeer ?? rejectionOfAll ?? self.rejection(toFormat: hello.formats.lowerBound)
+        let identityRejection = roster.rejection(to: hello)
+        if identityRejection != nil { rare.identitiesRefused += 1 }
+        return identityRejection ?? rejectionOfAll
+            ?? self.rejection(toFormat: hello.formats.lowerBound)
     }
 
     /// Changes what peers know about this node (`EngineConfiguration.info`). Connected peers are
@@ -330,11 +331,11 @@ extension Engine {
         if !wasReady { roster.notReached(at: index) }
         // If this node has left the cluster, it rarely asks whether it was readmitted. A peer that
         // has left is also dialled rarely, to tell it so.
-        var timeLimit = isCall(index) && !mayRememberAnother(index) ? Engine.callPause : nil
-        if mayBeginAgain(index) { timeLimit = Nanoseconds(Engine.listeningTime.rawValue / 4) }
-        if roster.hasLeft || roster[index].hasLeft { timeLimit = .seconds(10) }
+        var fixedPause = isCall(index) && !mayRememberAnother(index) ? Engine.callPause : nil
+        if mayBeginAgain(index) { fixedPause = Nanoseconds(Engine.listeningTime.rawValue / 4) }
+        if roster.hasLeft || roster[index].hasLeft { fixedPause = .seconds(10) }
         peers[index].disconnected(
-            timeLimit: timeLimit, most: timing.reconnectMaximum, &dice, now: now)
+            timeLimit: fixedPause, most: timing.reconnectMaximum, &dice, now: now)
         dropBulk(index, now: now)
         updateNodeDeadline()
         guard wasReady else { return }

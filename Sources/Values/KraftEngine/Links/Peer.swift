@@ -51,11 +51,11 @@ struct Peer {
 
     /// The connection for messages was lost.
     ///
-    /// - `timeLimit`: the pause before it is dialled again, if not the usual one.
+    /// - `fixedPause`: the pause before it is dialled again, if not the usual one.
     mutating func disconnected(
-        timeLimit: Nanoseconds?, most: Nanoseconds, _ dice: inout Dice, now: Instant
+        timeLimit fixedPause: Nanoseconds?, most: Nanoseconds, _ dice: inout Dice, now: Instant
     ) {
-        let pause = timeLimit ?? dialPause
+        let pause = fixedPause ?? dialPause
         let jitter = Nanoseconds(dice.next() % (pause.rawValue / 2 + 1))
         link.reset(nextDial: now + pause + jitter)
         dialPause = Nanoseconds(min(pause.rawValue * 2, most.rawValue))

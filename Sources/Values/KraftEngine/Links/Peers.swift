@@ -6,8 +6,8 @@ import RaftCore
 struct Peers: ~Copyable {
     /// What a connection is for.
     enum Use: Hashable {
-        case messages(place: Int)
-        case snapshots(place: Int)
+        case messages(index: Int)
+        case snapshots(index: Int)
     }
 
     private var all = Slab<Peer>()
@@ -22,11 +22,11 @@ struct Peers: ~Copyable {
 
     var indices: Range<Int> { all.indices }
 
-    subscript(place: Int) -> Peer {
+    subscript(index: Int) -> Peer {
         @inline(__always)
-        unsafeAddress { UnsafePointer(all.pointer(to: place)) }
+        unsafeAddress { UnsafePointer(all.pointer(to: index)) }
         @inline(__always)
-        unsafeMutableAddress { all.pointer(to: place) }
+        unsafeMutableAddress { all.pointer(to: index) }
     }
 
     mutating func nextConnection() -> ConnectionID {
@@ -70,8 +70,8 @@ struct Peers: ~Copyable {
 
     func use(of connection: ConnectionID) -> Use? {
         for index in all.indices {
-            if all[index].link.isOpen(on: connection) { return .messages(place: index) }
-            if all[index].bulk.isOpen(on: connection) { return .snapshots(place: index) }
+            if all[index].link.isOpen(on: connection) { return .messages(index: index) }
+            if all[index].bulk.isOpen(on: connection) { return .snapshots(index: index) }
         }
         return nil
     }
