@@ -2,6 +2,9 @@ import KraftLoop
 
 /// Bootstrap: decides when a node with an unused data folder may create groups, and thereby found a
 /// cluster.
+///
+/// A new node and a node that has lost its disk look the same. If the latter created its groups
+/// again, it could start a second, empty cluster. So `createGroup` first waits in `untilBegun`.
 extension KraftMultiRaft {
     /// Founds a cluster whose nodes have `KraftConfiguration.awaitsInitialization`. A waiting
     /// `createGroup` then continues on this node, and on the other nodes as soon as this node has a
@@ -32,7 +35,8 @@ extension KraftMultiRaft {
     }
 
     /// Waits until groups may be created. A node that founds a cluster by itself listens for a
-    /// while first. If it has merely lost its data, the nodes that remember it can then stop it.
+    /// while first. If the node has merely lost its data, that gives the peers that remember it
+    /// time to shut it out.
     func untilBegun(_ group: GroupName) async throws(KraftError) {
         while true {
             let node = try await started(group)

@@ -1,4 +1,8 @@
 /// Creates, finds and removes groups on this node, and controls who leads them.
+///
+/// Each call finds the adapter (an event loop with its own log) that holds the group, and passes
+/// the request to that adapter's `NodeDriver`. `cluster` has the calls that act on the whole
+/// cluster.
 extension KraftMultiRaft {
     /// Creates a group on this node, or opens the one with this name in the data folder (its
     /// members on disk then take precedence over `voters`). Every voter has to do the same, in any
@@ -32,10 +36,12 @@ extension KraftMultiRaft {
     /// Like `createGroup`, for many groups at once. They share syncs, so that a hundred thousand
     /// take seconds. The groups are returned in the order of their names.
     ///
-    /// - `make`: makes the state machine of the group with this name.
-    ///
-    /// Throws what `createGroup` throws for the first group that can't be created. Others may have
-    /// been created.
+    /// - Parameter names: The groups' names.
+    /// - Parameter voters: As for `createGroup`.
+    /// - Parameter options: The options of each group on this node.
+    /// - Parameter make: Makes the state machine of the group with this name.
+    /// - Throws: What `createGroup` throws for the first group that can't be created. Others may
+    ///   have been created.
     public func createGroups<S: StateMachine & Sendable>(
         _ names: [String], voters: [NodeID]? = nil, options: GroupOptions = .init(),
         _ make: @escaping @Sendable (_ name: String) -> S
@@ -149,8 +155,9 @@ extension KraftMultiRaft {
     }
 
     /// Forces an election in a group. If this node leads the group, it steps down and lets others
-    /// campaign first. Otherwise it campaigns even if there is a leader. Throws `conflict` if it
-    /// can't lead.
+    /// campaign first. Otherwise it campaigns even if there is a leader.
+    ///
+    /// - Throws: `conflict` if this node can't lead the group.
     public func forceElection(_ name: String) async throws(KraftError) {
         let name = try GroupName(checking: name)
         try await onLoop(name) { driver, call in

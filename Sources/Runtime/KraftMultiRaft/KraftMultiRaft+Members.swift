@@ -1,4 +1,8 @@
 /// Changes the members of a group, and the nodes of the cluster.
+///
+/// These are two levels. `join` and `leave` change the roster, the list of nodes that connect to
+/// each other. `changeMembers` changes the Raft configuration of one group, and can add only nodes
+/// of the roster. Each adapter (an event loop with its own log and connections) has its own roster.
 extension KraftMultiRaft {
     /// Begins a change of a group's members, with any number of additions and removals. Any node
     /// that has the group accepts it. New voters are learners until they have caught up; then the
@@ -37,7 +41,7 @@ extension KraftMultiRaft {
             driver, call in
             call.end { () throws(KraftError) in try driver.cancel(change) }
         }
-        // A new leader goes on with the change if it hasn't heard that it was given up.
+        // Wait for the outcome: a new leader that lacks the cancellation continues the change.
         let doubt = KraftError(
             .outcomeUnknown, "the change may go on with another leader", group: change.group)
         try await Backoff().retry(until: deadline) {
@@ -54,9 +58,10 @@ extension KraftMultiRaft {
         }
     }
 
-    /// The state of a membership change, as far as this node knows. Throws `notFound` if the group
-    /// isn't here; ask one of its members then. The state stays known here if this node saw the
-    /// change end before it was removed from the group.
+    /// The state of a membership change, as far as this node knows. The state stays known here if
+    /// this node saw the change end before the node was removed from the group.
+    ///
+    /// - Throws: `notFound` if the group isn't here; ask one of its members then.
     public func state(of change: ChangeID) async throws(KraftError) -> ChangeState {
         try await status(of: change).state
     }
@@ -79,8 +84,9 @@ extension KraftMultiRaft {
     }
 
     /// Changes how fast this node sends the data of replicas that move to another node
-    /// (`EngineConfiguration.Snapshots.migrationBytesPerSecond`). Throws `configuration` below half of
-    /// `chunkSizeBytes`.
+    /// (`EngineConfiguration.Snapshots.migrationBytesPerSecond`).
+    ///
+    /// - Throws: `configuration` if the rate is below half of `chunkSizeBytes`.
     public func limitMigrations(bytesPerSecond: Int) async throws(KraftError) {
         for runtime in try await started().runtimes {
             try await runtime.result(of: DoneCall(group: nil)) { driver, call in
@@ -91,12 +97,14 @@ extension KraftMultiRaft {
         }
     }
 
-    /// Adds a node to the cluster: all nodes will connect to it. `address` is where its peer port
-    /// can be reached. Does nothing if the node is already a member. A node that left may come back
-    /// with an empty folder. Throws `conflict` if the id belongs to another node.
+    /// Adds a node to the cluster: all nodes will connect to it. Does nothing if the node is
+    /// already a member. A node that left may come back with an empty folder.
     ///
-    /// - `adapters`: the addresses of the node's dedicated adapters, by name. Throws `badRequest`
-    ///   for an adapter that this node doesn't have.
+    /// - Parameter node: The id of the joining node.
+    /// - Parameter address: Where its peer port can be reached.
+    /// - Parameter adapters: The addresses of its dedicated adapters, by name.
+    /// - Throws: `conflict` if the id belongs to another node; `badRequest` for an adapter that
+    ///   this node doesn't have.
     public func join(
         _ node: NodeID, address: String, adapters: [String: String] = [:]
     ) async throws(KraftError) {
@@ -112,9 +120,9 @@ extension KraftMultiRaft {
     }
 
     /// Readmits a member that has lost its data, on the shared adapter. The member returns with the
-    /// data folder that the other nodes have refused so far (`PeerStatus.unknownPeer`), and the groups
-    /// replace its replicas. The old folder is refused from now on, even if it turns up again.
-    /// Throws `conflict` if the member is connected.
+    /// data folder that the other nodes have refused so far (`PeerStatus.unknownPeer`), and the
+    /// groups replace its replicas. The old folder is refused from now on, even if it turns up
+    /// again. Throws `conflict` if the member is connected.
     package func readmit(_ node: NodeID, _ unknownPeer: UnknownPeer) async throws(KraftError) {
         try await runtime(adapter: nil).result(of: DoneCall(group: nil)) { driver, call in
             driver.readmit(node, unknownPeer, call: call)
@@ -122,7 +130,9 @@ extension KraftMultiRaft {
     }
 
     /// Removes a node from the cluster, on all adapters: no node talks to it any more. Remove it
-    /// from its groups first. Throws `notFound` if the node isn't a member.
+    /// from its groups first.
+    ///
+    /// - Throws: `notFound` if the node isn't a member.
     public func leave(_ node: NodeID) async throws(KraftError) {
         let running = try await started()
         var missing: KraftError?
@@ -148,7 +158,8 @@ extension KraftMultiRaft {
     }
 
     /// Changes the information that other nodes have about this one (`KraftConfiguration.info`).
-    /// Throws `configuration` if it is longer than 256 bytes.
+    ///
+    /// - Throws: `configuration` if `info` is longer than 256 bytes.
     public func setInfo(_ info: String) async throws(KraftError) {
         try await runtime(adapter: nil).result(of: DoneCall(group: nil)) { driver, call in
             call.end { () throws(KraftError) in try driver.setInfo(info) }

@@ -1,6 +1,7 @@
 import Logging
 
-/// What a server in front of the node needs.
+/// Helpers for a server that embeds the node (`KraftServer`) and for the cluster layer: read
+/// barriers, sizes of replicas, refreshing of routing tables, and the info text that peers see.
 extension KraftMultiRaft {
     /// The logger of the configuration.
     public var logger: Logger { configuration.logger }
@@ -13,7 +14,8 @@ extension KraftMultiRaft {
         _ = try await runtime(of: group).barrier(group, timeout: timeout)
     }
 
-    /// How large this node's replicas are. Leaves out those without data, or whose machines can't tell.
+    /// The sizes of this node's replicas. Leaves out replicas without data, and replicas whose
+    /// state machines report no size.
     package func stateSizes(of groups: [GroupName]) async -> [GroupName: StateSize] {
         var sizes: [GroupName: StateSize] = [:]
         for runtime in running?.runtimes ?? [] {
@@ -29,12 +31,14 @@ extension KraftMultiRaft {
         return sizes
     }
 
-    /// This node's share in backups of a keyspace that `keyspace` has opened.
+    /// The service that executes this node's steps of a keyspace's backups. Nil unless the keyspace
+    /// was opened with `keyspace`.
     package func backups(ofKeyspace name: String) -> BackupService? {
         keyspaces.host(named: name).flatMap { $0.namesItsGroups ? $0.backups : nil }
     }
 
-    /// Updates a keyspace's table with what the groups on the other nodes say about their keys.
+    /// Updates a keyspace's routing table with the claims of the groups on the other nodes. A claim
+    /// is a group's own statement of the keys that it owns.
     package func learnFromOthers(_ table: KeyspaceTable, timeout: Duration) async {
         let request = KeyspaceRequest(table.firstGroups[0], .claims, timeout: timeout)
         await withTaskGroup { tasks in
@@ -47,8 +51,8 @@ extension KraftMultiRaft {
         }
     }
 
-    /// Sets parts of the node's info, which is taken for a list like `a=1;b=2`. Nil removes a part.
-    /// Throws `configuration` if the result is longer than 256 bytes.
+    /// Sets fields of the node's info, which is parsed as a list like `a=1;b=2`. Nil removes a
+    /// field. Throws `configuration` if the result is longer than 256 bytes.
     package func amendInfo(_ parts: KeyValuePairs<String, String?>) async throws(KraftError) {
         try await runtime(adapter: nil).result(of: DoneCall(group: nil)) { driver, call in
             var all = driver.engine.info.split(separator: ";").map(String.init)

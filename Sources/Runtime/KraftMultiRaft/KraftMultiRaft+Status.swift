@@ -1,3 +1,7 @@
+/// Status, digests and counters of this node. No other node is asked.
+///
+/// A node has one or more adapters, each an event loop with its own log and groups. Their state may
+/// be read only on their loops, so each call visits the loops in turn and merges the results.
 extension KraftMultiRaft {
     /// The node's status. Lists every group that exists here, opened or not.
     public func status() async -> NodeStatus {
@@ -14,6 +18,7 @@ extension KraftMultiRaft {
         return status
     }
 
+    /// The status of a node that hasn't started, or has shut down.
     private var idleStatus: NodeStatus {
         NodeStatus(
             node: configuration.node, clusterID: configuration.clusterID, bootID: 0, listen: nil,
@@ -21,7 +26,9 @@ extension KraftMultiRaft {
             groupsLed: 0, peers: [], groups: [], metrics: NodeMetrics())
     }
 
-    /// The status of one group on this node. Throws `notFound`.
+    /// The status of one group on this node.
+    ///
+    /// - Throws: `notFound` if the group isn't on this node.
     public func status(of name: String) async throws(KraftError) -> GroupStatus {
         let name = try GroupName(checking: name)
         let status = try await running(name) { driver in
@@ -31,9 +38,10 @@ extension KraftMultiRaft {
         return status
     }
 
-    /// The hash of a group's whole content, and the index up to which it was applied. Throws
-    /// `notFound` if the group isn't open here or this node is its witness, `unavailable` while its
-    /// state is being restored from a snapshot.
+    /// The hash of a group's whole content, and the index up to which it was applied.
+    ///
+    /// - Throws: `notFound` if the group isn't open here or this node is its witness, `unavailable`
+    ///   while its state is being restored from a snapshot.
     public func digest(
         of name: String
     ) async throws(KraftError) -> (digest: UInt64, appliedIndex: LogIndex) {
@@ -93,7 +101,7 @@ extension NodeRuntime {
 extension NodeDriver {
     /// Every group on this node, by name.
     var groupStatuses: [GroupStatus] {
-        // Statuses are slow to move.
+        // Sort the names first, because a `GroupStatus` is expensive to move.
         let named = engine.slots.map { (name: engine.name(of: $0), slot: $0) }
         return named.sorted { $0.name < $1.name }.map { engine.status(of: $0.slot) }
     }

@@ -38,6 +38,7 @@ import Synchronization
 /// await kraft.shutdown()
 /// ```
 public final class KraftMultiRaft: Service, Sendable {
+    /// While the node starts or stops, the state holds the callers that wait for that to end.
     enum Lifecycle {
         case idle
         case starting([UnsafeContinuation<Void, Never>])
@@ -54,7 +55,7 @@ public final class KraftMultiRaft: Service, Sendable {
     let ownPlans = OwnPlans()
     let lifecycle = Mutex(Lifecycle.idle)
     private let startWaiters = StartWaiters()
-    /// The fence of the node that runs, or ran; nil before the first start.
+    /// Raised when a log's disk fails. Kept after shutdown; nil before the first start.
     private let fence = Mutex<Fence?>(nil)
 
     /// Checks the configuration, without side effects.

@@ -5,8 +5,12 @@ import Synchronization
 ///
 /// `AccessTokens` in the product `KraftTokens` makes a gate for the cluster's own tokens. Other
 /// nodes aren't asked for tokens, because TLS identifies them.
+///
+/// A port asks in three steps: who a token stands for (`identity`), whether that identity has the
+/// role that a request needs (`admit`), and whether it may use the request's keys (`check`).
 public final class AccessGate: Sendable {
-    /// Returns false to refuse something that the role and the prefixes allow. Runs on the node's loop, and must not block.
+    /// Returns false to refuse something that the role and the prefixes allow. Runs on the node's
+    /// loop, and must not block.
     public typealias Check = @Sendable (AccessIdentity, AccessRequest) -> Bool
 
     /// A port waits this long and looks a token up again before refusing it. The pause slows
@@ -29,7 +33,8 @@ public final class AccessGate: Sendable {
         case refused(KraftError)
     }
 
-    /// Whether requests without a token pass. They are counted. A wrong token is refused all the same.
+    /// Whether requests without a token pass. They are counted. A wrong token is refused all the
+    /// same.
     public let isOptional: Bool
     private let identify: @Sendable (String) -> AccessIdentity?
     private let ownCheck: Check?
@@ -37,8 +42,12 @@ public final class AccessGate: Sendable {
     private let anonymous = Atomic<UInt64>(0)
     private let failures = Atomic<UInt64>(0)
 
-    /// - `identify`: returns whom a token stands for, or nil. Runs on the node's loop, must not block, and must
-    ///   compare secrets in constant time.
+    /// Makes a gate for the program's own tokens.
+    ///
+    /// - Parameter isOptional: Whether requests without a token pass.
+    /// - Parameter identify: Returns whom a token stands for, or nil. Runs on the node's loop, must
+    ///   not block, and must compare secrets in constant time.
+    /// - Parameter check: A further check of each request; nil for none.
     public convenience init(
         isOptional: Bool = false,
         identify: @escaping @Sendable (_ token: String) -> AccessIdentity?,
@@ -58,11 +67,12 @@ public final class AccessGate: Sendable {
     /// Authenticates a client. A token counts as wrong only if this node has read the cluster's
     /// tokens since the client showed it.
     ///
-    /// - `pausedSince`: from the last answer; nil at the first try.
+    /// `pausedSince` is the time in the previous `paused` answer, or nil at the first try.
     package func signIn(
         _ token: String, pausedSince: Instant?, now: @autoclosure () -> Instant = .loopClock
     ) -> SignIn {
-        // Before the look-up, because a read may end in between.
+        // Check this before the look-up. Otherwise a refresh of the tokens could end between the
+        // two, and a valid new token would be refused.
         let isConfirmed = pausedSince.flatMap { tokens?.freshness.isConfirmed(since: $0) } ?? true
         let mayBeNew = !isConfirmed && tokens?.mayBeNew(token) == true
         if let identity = identity(of: token, isLastTry: pausedSince != nil && !mayBeNew) {
@@ -77,12 +87,14 @@ public final class AccessGate: Sendable {
         return isLate ? .refused(.unreadTokens) : .paused(since: pausedSince)
     }
 
-    /// For a request whose signature isn't that of its token.
+    /// Counts a refused token. Ports call this for a request with a wrong signature.
     package func countFailure() { failures.add(1, ordering: .relaxed) }
 
-    /// Nil if the token isn't valid.
+    /// Returns whom a token stands for; nil if the token isn't valid.
     ///
-    /// - `isLastTry`: the port has paused, and refuses the token if this fails.
+    /// - Parameter token: The token that the client has shown.
+    /// - Parameter isLastTry: Whether the port refuses the token if this call fails. Only such a
+    ///   failure is counted.
     public func identity(of token: String, isLastTry: Bool) -> AccessIdentity? {
         if let identity = identify(token), identity.isValid { return identity }
         if isLastTry { countFailure() }
@@ -92,7 +104,7 @@ public final class AccessGate: Sendable {
     /// The first check of each request: whether the token is valid, and has this role.
     ///
     /// - Parameter identity: Nil if the client has shown no token.
-    ///
+    /// - Parameter role: The role that the request needs.
     /// - Returns: The identity to pass to `check` for each thing that the request does; nil if the
     ///   request is allowed whatever its keys.
     /// - Throws: `unauthenticated`, `forbidden`, or `unavailable` if this node can't tell whether
@@ -114,7 +126,10 @@ public final class AccessGate: Sendable {
         identity.prefixes != nil || ownCheck != nil
     }
 
-    /// Throws the same errors as `admit`.
+    /// Checks one thing that a request does against the identity's role and key prefixes, and
+    /// against the program's own check.
+    ///
+    /// - Throws: The same errors as `admit`.
     public func check(_ identity: AccessIdentity, _ request: AccessRequest) throws(KraftError) {
         try check(identity, request.role)
         if request.keys != .none, identity.prefixes?.contains(where: request.keys.lie) == false {

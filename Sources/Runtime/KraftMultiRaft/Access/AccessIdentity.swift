@@ -1,10 +1,11 @@
 import KraftLoop
 import Synchronization
 
-/// The user or service that a token stands for. An open connection keeps its identity, so the
-/// identity is checked again for each request.
+/// The user or service that an access token stands for, with its rights. An `AccessGate` returns an
+/// identity when a client signs in. An open connection keeps its identity, so the identity is
+/// checked again for each request.
 public final class AccessIdentity: Sendable {
-    /// For audit lines.
+    /// The name that audit lines show.
     public let name: String
     public let role: AccessRole
     /// Only keys that begin with one of these may be used, in any keyspace. Nil means all keys.
@@ -12,7 +13,8 @@ public final class AccessIdentity: Sendable {
     /// When the token expires, in milliseconds since 1970 on the node's clock; nil if it never
     /// does.
     public let expiresUnixMilliseconds: UInt64?
-    /// Nil unless the token can be revoked through another node.
+    /// How recently this node has checked for revocations. Nil unless the token can be revoked
+    /// through another node.
     package let freshness: TokenFreshness?
     private let isRevoked = Atomic(false)
 

@@ -12,7 +12,8 @@ public enum AccessRole: String, CaseIterable, Comparable, Codable, Sendable {
     }
 }
 
-/// One thing that a client wants to do.
+/// One thing that a client wants to do. A port describes each request in these terms, and the
+/// `AccessGate` checks them against the client's token.
 public struct AccessRequest: Hashable, Sendable {
     /// What a request reads or changes: keys, or names of things such as queues.
     public enum Keys: Hashable, Sendable {
@@ -26,6 +27,7 @@ public struct AccessRequest: Hashable, Sendable {
 
         public static func one(_ key: String) -> Keys { .one(Array(key.utf8)) }
 
+        /// Whether all these keys begin with `prefix`.
         func lie(within prefix: [UInt8]) -> Bool {
             switch self {
             case .none: return true
@@ -33,6 +35,8 @@ public struct AccessRequest: Hashable, Sendable {
             case .all: return prefix.isEmpty
             case .range(let start, let end):
                 guard start.starts(with: prefix) else { return false }
+                // `limit` is the first key after all keys with the prefix. A prefix of only 0xFF
+                // bytes has no such key.
                 guard let last = prefix.lastIndex(where: { $0 < .max }) else { return true }
                 let limit = prefix[..<last] + [prefix[last] + 1]
                 return end.map { !limit.lexicographicallyPrecedes($0) } ?? false

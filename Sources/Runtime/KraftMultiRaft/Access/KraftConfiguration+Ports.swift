@@ -1,13 +1,15 @@
 import KraftLoop
 
-/// How the node's ports are protected.
+/// Derives each port's TLS settings from the configuration, and finds ports that other machines can
+/// reach without authentication or TLS. The warnings are logged at start and shown in
+/// `ClusterHealth`.
 extension KraftConfiguration {
-    /// For the listener of a port with this name. Nil without TLS.
+    /// The TLS settings of the port with this name, such as `peer` or `client`. Nil without TLS.
     package func encryption(of port: String, as role: TLSRole = .server) -> Encryption? {
         tls.map { Encryption($0, role, isOptional: tlsOptional.contains(port), port: port) }
     }
 
-    /// What is wrong with a port that other machines can reach; nil if nothing is.
+    /// A warning if other machines can reach the port and it lacks protection; otherwise nil.
     package func exposure(of port: String, at address: NetworkAddress) -> String? {
         guard !address.isLoopback else { return nil }
         let isEncrypted = tls != nil && !tlsOptional.contains(port)

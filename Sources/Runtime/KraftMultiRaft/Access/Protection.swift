@@ -1,4 +1,7 @@
-/// A node's settings for tokens and TLS, as it tells them to the others in its info.
+/// A node's settings for access tokens and TLS, in the form that it publishes to its peers.
+///
+/// The settings travel in the node's info text, such as `auth=2;tls=1`. `ClusterHealth` compares
+/// them and reports any difference, because a cluster is only as safe as its least protected node.
 package struct Protection: Hashable, Sendable {
     package enum Tokens: String, Sendable {
         case off = "0"
@@ -7,7 +10,8 @@ package struct Protection: Hashable, Sendable {
     }
 
     package let tokens: Tokens
-    /// "0" without TLS. Otherwise "1", and the initials of the ports that take plain connections too.
+    /// "0" without TLS. Otherwise "1", and the initials of the ports that take plain connections
+    /// too.
     package let tls: String
 
     package init(_ configuration: KraftConfiguration) {

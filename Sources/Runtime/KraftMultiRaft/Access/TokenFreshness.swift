@@ -1,6 +1,10 @@
 import Synchronization
 
-/// How recently this node has read the cluster's tokens from their quorum. It may have missed any change since then.
+/// Tracks how recently this node has read the cluster's access tokens from a quorum.
+///
+/// A Raft group stores the tokens, and each node checks requests against its own copy. A node that
+/// is cut off can miss a revocation. So the `AccessGate` asks this object about each request, and
+/// allows only reads once the copy is older than `limitSeconds`.
 package final class TokenFreshness: Sendable {
     package enum State: Sendable {
         /// The node has just started, and what it remembers may be long out of date.
@@ -19,7 +23,7 @@ package final class TokenFreshness: Sendable {
 
     package init(at now: Instant) { startedAt = Atomic(now.nanoseconds) }
 
-    /// The node begins to read the tokens.
+    /// Records when the node began its first read of the tokens.
     package func start(at now: Instant) { startedAt.store(now.nanoseconds, ordering: .relaxed) }
 
     /// A read that began at this time has succeeded, and its result is in force.
@@ -42,7 +46,8 @@ package final class TokenFreshness: Sendable {
         return confirmed != 0 ? .current : .unread
     }
 
-    /// Throws `unavailable` unless a token of the cluster counts now for a request that needs this role.
+    /// Throws `unavailable` unless a token of the cluster counts now for a request that needs this
+    /// role.
     package func check(_ role: AccessRole, at now: Instant) throws(KraftError) {
         switch state(at: now) {
         case .current: break
@@ -55,7 +60,7 @@ package final class TokenFreshness: Sendable {
 /// What a gate must know about tokens that the cluster stores.
 package protocol ClusterTokens: Sendable {
     var freshness: TokenFreshness { get }
-    /// For the node's health.
+    /// Problems with the tokens, as sentences for the node's health report.
     var faults: [String] { get }
 
     /// Whether the token looks like one of the cluster's, and this node knows none with its id.

@@ -1,9 +1,12 @@
 import Synchronization
 
-/// Which adapter of this node each group is on. It ensures that a name is in use on one adapter
-/// only. A node without dedicated adapters has no such object.
+/// Records which adapter of this node each group is on. An adapter is an event loop with its own
+/// engine and log. A node with only one adapter has no such object.
 ///
-/// Written on the loops: each adapter claims and releases names as its engine adds and removes
+/// The engines don't know each other, so two of them could have a group of the same name. This
+/// table gives each name at most one owner, and `KraftMultiRaft` sends requests to that owner. A
+/// replica of that name on another adapter is a stray: it votes and stores entries, but isn't
+/// opened. Each adapter claims and releases names on its own loop, as its engine adds and removes
 /// groups.
 final class GroupAdapters: Sendable {
     private struct Names {
@@ -29,7 +32,8 @@ final class GroupAdapters: Sendable {
     /// The adapters' names, by index; nil is the shared adapter.
     private let adapters: [String?]
     private let names = Mutex(Names())
-    /// What each adapter has last said about its groups. One that is still starting may have data.
+    /// Whether each adapter has users' data, as last reported. An adapter that is still starting is
+    /// `undecided`.
     private let holdings: Mutex<[Holding?]>
 
     var count: Int { adapters.count }
@@ -39,7 +43,8 @@ final class GroupAdapters: Sendable {
         holdings = Mutex([Holding?](repeating: .undecided, count: adapters.count))
     }
 
-    /// Records whether an adapter has users' data. Returns the most that any other adapter has.
+    /// Records whether an adapter has users' data. Returns the highest `Holding` of the other
+    /// adapters.
     func exchange(_ holding: Holding?, at adapter: Int) -> Holding? {
         let all = holdings.withLock { holdings -> [Holding?] in
             holdings[adapter] = holding
@@ -71,8 +76,8 @@ final class GroupAdapters: Sendable {
         guard others.isEmpty else { throw conflict(name, on: others) }
     }
 
-    /// Claims a name that an engine already has. If another adapter owns it, it becomes a stray
-    /// here.
+    /// Claims a name that an engine already has. Returns false if this adapter's replica is a
+    /// stray.
     func holds(_ name: GroupName, at index: Int) -> Bool {
         names.withLock { $0.hold(name, index) }
     }
@@ -117,9 +122,9 @@ extension NodeDriver {
         try groupAdapters?.claim(name, at: adapterIndex)
     }
 
-    /// Whether this adapter owns a group that this node was invited into. A leader may invite it
-    /// although the name is in use. Then this replica votes and stores entries, but must not be
-    /// opened.
+    /// Claims the name of a replica that the engine has created by itself, at a leader's request or
+    /// in a split. Returns false if the name is in use on another adapter. Then the replica must
+    /// not be opened.
     func tryClaim(_ name: GroupName) -> Bool {
         guard let groupAdapters, !groupAdapters.holds(name, at: adapterIndex) else { return true }
         reportStray(name)
@@ -135,8 +140,8 @@ extension NodeDriver {
         }
     }
 
-    /// Shares with the other adapters whether this adapter has users' data. A bootstrap conflict is
-    /// decided by the data of the whole node.
+    /// Shares with the other adapters whether this adapter has users' data. When nodes were
+    /// bootstrapped differently, the data of the whole node decides the conflict.
     func exchangeHoldings() {
         guard let groupAdapters else { return }
         let others = groupAdapters.exchange(engine.holdingOfGroups, at: adapterIndex)

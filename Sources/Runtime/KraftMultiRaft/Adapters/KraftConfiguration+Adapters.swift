@@ -1,12 +1,14 @@
 import KraftLoop
 
+/// Dedicated adapters: their settings, the full configuration that each is started with, and the
+/// checks at start that no adapter's data has gone missing.
 extension KraftConfiguration {
     /// A dedicated event loop for some groups, with a thread, a log, a port and connections that no
     /// other group shares. `GroupOptions.adapter` puts a group there.
     ///
-    /// It has its own costs: one more sync when it writes at the same time as others, and one more
-    /// connection and beat for each pair of nodes. Everything not set here is as in the
-    /// configuration.
+    /// Each adapter costs one more disk sync when it writes at the same time as others, and one
+    /// more connection and heartbeat for each pair of nodes. Settings that are nil or absent here
+    /// come from the node's configuration.
     public struct Adapter: Sendable {
         /// 1 to 32 of A-Z a-z 0-9 _ -. Must be the same on all nodes. The adapter's data is in the
         /// node's folder, below `adapters/<name>`.
@@ -100,7 +102,7 @@ extension KraftConfiguration {
         }
     }
 
-    /// Names the adapters whose folders have been used.
+    /// A file that lists the adapters whose folders have been used.
     private var usedAdapters: MarkFile {
         MarkFile(folder: Folder(dataDirectory), name: "adapters-used")
     }
@@ -116,7 +118,7 @@ extension KraftConfiguration {
         }
     }
 
-    /// To be called when all adapters have started.
+    /// Records the adapters as used. Call this when all adapters have started.
     func markAdapters() throws(KraftError) { try usedAdapters.write(adapters.map(\.name)) }
 
     /// Throws `configuration` if the data folder has an adapter that is no longer configured.

@@ -1,8 +1,11 @@
 import KraftLoop
 import Synchronization
 
-/// A running node: its shared adapter and the dedicated ones, each with its own loop and log. The
-/// adapters don't know each other.
+/// What a `KraftMultiRaft` holds between start and shutdown: one `NodeRuntime` for each adapter.
+///
+/// An adapter is an event loop with its own log and connections. A node has one shared adapter, and
+/// may have dedicated ones. The adapters don't know each other. This class starts and stops them
+/// together, and finds the adapter that a group is on.
 final class RunningNode: Sendable {
     /// How long `end` waits for loops that don't answer.
     private static let exitTimeout: Duration = .seconds(8)
@@ -11,7 +14,7 @@ final class RunningNode: Sendable {
     let runtimes: [NodeRuntime]
     let fence: Fence
     private let groupAdapters: GroupAdapters?
-    /// The node founds no cluster before this time.
+    /// The node founds no cluster before this time, so that peers that remember it can object.
     let listensUntil: ContinuousClock.Instant
     private let isBegun = Atomic(false)
 
@@ -22,7 +25,7 @@ final class RunningNode: Sendable {
         listensUntil = .now + (runtimes.first?.configuration.listeningTime ?? .zero)
     }
 
-    /// Whether the cluster has begun, here or on a node that is connected.
+    /// Whether the cluster has been founded, here or on a connected node.
     func hasBegun() async -> Bool {
         if isBegun.load(ordering: .relaxed) { return true }
         guard await all({ $0.engine.hasBegun })?.contains(true) == true else { return false }
@@ -42,8 +45,8 @@ final class RunningNode: Sendable {
         try configuration.refuseEmptiedAdapters()
         let parts = configuration.fittedToMemory.parts
         let groupAdapters = parts.count > 1 ? GroupAdapters(parts.map(\.adapter)) : nil
-        // Must come before the first work on any loop. `FileSnapshots` leaves one of four threads
-        // to its own loop's log, but doesn't know about other loops.
+        // All loops share one thread pool, whose size must be set before its first job. Each loop
+        // needs four threads: `FileSnapshots` uses up to three, and leaves one for the log.
         if groupAdapters != nil { EventLoop.wantPool(threadCount: 4 * parts.count) }
         let (fence, memory) = (Fence(), MemoryWatch(configuration))
         var runtimes: [NodeRuntime] = []
@@ -123,7 +126,8 @@ final class RunningNode: Sendable {
     }
 }
 
-/// Raised when the log of one of a node's adapters has failed.
+/// A flag that is raised for good when the log of any adapter has failed. `KraftMultiRaft.run`
+/// waits for it, and then shuts the node down.
 final class Fence: Sendable {
     private let state = Atomic(false)
     private let wait = AsyncStream<Never>.makeStream()

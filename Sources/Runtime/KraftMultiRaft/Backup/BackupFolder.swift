@@ -1,7 +1,9 @@
 import KraftLoop
 
-/// A folder with a backup. Each file appears under its name whole and durable, or not at all. All
-/// calls block.
+/// Reads and writes a backup in a local folder, with one file `<group>.snap` for each group.
+///
+/// A file is written as `….part`, synced and then renamed. So it appears under its name whole and
+/// durable, or not at all. All calls block, so tasks run them on the `BackupQueue`.
 package struct BackupFolder: BackupDestination {
     static let unfinishedSuffix = ".part"
     private static let snapshotSuffix = ".snap"
@@ -51,7 +53,8 @@ package struct BackupFolder: BackupDestination {
         }
     }
 
-    /// Reads and checks these files: see `BackupContents`.
+    /// Reads and checks the files of a backup before a restore. `firstPart` returns a group's
+    /// original keys, and `make` makes an empty state machine.
     package func contents<Machine>(
         of files: [String], firstPart: (GroupName) -> KeyPart?,
         make: @escaping @Sendable () -> Machine
@@ -153,7 +156,7 @@ package struct BackupFolder: BackupDestination {
             }
         }
 
-        /// The next bytes; empty at the end.
+        /// Up to 1 MiB from `offset` on; empty at the end of the file.
         package func part(at offset: Int) throws(KraftError) -> [UInt8] {
             do throws(LoopError) {
                 let count = min(BackupFolder.partSizeBytes, try file.size() - offset)

@@ -30,8 +30,10 @@ public final class GroupBackup: Sendable {
 
     /// At most `count` bytes from `offset` on; empty at the end.
     ///
-    /// Throws `storage` if the disk fails. This doesn't check that the bytes are those that were
-    /// written; only a reader of the whole file can do that. See `SnapshotScan`.
+    /// This doesn't check that the bytes are intact; only a reader of the whole file can do that.
+    /// See `SnapshotScan`.
+    ///
+    /// - Throws: `storage` if the disk fails.
     public func read(at offset: Int, count: Int) async throws(KraftError) -> [UInt8] {
         let wanted = min(count, byteCount - offset)
         guard wanted > 0 else { return [] }

@@ -1,5 +1,10 @@
 import KraftLoop
 
+/// Backs up and restores a single group.
+///
+/// A backup is an ordinary snapshot file, taken after a read barrier. A restore converts such a
+/// file into a snapshot of the target group, tries it on a spare state machine, and then has the
+/// engine adopt it. Backups of whole keyspaces are in `KraftMultiRaft+KeyspaceBackup.swift`.
 extension KraftMultiRaft {
     /// Takes a backup of a group: a snapshot of its whole state, with sessions and members, that
     /// includes every write acknowledged through any node before this call. Any node that holds the
@@ -20,6 +25,7 @@ extension KraftMultiRaft {
             let newest = try await runtime.onDriver(group) { driver throws(KraftError) in
                 try driver.newestSnapshot(of: group)
             }
+            // Nil means a stub, which holds no state because the machine keeps that on disk.
             guard let (reference, path) = newest else { continue }
             let opened = await BackupQueue.run { () -> Result<(File, Int), LoopError> in
                 do throws(LoopError) {
@@ -56,9 +62,9 @@ extension KraftMultiRaft {
     /// open, so a command that was executed in a session before the backup has no second effect.
     /// The state is taken as it is, so your routing must send all keys of the backup to this group.
     ///
-    /// - `bytes`: what `GroupBackup.read` returned, in pieces of any size.
-    /// - `timeout`: for the work that remains after the last bytes.
-    ///
+    /// - Parameter name: The group to restore into.
+    /// - Parameter bytes: What `GroupBackup.read` returned, in pieces of any size.
+    /// - Parameter timeout: The limit for the work that remains after the last bytes.
     /// - Returns: The last index that the state includes, once the state can be read.
     /// - Throws: `badRequest` if the bytes aren't a sound backup of such a state machine;
     ///   `conflict` if the group isn't empty, has other members, or has a machine that
@@ -76,6 +82,7 @@ extension KraftMultiRaft {
         do throws(KraftError) {
             // A newly elected leader doesn't know yet what is committed.
             _ = try await runtime.barrier(group, timeout: timeout)
+            // The check that the group is empty compares digests.
             await runtime.learnDigests { $0 == group }
             let begun = try await receive(group, on: runtime, bytes, &restore)
             try await BackupQueue.run { begun.work.finish(trial: begun.trial) }.get()
@@ -100,8 +107,9 @@ extension KraftMultiRaft {
 
     private typealias Restore = (work: RestoreWork, trial: MachineBox)
 
-    /// Writes the incoming bytes to a file. The first ones name the last entry that the backup
-    /// includes.
+    /// Writes the incoming bytes to a file. The first bytes are buffered until they reveal the
+    /// backup's last index, because the file's name depends on that index. Sets `restore` as soon
+    /// as the restore has begun, so that the caller can clean up after an error.
     private func receive<Bytes: AsyncSequence & Sendable>(
         _ group: GroupName, on runtime: NodeRuntime, _ bytes: Bytes, _ restore: inout Restore?
     ) async throws(KraftError) -> Restore where Bytes.Element == [UInt8] {
@@ -140,7 +148,8 @@ extension KraftMultiRaft {
         return restore
     }
 
-    /// Whether the engine's state has arrived with these bytes, or never will.
+    /// Feeds bytes to the scan. Returns true once the engine's state at the front of the snapshot
+    /// is complete, or if the bytes are damaged.
     private static func hasEngineState(_ scan: inout SnapshotScan, after part: [UInt8]) -> Bool {
         var hasArrived = false
         do {
@@ -183,6 +192,8 @@ extension KraftMultiRaft {
 }
 
 extension NodeRuntime {
+    /// A linearizable read without a query: waits until this node has applied every write that was
+    /// acknowledged before the call. Returns the applied index.
     func barrier(
         _ name: GroupName, timeout: Duration
     ) async throws(KraftError) -> LogIndex {

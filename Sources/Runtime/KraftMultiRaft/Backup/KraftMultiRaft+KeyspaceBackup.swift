@@ -8,6 +8,11 @@ public struct RestoreReport: Hashable, Sendable {
     public let openTransactionCount: Int
 }
 
+/// Backs up and restores all groups of a keyspace together.
+///
+/// `ClusterBackup` and `ClusterRestore` run the protocols. This extension gives them a local folder
+/// and a way to reach the other nodes. A backup is a cut: the states that all groups had at one
+/// moment.
 extension KraftMultiRaft {
     /// Writes a backup of a keyspace into a folder: the state that all its groups had at one moment
     /// during this call. Requests, splits and moves go on; writes wait for a few round trips. Any
@@ -24,9 +29,9 @@ extension KraftMultiRaft {
     /// try await kraft.backup(of: accounts, to: "backups/monday")
     /// ```
     ///
-    /// - `folder`: new or empty. It gets a file `<group>.snap` for each group.
-    /// - `timeout`: for each step; at most 30 seconds count.
-    ///
+    /// - Parameter keyspace: The keyspace to back up.
+    /// - Parameter folder: A new or empty folder. It gets a file `<group>.snap` for each group.
+    /// - Parameter timeout: The limit for each step, capped at 30 seconds.
     /// - Throws: `conflict` if the folder isn't empty, the keyspace is being restored, or the
     ///   cluster doesn't use format 4 yet; `unavailable` if a group has no leader; `storage` if the
     ///   files can't be written.
@@ -39,15 +44,16 @@ extension KraftMultiRaft {
         _ = try await ClusterBackup([(nodes, folder)], timeout: timeout).run()
     }
 
-    /// Restores a backup into an empty keyspace, which may have another name, other groups and other
-    /// members. All files are checked before anything changes. The keyspace then serves nothing until
-    /// all its groups are whole. If the call fails or its node dies, make it again on any node.
+    /// Restores a backup into an empty keyspace, which may have another name, other groups and
+    /// other members. All files are checked before anything changes. The keyspace then serves
+    /// nothing until all its groups are whole. If the call fails or its node dies, make it again on
+    /// any node.
     ///
-    /// - `folder`: written by `backup(of:to:timeout:)`. Or it has the bytes of each group's
-    ///   `GroupBackup` in a file `<group>.snap`; then the keyspace must have the name and the first
-    ///   division of the old one.
-    /// - `timeout`: for each step; at most 30 seconds count.
-    ///
+    /// - Parameter keyspace: The keyspace to restore into.
+    /// - Parameter folder: A folder that `backup(of:to:timeout:)` has written. Or a folder with the
+    ///   bytes of each group's `GroupBackup` in a file `<group>.snap`; then the keyspace must have
+    ///   the name and the first division of the old one.
+    /// - Parameter timeout: The limit for each step, capped at 30 seconds.
     /// - Throws: `storage` if a file is damaged or missing; `tooLarge` if a group would get more
     ///   than 2 GiB that can't be divided; `conflict` if a group has data, or the cluster doesn't
     ///   use format 4 yet; `unavailable` if a group has no leader.

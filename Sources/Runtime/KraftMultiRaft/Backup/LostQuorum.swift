@@ -1,7 +1,11 @@
 import KraftLoop
 
-/// Recovers groups that have lost a majority of their replicas for good. Works on the data folder
-/// of a stopped node. See `QuorumRecovery`.
+/// Recovers groups that have lost a majority of their replicas for good. This is
+/// `kraft-node recover`, comparable to etcd's `--force-new-cluster`.
+///
+/// It works on the data folder of a stopped node, and makes that node the only member of each
+/// group. Writes that only the lost replicas had are gone. `QuorumRecovery` rewrites the log; this
+/// type locks the folder, checks the request and does the file I/O.
 package struct LostQuorum {
     /// What was found in the folder's log.
     package let report: LogReport
@@ -34,7 +38,8 @@ package struct LostQuorum {
         (self.report, self.owner, node) = (report, owner, owner.node)
     }
 
-    /// The groups whose data this node has, by name, without those left by an interrupted recovery.
+    /// The groups whose data this node has, by name, without the drafts that an interrupted
+    /// recovery has left.
     package var groups: [LogReport.Group] {
         report.groups.filter { !QuorumRecovery.isDraft($0.name) }.sorted { $0.name < $1.name }
     }
@@ -65,6 +70,7 @@ package struct LostQuorum {
             if let blockingReason = loss.blockingReason {
                 throw KraftError(.conflict, "\(name): \(blockingReason)", group: name)
             }
+            // A stub snapshot holds no state: the state is in the machine's own folder.
             if groups.first(where: { $0.name == name })?.snapshot?.name.isStub == true,
                 !StateFolders.hasFiles(of: name, in: folder)
             {
@@ -102,6 +108,7 @@ package struct LostQuorum {
     /// The smallest segment that fits all commands a server accepts.
     private static let segmentSizeMinimum = 4_352 << 10
 
+    /// Opens the log for writing, removes the drafts of an interrupted recovery, and runs `body`.
     private func change(
         _ body: (inout QuorumRecovery, inout FileLogDirectory) throws(KraftError) -> Void
     ) throws(KraftError) {

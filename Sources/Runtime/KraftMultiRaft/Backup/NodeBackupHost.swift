@@ -11,18 +11,25 @@ extension BackupService {
     }
 }
 
-/// Executes the steps of a `BackupService` on all adapters of a node.
+/// Executes the steps of backups and restores on this node's replicas, on all its event loops
+/// (adapters). `BackupService` decodes each request and calls this host; the simulator has its own.
+///
+/// A backup needs a cut: the states of all groups at one moment. Leaders first pause proposals and
+/// report a mark of each group, with its term, epoch and count of applied commands. They then
+/// freeze each state in memory, if it still matches its mark. `BackupHost` documents each step.
 private struct NodeBackupHost: BackupHost {
     let node: RunningNode
     let keyspaces: Keyspaces
     let service: BackupService
 
-    /// The groups of the set on one adapter.
+    /// The service's groups on one adapter.
     private func slots(_ driver: NodeDriver) -> [GroupSlot] {
         guard driver.isServing else { return [] }
         return driver.engine.slots.filter { service.contains(driver.engine.name(of: $0)) }
     }
 
+    /// A group's mark. Nil unless this node leads the group and its state machine is usable, or if
+    /// the digest is wanted and isn't known yet.
     private func mark(_ slot: GroupSlot, _ driver: NodeDriver, withDigest: Bool) -> BackupMark? {
         let name = driver.engine.name(of: slot)
         let first = driver.engine.owned(slot) == nil ? service.firstPart(name) : nil

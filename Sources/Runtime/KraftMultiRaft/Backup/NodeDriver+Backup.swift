@@ -1,5 +1,11 @@
 import KraftLoop
 
+/// The steps of a single group's backup and restore that must run on the event loop.
+/// `KraftMultiRaft.backup` and `restore` call them, and do the file I/O elsewhere.
+///
+/// A restore has three steps here. `beginRestore` checks that the group is empty and names the
+/// snapshot to write. `adopt` replaces the group's state with that snapshot. `endRestore` releases
+/// the group.
 extension NodeDriver {
     /// The limit of concurrent restores on a node. Each writes a file and needs memory for a whole
     /// state.
@@ -14,13 +20,14 @@ extension NodeDriver {
         }
         guard let token = calls.add(call) else { return call.fail(.tooManyCalls(name)) }
         noteInput()
-        // All of its keys are wanted, whichever they are.
+        // Pass the group's own epoch, because the barrier is for whichever keys the group owns.
         engine.read(
             slot, .linearizable, route: engine.status(of: slot).epoch, token: token,
             deadline: deadline, now: now)
     }
 
-    /// The newest snapshot of a group and the path of its file. Nil if that is a stub.
+    /// The newest snapshot of a group and the path of its file. Nil if the snapshot is a stub,
+    /// which holds no state because the machine keeps that in its own folder.
     func newestSnapshot(
         of name: GroupName
     ) throws(KraftError) -> (reference: SnapshotReference, path: String)? {
@@ -49,7 +56,9 @@ extension NodeDriver {
         }
         let trial = try emptyMachine(name)
         try checkEmpty(name, slot, trial)
-        // The backup's group may have given out more versions. Older nodes refuse an index that is so high.
+        // Keys get their versions from log indexes, and the original group may have issued more
+        // versions after the backup. So continue at an index above any version issued so far. Nodes
+        // of an older format would refuse such a high index.
         let now = GroupTime(milliseconds: EventLoop.wallClockMilliseconds)
         let skipped = engine.format >= .withGroupRules ? now.firstUnusedVersion : 0
         let adoption = try engine.adoption(of: slot, after: max(index, LogIndex(skipped)))
@@ -82,6 +91,7 @@ extension NodeDriver {
         return machine
     }
 
+    /// Throws `conflict` unless the group's state has the digest of a fresh state machine.
     private func checkEmpty(
         _ name: GroupName, _ slot: GroupSlot, _ empty: MachineBox
     ) throws(KraftError) {

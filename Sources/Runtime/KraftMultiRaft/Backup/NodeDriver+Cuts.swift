@@ -1,4 +1,8 @@
-/// Executes the steps of a `BackupService` for the groups of one adapter.
+/// The steps of a keyspace's backup and restore that must run on the event loop. `NodeBackupHost`
+/// calls them.
+///
+/// A backup is a cut: the states of all groups at one moment. A restore sends the data to each
+/// group in pieces, as orders that go through the group's log.
 extension NodeDriver {
     /// A group's state machine; nil if it can't be used now.
     func readyBox(of slot: GroupSlot) -> MachineBox? {
@@ -8,7 +12,8 @@ extension NodeDriver {
         return box
     }
 
-    /// Throws `unavailable` if the group has changed since its mark.
+    /// Keeps a group's current state for the backup with the id `cut`. Throws `unavailable` if the
+    /// group has changed since its leader reported `mark`.
     func freeze(_ mark: BackupMark, cut: UInt64) throws(KraftError) -> FrozenGroup {
         guard isServing, let slot = engine.slot(of: mark.name), let box = readyBox(of: slot),
             let frozen = engine.freeze(
@@ -21,8 +26,9 @@ extension NodeDriver {
         return frozen
     }
 
-    /// An empty state machine, and what the group's own would have to unpack after this piece. Nil if
-    /// that is nothing.
+    /// Prepares a dry run of a piece. Returns an empty state machine, and the bytes that the
+    /// group's machine would unpack once the piece is applied. Nil if there would be nothing to
+    /// unpack yet.
     func trial(
         of piece: RestorePiece, _ name: GroupName
     ) throws(KraftError) -> (MachineBox, [UInt8])? {
@@ -34,6 +40,7 @@ extension NodeDriver {
         return (try emptyMachine(name), content)
     }
 
+    /// Proposes one step of a restore to a group.
     func order(_ order: RestoreOrder, _ slot: GroupSlot, deadline: Instant, call: RestoreCall) {
         do throws(KraftError) { try engine.require(.restores, for: "a restore") } catch {
             return call.fail(error)

@@ -2,6 +2,11 @@ import KraftLoop
 
 /// A backup that is being converted into a snapshot of the group that will adopt it.
 ///
+/// A snapshot file names its group and its members, so a backup can't be used as it is. This class
+/// checks the incoming bytes, rewrites them for the target group (`adoption`), and writes the
+/// result into the snapshot folder. `KraftMultiRaft.restore` and `LostQuorum` use it. All calls
+/// block.
+///
 /// `@unchecked Sendable`: the caller awaits each call, so only one runs at a time.
 final class RestoreWork: @unchecked Sendable {
     let adoption: Engine.Adoption
@@ -19,8 +24,8 @@ final class RestoreWork: @unchecked Sendable {
 
     var byteCount: UInt64 { UInt64(written) }
 
-    /// Checks the next bytes, converts and writes them. Throws `badRequest` if they aren't from a
-    /// backup, `storage` if the disk fails.
+    /// Checks the next bytes, converts and writes them. Fails with `badRequest` if they aren't from
+    /// a backup, `storage` if the disk fails.
     func write(_ bytes: [UInt8]) -> Result<Void, KraftError> {
         Result { () throws(KraftError) in
             try receive(bytes)

@@ -1,8 +1,11 @@
-/// A call whose caller is a suspended task.
+/// A request to the event loop whose caller is a suspended task.
 ///
-/// All calls use the same, non-generic type of continuation, so that the loop needs no type lookup
+/// The caller submits the call and suspends in `ended`. The loop's answer, a deadline and the
+/// task's cancellation may race to end the call. Whoever wins `claim` stores the result and wakes
+/// the caller. The driver's `CallTable` ensures that every call ends.
+///
+/// All calls use the same non-generic type of continuation, so that the loop needs no type lookup
 /// for each call. A subclass keeps the result until the resumed caller takes it.
-/// The call table ensures that every call ends.
 class AwaitedCall: Call, @unchecked Sendable {
     private let task: SuspendedTask = SuspendedTask()
     /// Why the call could not be served. Belongs to the caller once it is resumed.
@@ -14,7 +17,8 @@ class AwaitedCall: Call, @unchecked Sendable {
     /// effect.
     var mayTakeEffect: Bool { true }
 
-    /// See `SuspendedTask.claim`. Whoever succeeds must `wake` the caller.
+    /// Takes the sole right to end the call; false if that right is gone. Whoever succeeds must
+    /// `wake` the caller.
     @inline(__always)
     final func claim() -> Bool { task.claim() }
 

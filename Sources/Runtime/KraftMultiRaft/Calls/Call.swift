@@ -1,4 +1,8 @@
-/// A caller that waits for the loop. The loop answers it once, unless the task is cancelled first.
+/// The abstract base of all requests that wait for the event loop, such as proposals and reads.
+///
+/// The `NodeDriver` keeps a call in its `CallTable` while the engine works on it. It then ends the
+/// call through `completed`, `answer`, `fail` or `abandon`. A call ends once; its task's
+/// cancellation may end it first.
 ///
 /// `@unchecked Sendable`: the call's content belongs to the caller until the call is submitted,
 /// then to the loop, and to the caller again when the call has ended. See `AwaitedCall`.
@@ -11,7 +15,8 @@ class Call: @unchecked Sendable {
 
     init(group: GroupName?) { self.group = group }
 
-    /// One of the call's requests ended. `reply` is valid during the call.
+    /// The request at `position` in this call has ended. `reply` is valid only until this method
+    /// returns.
     func completed(
         _ position: Int, _ outcome: Completion.Outcome, reply: UnsafeRawBufferPointer
     ) { preconditionFailure("this call isn't a proposal") }

@@ -1,8 +1,13 @@
-/// Assigns tokens to the calls in flight. Loop-confined. It is a slab, so a token costs no
-/// allocation.
+/// Maps the engine's request tokens to the callers that wait for them. Loop-confined.
 ///
-/// A token consists of the index in the slab, that entry's generation, and the request's position
-/// within the call. The highest bit is reserved for the loop's own clients.
+/// The engine knows a request only by its 64-bit token. The `NodeDriver` adds a call before it
+/// passes the request on, and takes the call back when the engine completes the token. The table is
+/// a slab, so a token costs no allocation. A token consists of:
+///
+/// - bits 0 to 19: the request's position within its call, which may be a batch of commands;
+/// - bits 20 to 43: the index in the slab;
+/// - bits 44 to 62: that entry's generation, which exposes a stale token after the entry is reused;
+/// - bit 63: reserved for requests from the loop itself (`NodeDriver.localBit`).
 struct CallTable {
     /// The limit of commands in one call.
     static let positionLimit = 1 << 20
@@ -15,6 +20,7 @@ struct CallTable {
         var call: Unmanaged<Call>?
         /// Never 0, so that no token is 0.
         var generation: UInt64 = 1
+        /// How many of the call's requests haven't ended.
         var missing = 0
     }
 

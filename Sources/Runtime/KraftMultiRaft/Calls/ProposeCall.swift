@@ -1,4 +1,7 @@
-/// One proposed command. It doesn't know the type of the reply, which only the caller needs.
+/// A task that waits in `Group.propose` for one command to be committed and applied.
+///
+/// The event loop copies the reply's bytes into this object and wakes the task. The task decodes
+/// them itself, so this class needn't know the type of the reply.
 final class ProposeCall: AwaitedCall, @unchecked Sendable {
     /// The command's index in the log, if it succeeded.
     private(set) var index = LogIndex.zero
@@ -34,7 +37,7 @@ final class ProposeCall: AwaitedCall, @unchecked Sendable {
     }
 }
 
-/// Many proposed commands with one continuation.
+/// Like `ProposeCall`, for a batch of commands. Wakes the task once, when all have ended.
 final class ProposeManyCall: AwaitedCall, @unchecked Sendable {
     /// The end of each command in the submitted bytes.
     let ends: [Int]
@@ -100,7 +103,8 @@ final class ProposeManyCall: AwaitedCall, @unchecked Sendable {
 }
 
 extension BinaryCodable {
-    /// Reads an error that a state machine wrote as its reply.
+    /// Decodes a state machine's reply. Throws if the reply is the marker which says that a
+    /// transaction had locked the command's key.
     init(reply: UnsafeRawBufferPointer, group: GroupName?) throws(KraftError) {
         if TransactionMark.begins(reply), !(Self.self is any MarkedReply.Type) {
             throw .locked(group)

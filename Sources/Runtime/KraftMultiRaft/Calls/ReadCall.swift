@@ -1,4 +1,11 @@
-/// One query.
+/// A task that waits in `Group.read` for the answer to one query.
+///
+/// The driver calls `answer` when the replica is fresh enough, or at once for a local read. `box`
+/// is the state machine with its type erased. The query runs in one of three places:
+///
+/// - on the machine's own worker thread, if it has one;
+/// - on the shared pool, against a frozen copy of the state, if the query is slow (`needsWorker`);
+/// - otherwise directly on the event loop.
 final class ReadCall<S: StateMachine & Sendable>: AwaitedCall, @unchecked Sendable {
     private let query: S.Query
     private let isLocal: Bool
@@ -52,6 +59,7 @@ final class ReadCall<S: StateMachine & Sendable>: AwaitedCall, @unchecked Sendab
         }
     }
 
+    /// A nil answer means that a transaction has locked a key of the query.
     private func end(with answer: S.Answer?) {
         self.answer = answer
         wake(with: answer == nil ? .locked(group) : nil)

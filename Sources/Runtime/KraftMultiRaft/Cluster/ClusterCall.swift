@@ -4,7 +4,9 @@ import KraftDirectory
 ///
 /// Any node accepts any call. The node first tries to answer by itself. If it lacks the replica or
 /// the role that the call needs, it forwards the call to the `Addressee`. `DirectoryCalls` and
-/// `HolderCalls` answer most calls.
+/// `HolderCalls` answer most calls. The directory is the Raft group that places replicas, like PD
+/// in TiKV. A holder is any node that has a replica of a given group. A plan is a change that takes
+/// time.
 ///
 /// Calls are encoded as `docs/value-format.md` describes, so the names of cases and labels must not
 /// change.
@@ -92,6 +94,7 @@ struct Coded<Value: BinaryCodable>: Codable {
     func get() throws(KraftError) -> Value { try decode(bytes, as: .command) }
 }
 
+/// The reverse of `Coded`: lets any `Codable` answer be encoded as bytes.
 private struct Carried<Value: Codable & Sendable>: Codable, BinaryCodable { var value: Value }
 
 private func decode<Value: BinaryCodable>(

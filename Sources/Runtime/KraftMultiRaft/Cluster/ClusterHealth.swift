@@ -2,6 +2,10 @@ import KraftDirectory
 import KraftLoop
 
 /// Whether the groups on a node can do their work. Kraft's own groups aren't counted.
+///
+/// `KraftCluster.health` computes this value from the node's own status, without asking other
+/// nodes. Each finding adds a sentence to `reasons`, and may worsen the verdict. `critical` means
+/// that some requests can't be served; `degraded` means that something needs attention.
 public struct ClusterHealth: Hashable, Sendable {
     public enum Verdict: String, Sendable { case healthy, degraded, critical }
 
@@ -23,7 +27,8 @@ public struct ClusterHealth: Hashable, Sendable {
     public private(set) var incompleteSinceUnixMilliseconds: UInt64?
     /// What is wrong, in words.
     public private(set) var reasons: [String] = []
-    /// Ports that other machines can reach without authentication or TLS. They don't change the verdict.
+    /// Ports that other machines can reach without authentication or TLS. They don't change the
+    /// verdict.
     public package(set) var warnings: [String] = []
 
     /// A replica lags if it is more than this many entries behind.
@@ -33,7 +38,9 @@ public struct ClusterHealth: Hashable, Sendable {
     package static let unfoundedReason =
         "this node waits for its cluster; found one with 'kraft-node init'"
 
-    /// - `unixMilliseconds`: the date at `now`.
+    /// Judges a node's status. `unixMilliseconds` is the wall-clock time at `now`. `shortages` are
+    /// the groups led here that lack replicas, and `table` has the wanted number of replicas of
+    /// each group.
     package init(
         _ status: NodeStatus, shortages: [Shortage] = [], at now: Instant = .zero,
         unixMilliseconds: UInt64 = 0, certificate: CertificateTerm? = nil,
@@ -113,7 +120,8 @@ public struct ClusterHealth: Hashable, Sendable {
         }
     }
 
-    /// A cache is meant to be nearly full.
+    /// Checks a node's memory. A node that evicts keys is meant to be nearly full, so that is no
+    /// finding.
     private mutating func judge(_ level: MemoryLevel, of node: String) {
         if level.isFull {
             worsen(to: .degraded, "the memory of \(node) is full; writes that add data are refused")
@@ -124,7 +132,8 @@ public struct ClusterHealth: Hashable, Sendable {
         }
     }
 
-    /// - `named`: the nodes that some reason calls unreachable. One reason is enough for all groups.
+    /// Classifies one group. `named` holds the nodes that were already reported as unreachable, so
+    /// that each is reported once for all groups.
     private mutating func count(_ group: GroupStatus, absent: Set<NodeID>, named: inout Set<NodeID>)
     {
         total += 1
@@ -181,7 +190,8 @@ public struct ClusterHealth: Hashable, Sendable {
         incompleteSinceUnixMilliseconds = unixMilliseconds - min(age, unixMilliseconds)
     }
 
-    /// Only a leader knows which replicas are alive. Other nodes judge by the list of members.
+    /// Reports groups with too few replicas. Only a leader knows which replicas are alive. Other
+    /// nodes judge by the list of members.
     private mutating func judgeCopies(
         _ status: NodeStatus, _ shortages: [Shortage], _ table: DirectoryTable
     ) {
@@ -260,7 +270,8 @@ extension Readiness.Observation {
 }
 
 extension NodeStatus {
-    /// The failures that keep this node from a member, or from joining.
+    /// The dial failures that matter: those that keep this node from reaching a member, or from
+    /// joining.
     package var neededDialFailures: [DialFailure] {
         guard isJoining || peers.contains(where: { !$0.isAlive && !$0.hasLeft }) else { return [] }
         let needless = peers.filter { $0.isAlive || $0.hasLeft }.map(\.address)

@@ -1,7 +1,8 @@
 import KraftDirectory
 
 extension ClusterPlan {
-    /// A plan's state and progress, and what the plan waits for.
+    /// A plan's state and progress, and what the plan waits for. A plan is a change that takes
+    /// time, such as a drain or a merge.
     public struct Status: Hashable, Sendable, Codable, CustomStringConvertible {
         public enum State: String, Sendable, Codable { case running, done, failed, cancelled }
 
@@ -52,8 +53,10 @@ extension ClusterPlan {
     }
 }
 
+/// Builds a status from each source of plans: the directory (the Raft group that places replicas),
+/// a split, a change of members, and a hand-over (a move of keys that one node executes).
 extension ClusterPlan.Status {
-    /// How many plans that have ended each node lists, of each kind.
+    /// How many ended plans of each kind a node lists.
     static let endedLimit = 20
 
     init(_ plan: Plan, _ step: PlanStep) {
@@ -173,9 +176,9 @@ extension KraftCluster {
         /// On average; nil if that isn't known yet.
         public var bytesPerSecond: UInt64?
 
-        /// Nil if the group gets no new replica now.
-        ///
-        /// - `plans`: the running plans.
+        /// Derives a migration from a group's report to the directory. Nil if the group is getting
+        /// no new replica. `plans` are the running plans, and `office` is the state of the
+        /// directory's leader.
         init?(_ report: GroupReport, _ plans: [Plan], _ office: NodeAgent.Office) {
             group = report.name.string
             (bytesMoved, bytesTotal) = (report.arrival.count, report.arrival.total)

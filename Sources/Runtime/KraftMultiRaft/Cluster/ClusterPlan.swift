@@ -109,7 +109,9 @@ public struct ClusterPlan: Sendable {
 extension ClusterPlan {
     /// Identifies a plan. Its text is the same on every node, and in the HTTP interface.
     public struct ID: Hashable, Sendable, LosslessStringConvertible, Codable {
-        /// Each case carries all that is needed to look up the plan's progress.
+        /// Each case carries all that is needed to look up the plan's progress. Only `directory`
+        /// plans are stored by the directory, the Raft group that places replicas. The progress of
+        /// the others comes from the groups or the node concerned.
         enum Form: Hashable {
             case directory(PlanID)
             case members(ChangeID)
@@ -117,7 +119,8 @@ extension ClusterPlan {
             case handOver(HandOver)
         }
 
-        /// A merge or move that one node executes, in a cluster without a directory.
+        /// A merge or move that one node executes, in a cluster without a directory. The keys go
+        /// from the group `giver` to the group `receiver`.
         struct HandOver: Hashable {
             var isMerge: Bool
             var giver: GroupName
@@ -131,7 +134,7 @@ extension ClusterPlan {
 
         let form: Form
 
-        /// Who knows how far the plan is.
+        /// The node to ask for the plan's progress.
         var addressee: Addressee {
             switch form {
             case .directory: .directory

@@ -2,7 +2,9 @@ import KraftDirectory
 import KraftLoop
 import Synchronization
 
-/// Runs this node's part of automatic placement.
+/// Runs this node's part of automatic placement. The directory is the Raft group that decides on
+/// placement, like PD in TiKV. Its table lists the nodes, keyspaces and groups, and every node
+/// keeps a copy.
 ///
 /// The node agent (`NodeAgent`) is a value that makes the decisions and does no I/O. This class
 /// holds it under a lock, along with the keyspaces and groups that the program has given to
@@ -13,7 +15,8 @@ import Synchronization
 /// Reads and writes don't depend on the directory. While it has no leader, only plans and placement
 /// wait.
 package final class DirectoryAgent: Sendable {
-    /// A message for a node of format 3. Such nodes only understand their server's HTTP requests.
+    /// A message for a node of an earlier release (format 3). Such nodes only understand their
+    /// server's HTTP requests.
     package enum Message: Sendable {
         case report([UInt8])
         case order(Action.Order)
@@ -63,7 +66,7 @@ package final class DirectoryAgent: Sendable {
 
     package func setCourier(_ courier: Courier?) { state.withLock { $0.courier = courier } }
 
-    /// Takes another node's report, and returns the changes of the table that it doesn't have yet.
+    /// Handles another node's report, and returns the changes of the table that the sender lacks.
     /// Throws `notFound` if this node doesn't lead the directory.
     package func answer(_ report: [UInt8]) throws(KraftError) -> [UInt8] {
         try state.withLock { state throws(KraftError) in
@@ -134,8 +137,8 @@ package final class DirectoryAgent: Sendable {
 
     func stop() { state.withLock { $0.task.take() }?.cancel() }
 
-    /// Waits up to three seconds for the program to open a keyspace. If this node reported earlier
-    /// that it serves none, plans that bring replicas here would fail.
+    /// Waits up to three seconds for the program to open a keyspace. If this node reported before
+    /// that, it would list no keyspaces, and plans that bring replicas here would fail.
     private func awaitProgram(_ kraft: KraftMultiRaft) async {
         let end = ContinuousClock.now + .seconds(3)
         await DirectoryAgent.backoff.poll(until: end) {
@@ -202,7 +205,8 @@ extension KraftMultiRaft {
 
     var format: FormatVersion { get async { await onDriver { $0.engine.format } ?? .oldest } }
 
-    /// Opens the directory if it is in the data folder, or creates it if this node is to.
+    /// Opens the directory if it is in the data folder, or creates it if this node is one of its
+    /// first voters.
     fileprivate func openDirectory() async {
         var voters: [NodeID] = []
         if await onDriver({ $0.engine.slot(of: .directory) == nil }) ?? true {

@@ -1,6 +1,8 @@
 import KraftDirectory
 
-/// Answers a `ClusterCall` that is addressed to the directory, with this node's replica of it.
+/// Answers a `ClusterCall` that is addressed to the directory, with this node's replica of it. The
+/// directory is the Raft group that places replicas, like PD in TiKV. It stores long changes as
+/// plans, each with a goal, and its leader drives them to that goal.
 ///
 /// Most calls read the directory, check the request and propose a command or a plan. A call throws
 /// `misdirected` if this node has no replica, or if the call needs what only the directory's leader
@@ -58,7 +60,7 @@ struct DirectoryCalls {
 
     // MARK: Keys
 
-    /// Begins a plan that moves keys from one group to another.
+    /// Begins a plan that moves keys from the group `giver` to the group `receiver`.
     ///
     /// - `part`: nil for all keys.
     func give(
@@ -274,8 +276,8 @@ struct DirectoryCalls {
 
     // MARK: The directory
 
-    /// Throws `unavailable` while the directory doesn't list what the cluster has: its first groups, or a
-    /// node that has just joined.
+    /// Throws `unavailable`, which the caller retries, if the directory doesn't yet list the
+    /// cluster's first groups, or one of `nodes` that has just joined.
     private func checkListed(_ nodes: [NodeID], _ table: DirectoryTable) async throws(KraftError) {
         let store = DirectoryEntries.keyspace
         guard table.groupCount > 0,
@@ -323,6 +325,7 @@ struct DirectoryCalls {
         throw await misdirected("this node has no replica of the directory")
     }
 
+    /// The in-memory state of the directory's leader. Throws `misdirected` on any other node.
     private func office() async throws(KraftError) -> NodeAgent.Office {
         if let office = kraft.agent.office { return office }
         throw await misdirected("the directory has no leader that knows the cluster yet")

@@ -1,7 +1,9 @@
 import KraftDirectory
 import Logging
 
-/// One round of the node agent (`NodeAgent`).
+/// One round of the node agent (`NodeAgent`), which is this node's part of automatic placement. The
+/// agent reports to the directory, the Raft group that places replicas, much as a TiKV store sends
+/// heartbeats to PD. `DirectoryAgent` starts the rounds.
 ///
 /// A round observes this node's groups, peers and free space, passes the observation to the node
 /// agent, and executes the effects that come back. An effect may produce further effects. A failed
@@ -44,7 +46,7 @@ struct DirectoryRound {
         kraft.configuration.logger.debug(message, metadata: group.merging(error))
     }
 
-    // MARK: Looking
+    // MARK: Observing
 
     private func observe(_ status: NodeStatus) async -> NodeAgent.Observation {
         var node = NodeAgent.Observation(
@@ -53,6 +55,7 @@ struct DirectoryRound {
             hasRoom: status.disk == .sound && !status.isFenced,
             peers: status.peers, groups: status.groups)
         node.spareMemoryBytes = status.memory?.spareBytes
+        // Rounded down to whole MiB, like the spare memory.
         node.spareDiskBytes = status.diskSpace.map { (Int64($0.spareBytes) >> 20) << 20 }
         for (id, info) in status.peers.map({ ($0.node, $0.info) }) + [(status.node, status.info)] {
             let datacenter = info.part("datacenter")
@@ -127,8 +130,9 @@ struct DirectoryRound {
         return []
     }
 
-    /// Sends a report or an order, through the courier if only nodes of an earlier release can take
-    /// it. Returns the answer to a report; nil if there is none.
+    /// Sends a report to the directory's leader, or an order to a node that has the order's group.
+    /// If only nodes of an earlier release can handle the message, the server's courier delivers it
+    /// over HTTP. Returns the answer to a report; nil if there is none.
     private func send(_ message: DirectoryAgent.Message) async -> [UInt8]? {
         let deadline = deadline
         do throws(KraftError) {

@@ -3,6 +3,10 @@ import KraftDirectory
 /// Answers a `ClusterCall` that needs a replica of a particular group, such as a split or a
 /// membership change. Throws `notFound` if this node has no such replica, so that the caller tries
 /// another node.
+///
+/// A holder is a node that has a replica of the group. The directory, where there is one, is the
+/// Raft group that places replicas. Most calls here begin a plan, a change that takes time, and
+/// return its id.
 struct HolderCalls {
     let cluster: KraftCluster
     let deadline: ContinuousClock.Instant
@@ -91,7 +95,7 @@ struct HolderCalls {
 
     /// The error for a split at a key that the group doesn't own.
     private func rejection(to key: [UInt8], _ claim: Claim) -> KraftError {
-        // Keys that are on their way have a route at epoch 0.
+        // Keys that are moving between groups have a route at epoch 0, so no owner is named.
         let route = kraft.keyspaces.table(of: claim.group)?.router.route(key)
         let owner = route.flatMap { $0.epoch > Epoch(0) ? $0.group.string : nil }
         let advice =
@@ -104,7 +108,8 @@ struct HolderCalls {
             group: claim.group)
     }
 
-    /// Moves keys in a cluster without a directory. Repeating a merge changes nothing.
+    /// Moves keys from the group `giver` to the group `receiver`, in a cluster without a directory.
+    /// Repeating a merge changes nothing.
     ///
     /// - `part`: nil for all keys.
     func move(
@@ -128,6 +133,8 @@ struct HolderCalls {
 
     // MARK: Members
 
+    /// Begins a change of members. With `setsCopies`, also tells the directory the resulting number
+    /// of replicas, so that placement doesn't undo the change.
     func change(
         _ name: GroupName, _ change: MembershipChange, setsCopies: Bool
     ) async throws(KraftError) -> ClusterPlan.Begun {

@@ -2,8 +2,11 @@ import KraftDirectory
 import KraftLoop
 
 /// A node's report on its own condition, from which explanations are built.
+///
+/// To explain the cluster's health, a node collects a bulletin from every live node, and a
+/// `Diagnosis` combines them. The admin page shows the same bulletins.
 package struct NodeBulletin: Codable, Sendable {
-    /// Which groups it is to describe.
+    /// Which groups the bulletin describes.
     package enum Scope: Codable, Sendable, Equatable {
         /// No groups, only the node's history.
         case node
@@ -100,7 +103,7 @@ extension KraftCluster {
             let answer = try? await attempt(.bulletin(scope), .node(node), deadline) as NodeBulletin
             return answer.map { (bulletin: $0, arrival: ContinuousClock.now) }
         }
-        // While a node hangs, the answers of the others grow old.
+        // Add the time that each answer has waited here, which is long if another node hangs.
         let end = ContinuousClock.now
         return [try await bulletin(scope == .notable ? .all : scope)]
             + others.compactMap { $0 }.map { answer in
@@ -111,6 +114,7 @@ extension KraftCluster {
             }
     }
 
+    /// This node's own bulletin, merged from all its event loops.
     func bulletin(_ scope: NodeBulletin.Scope) async throws(KraftError) -> NodeBulletin {
         let (configuration, folder) = (
             kraft.configuration, Folder(kraft.configuration.dataDirectory)
@@ -146,7 +150,7 @@ extension KraftCluster {
         for fault in configuration.gate?.tokens?.faults ?? [] {
             whole.condition.problems.append(.init(.tokens, "has trouble with tokens: \(fault)"))
         }
-        // A node that the others remember has lost its folder. Its cluster has been founded.
+        // A node that is shut out has lost its data folder. Its cluster was founded long ago.
         let isShutOut = whole.condition.problems.contains {
             $0.code == Explanation.Code.shutOut.rawValue
         }
@@ -207,7 +211,7 @@ extension NodeDriver {
             events: scope == .node ? hub.recent.all : nil)
     }
 
-    /// A clause that says what fills the node.
+    /// A clause that names the three groups that use the most memory.
     private func memoryUsers(evicts: Bool) -> String {
         let sizes = groups.compactMap { group in
             group.flatMap { group in

@@ -1,6 +1,11 @@
 import KraftDirectory
 
 /// Removes nodes from the cluster, with or without automatic placement.
+///
+/// A node must leave all its groups before it leaves the roster, the list of nodes that connect to
+/// each other. With automatic placement, the directory (the Raft group that places replicas) does
+/// both in a plan. Otherwise this node asks every live node to remove the leaving node from its
+/// groups.
 extension KraftCluster {
     /// Removes a node from its groups and then from the cluster, and returns when the node has
     /// left.
@@ -26,7 +31,8 @@ extension KraftCluster {
             return []
         }
         let plan = try await drain(node, timeout: timeout)
-        // Each node knows the table, so this doesn't depend on the directory's leader.
+        // Poll this node's copy of the directory's table, so that the wait doesn't depend on the
+        // directory's leader.
         let hasLeft: Bool = try await KraftCluster.backoff.poll(
             until: deadline - KraftCluster.pause
         ) { () async throws(KraftError) -> Bool in
@@ -95,8 +101,8 @@ extension KraftCluster {
         }
     }
 
-    /// Removes this node from its groups, at the request of a node of format 3. That node then
-    /// removes this node from the cluster.
+    /// Removes this node from its groups, at the request of a node of an earlier release (format
+    /// 3). That node then removes this node from the cluster.
     package func depart(timeout: Duration) async throws(KraftError) {
         _ = try await HolderCalls(cluster: self, deadline: .now + timeout).depart(kraft.node)
     }
@@ -108,8 +114,8 @@ extension HolderCalls {
 
     /// Removes a node from all groups here, and returns their names.
     ///
-    /// Throws `conflict`, before anything is done, if a group would be left without a voter that has
-    /// its data. If time runs out, throws `outcomeUnknown` if some removal has begun, otherwise
+    /// Throws `conflict`, before anything is done, if a group would be left without a voter that
+    /// has its data. If time runs out, throws `outcomeUnknown` if some removal has begun, otherwise
     /// `unavailable`.
     func depart(_ node: NodeID) async throws(KraftError) -> [String] {
         let groups = await kraft.status().groups
@@ -146,7 +152,8 @@ extension HolderCalls {
                         try? await kraft.transferLeadership(
                             of: name.string, to: heir, timeout: min(deadline.timeLeft, .seconds(2)))
                     }
-                    // If another change is in progress, the group decides whether that gives way.
+                    // If another change is in progress, the group decides whether this removal
+                    // replaces it.
                     removal = try await kraft.changeMembers(
                         of: name.string, remove: [node], timeout: deadline.timeLeft
                     ).position

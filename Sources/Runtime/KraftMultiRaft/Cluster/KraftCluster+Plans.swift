@@ -2,8 +2,8 @@ import KraftDirectory
 import KraftLoop
 import Synchronization
 
-/// The facts about plans that no log records. They are only in this node's memory, so a restart
-/// loses them.
+/// The facts about plans (changes that take time, such as splits and merges) that no log records.
+/// They are only in this node's memory, so a restart loses them.
 final class OwnPlans: Sendable {
     /// How many key moves, and how many cancellations, are remembered. The oldest are forgotten
     /// first.
@@ -40,7 +40,8 @@ final class OwnPlans: Sendable {
         }
     }
 
-    /// Gives the id its number.
+    /// Remembers a hand-over (a merge or move of keys that this node executes), and returns its
+    /// plan's id with a fresh number.
     func add(_ id: ClusterPlan.ID.HandOver, _ move: KeyMove) -> ClusterPlan.ID {
         state.withLock { state in
             var id = id
@@ -51,6 +52,11 @@ final class OwnPlans: Sendable {
     }
 }
 
+/// Lists, inspects and cancels plans.
+///
+/// No single node knows all plans. The directory, the Raft group that places replicas, stores its
+/// own. Splits and changes of members are read from the groups concerned. A hand-over is known only
+/// to the node that executes it. So a list is merged from the answers of all live nodes.
 extension KraftCluster {
     /// How long `plans` waits for the answers of other nodes.
     private static let othersTimeout = Duration.seconds(1)
@@ -119,7 +125,8 @@ extension KraftCluster {
         return plans.map(kraft.ownPlans.times.stamped)
     }
 
-    /// Nil if the plan is forgotten.
+    /// A plan's status, on the node that its id leads to. Nil if the plan is forgotten. `isFinal`
+    /// forbids asking another node.
     func status(
         of id: ClusterPlan.ID, isFinal: Bool, _ deadline: ContinuousClock.Instant
     ) async throws(KraftError) -> ClusterPlan.Status? {
@@ -143,6 +150,8 @@ extension KraftCluster {
             if let own = kraft.ownPlans.handOvers.first(where: { $0.id == id }) {
                 return status(of: id, own.move)
             }
+            // An unknown hand-over with a number from before this node's start was lost in a
+            // restart.
             guard id.number < kraft.ownPlans.firstNumber,
                 let giver = try? await kraft.status(of: id.giver.string)
             else { return nil }

@@ -23,7 +23,7 @@ extension KraftMultiRaft {
 /// `timeout` limits the call, not its plan; nil means the configuration's `requestTimeout`. Calls
 /// about placement throw `notImplemented` unless the cluster has
 /// `KraftConfiguration.Placement.automatic`, and `unavailable` if its directory has no leader in
-/// time.
+/// time. The directory is the Raft group that places replicas, like PD in TiKV.
 public struct KraftCluster: Sendable {
     let kraft: KraftMultiRaft
 
@@ -239,7 +239,8 @@ public struct KraftCluster: Sendable {
 
     /// Like `deleteGroup`, for a group whose data is deleted first.
     ///
-    /// - `discard`: called once nothing else is in the way. Returns false if it can't delete the data.
+    /// - `discard`: called once nothing else is in the way. Returns false if it can't delete the
+    ///   data.
     package func deleteGroup(
         _ name: String, timeout: Duration, discard: () async throws -> Bool
     ) async throws(KraftError) -> ClusterPlan {

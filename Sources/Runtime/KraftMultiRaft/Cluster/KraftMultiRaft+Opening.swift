@@ -1,12 +1,19 @@
 import KraftDirectory
 
-/// Opens and deletes keyspaces.
+/// Opens and deletes keyspaces. A keyspace divides its keys among several Raft groups.
+///
+/// Who creates the groups depends on placement. With manual placement, each of the first voters
+/// bootstraps them itself. With automatic placement, the node registers the keyspace with its
+/// agent, and the directory (the Raft group that places replicas, like PD in TiKV) has the groups
+/// created.
 extension KraftMultiRaft {
-    /// Opens a keyspace: a named set of keys that several groups serve together. Every node makes the same
-    /// call, in any order, and again after each restart. The keyspace is created if it doesn't exist.
+    /// Opens a keyspace: a named set of keys that several groups serve together. Every node makes
+    /// the same call, in any order, and again after each restart. The keyspace is created if it
+    /// doesn't exist.
     ///
-    /// The groups are called `accounts.1`, `accounts.2` and so on for a keyspace `accounts`, and those that are
-    /// split off them later `accounts.2.5`. Give no other group such a name, and don't remove these.
+    /// The groups are called `accounts.1`, `accounts.2` and so on for a keyspace `accounts`, and
+    /// those that are split off them later `accounts.2.5`. Give no other group such a name, and
+    /// don't remove these.
     ///
     /// Waits until the node has started. With automatic placement, if this node has none of the
     /// keyspace's groups, the call also waits up to `requestTimeout` for the groups to be created.
@@ -34,10 +41,14 @@ extension KraftMultiRaft {
     /// policy. These settings apply only when the keyspace is created. `KraftCluster.setSettings`
     /// changes them later.
     ///
-    /// - `copies`: how many replicas each group has, 1 to 8. With manual placement, the groups are
-    ///   created on that many of the configuration's nodes.
-    /// - `splitSizeBytes`: placement splits a group that has more data than this. At least 1 KiB;
-    ///   nil for the policy's limit.
+    /// - Parameter name: The keyspace's name.
+    /// - Parameter division: How the keys are divided at first.
+    /// - Parameter copies: How many replicas each group has, 1 to 8. With manual placement, the
+    ///   groups are created on that many of the configuration's nodes.
+    /// - Parameter splitSizeBytes: Placement splits a group that has more data than this. At least
+    ///   1 KiB; nil for the policy's limit.
+    /// - Parameter options: The options of each group.
+    /// - Parameter make: Makes an empty state machine for each group. It must not block.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ division: KeyDivision, copies: Int, splitSizeBytes: UInt64? = nil,
         options: GroupOptions = .init(), _ make: @escaping @Sendable () -> Machine
@@ -48,7 +59,7 @@ extension KraftMultiRaft {
 
     /// Opens a keyspace with its own `KeyspaceSettings`, which apply when the keyspace is created.
     ///
-    /// - `voters`: the first members of each group if placement is manual.
+    /// `voters` are the first members of each group if placement is manual.
     public func keyspace<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ division: KeyDivision, settings: KeyspaceSettings,
         voters: [NodeID]? = nil,
@@ -154,12 +165,16 @@ extension KraftMultiRaft {
             GroupOptions(), isOwn: true, make)
     }
 
+    /// Registers the keyspace, opens its groups that are on this node, and has missing groups
+    /// created. `dormancy` is set for an on-demand keyspace, whose groups are created at its first
+    /// use.
     private func open<Machine: KeyedStateMachine & Sendable>(
         _ name: String, _ division: KeyDivision, _ voters: [NodeID]?, _ settings: KeyspaceSettings,
         _ options: GroupOptions, isOwn: Bool = false, dormancy: Dormancy? = nil,
         _ make: @escaping @Sendable () -> Machine
     ) async throws(KraftError) -> Keyspace<Machine> {
-        // Programs of format 3 may have taken the name.
+        // Kraft's own keyspace has a reserved name. Programs of an earlier release (format 3) may
+        // already use that name, so it stays free on nodes without placement and without a gate.
         let isFree = configuration.placement == .manual && configuration.gate == nil
         guard name != Keyspaces.ownName || isOwn || isFree else {
             throw KraftError(.badRequest, "the name \(name) is reserved")
@@ -217,7 +232,7 @@ extension KraftMultiRaft {
         let known = Set(found)
         let new = first.contains(self.node) ? table.firstGroups.filter { !known.contains($0) } : []
         let errors = await (found + new).mapAtOnce { [first] group -> KraftError? in
-            // What exists here already keeps its members.
+            // A group that already exists here keeps its members.
             await self.openMember(group, known.contains(group) ? [] : first, options, make)
         }
         for case let error? in errors { throw error }

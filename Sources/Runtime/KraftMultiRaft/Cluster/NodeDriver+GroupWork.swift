@@ -1,4 +1,5 @@
-/// The splits and changes of members that one driver's groups know of.
+/// The splits and changes of members that the groups of one event loop know of.
+/// `KraftCluster.plans` lists them as plans, beside the plans of automatic placement.
 struct GroupWork: Sendable {
     /// The splits that aren't over.
     var splits: [(parent: GroupName, child: GroupName)] = []

@@ -1,8 +1,9 @@
 import KraftLoop
 import Synchronization
 
-/// Records when the plans that this node executes began and ended. The times are only in memory, so
-/// they are lost when the node restarts.
+/// Records when the plans that this node executes began and ended, for `ClusterPlan.Status`. A plan
+/// is a change that takes time, such as a drain or a merge. The times are only in memory, so they
+/// are lost when the node restarts.
 final class PlanTimes: Sendable {
     private static let limit = 4_096
     private static let pollInterval = Duration.milliseconds(500)
@@ -14,7 +15,8 @@ final class PlanTimes: Sendable {
 
     private let state = Mutex(State())
 
-    /// Notes the beginning of plans, and watches for their end.
+    /// Notes the beginning of plans. Nothing reports a plan's end, so one task polls `plansHere`,
+    /// which calls `stamped`, for as long as any plan runs.
     func begun(_ ids: [ClusterPlan.ID], in cluster: KraftCluster) {
         let now = EventLoop.wallClockMilliseconds
         let needsWatcher = state.withLock { state in
@@ -34,6 +36,7 @@ final class PlanTimes: Sendable {
                 let asked = EventLoop.wallClockMilliseconds
                 let isRunning = await cluster.plansHere().contains { $0.state == .running }
                 isWatched = state.withLock { state in
+                    // A plan that began during the poll may be missing from its result.
                     state.isWatched = isRunning || state.times.values.contains { $0.begun >= asked }
                     return state.isWatched
                 }

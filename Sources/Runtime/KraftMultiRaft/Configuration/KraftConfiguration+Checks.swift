@@ -1,7 +1,9 @@
 import KraftLoop
 
+/// Validates a configuration when a `KraftMultiRaft` is created, and derives the engine's settings
+/// and the node's advertised addresses from it.
 extension KraftConfiguration {
-    /// Throws `configuration`; the message names the field.
+    /// Throws `configuration` for the first invalid setting. The message names the field.
     func validate() throws(KraftError) {
         try check(!node.isNone, "node: 0 is not a node")
         try check(!dataDirectory.isEmpty, "dataDirectory: is empty")
@@ -97,12 +99,13 @@ extension KraftConfiguration {
     /// All nodes of the cluster, including this one.
     var nodes: [NodeID] { Set(peers.keys).union([node]).sorted() }
 
+    /// The address that other nodes are given. `bound`, the listener's address, is the fallback.
     func advertised(bound: String?) -> String? { advertise ?? peers[node] ?? bound }
 
     /// The address that clients are given.
     ///
-    /// - `bound`: the one on which the node listens for them. If that means all interfaces, the host is the one
-    ///   at which other nodes reach this one.
+    /// - Parameter bound: The address of the client port's listener. If its host is a wildcard, the
+    ///   host that other nodes dial is used instead.
     func clientAddress(bound: NetworkAddress) -> String {
         if let clientAdvertise { return clientAdvertise }
         guard bound.isWildcard,

@@ -31,13 +31,14 @@ public struct KraftConfiguration: Sendable {
     /// nil, a new node also adopts the founding of a cluster that has added it.
     public var founding: Founding?
     /// If set, an unused data folder never begins a cluster by itself: `createGroup` waits until
-    /// `initializeCluster` has been called on one of the nodes. Set it in production, so that a node that
-    /// comes back with an empty disk can't begin a second cluster.
+    /// `initializeCluster` has been called on one of the nodes. Set it in production, so that a
+    /// node that comes back with an empty disk can't begin a second cluster.
     public var awaitsInitialization = false
-    /// Who decides which nodes hold and lead the groups of keyspaces. Give all nodes the same.
+    /// Who decides which nodes hold and lead the groups of keyspaces. Must be the same on all
+    /// nodes.
     public var placement = Placement.manual
-    /// Where the node is: 1 to 64 of `A-Z a-z 0-9 . _ -`. Automatic placement spreads the replicas of
-    /// each group over as many datacenters as it can.
+    /// Where the node is: 1 to 64 of `A-Z a-z 0-9 . _ -`. Automatic placement spreads the replicas
+    /// of each group over as many datacenters as it can.
     public var datacenter: String?
     /// Makes the state machines of groups that add this node while it runs. If nil, such a group
     /// stores entries and votes here, but applies nothing until `createGroup` provides its machine.
@@ -47,28 +48,30 @@ public struct KraftConfiguration: Sendable {
     /// The address that other nodes are given for this one. If nil, its entry in `peers`, or else
     /// the address on which it listens.
     public var advertise: String?
-    /// Where programs outside the cluster reach this node's keyspaces with `KraftClient`: an address like
-    /// `listen`. The node listens there once it has opened a keyspace. Nil, the default, means that they can't.
+    /// Where programs outside the cluster reach this node's keyspaces with `KraftClient`: an
+    /// address like `listen`. The node listens there once it has opened a keyspace. Nil, the
+    /// default, opens no such port.
     ///
     /// Without a `gate`, whoever reaches it can read and change everything in the keyspaces.
     public var clientListen: String?
-    /// The address that clients are given for this node. If nil, the one on which it listens for them.
+    /// The address that clients are given for this node. If nil, the address on which the node
+    /// listens for clients.
     public var clientAdvertise: String?
     /// Information for other nodes, such as the address of this server's HTTP port. It is sent to
     /// every peer that connects, and shown in its `PeerStatus`. At most 256 bytes.
     public var info = ""
-    /// Encrypts all ports, also those of a server, and lets only nodes with a certificate connect as peers. The product
-    /// `KraftTLS` makes one.
+    /// Encrypts all ports, also those of a server, and lets only nodes with a certificate connect
+    /// as peers. The product `KraftTLS` makes one.
     public var tls: TLSCertificates?
-    /// Ports that take plain connections too: `peer`, `client`, `http`, or the name of a service's port. With `peer`,
-    /// this node also dials without TLS if the other one has none.
+    /// Ports that take plain connections too: `peer`, `client`, `http`, or the name of a service's
+    /// port. With `peer`, this node also dials without TLS if the other one has none.
     public var tlsOptional: Set<String> = []
     /// Decides on the requests of clients, on all ports. Nil allows everything.
     public var gate: AccessGate?
     public var logger = Logger(label: "kraft")
     public var timing = EngineConfiguration.Timing()
     public var log = EngineConfiguration.LogLimits()
-    /// Who writes the log.
+    /// How log writes reach the disk.
     public var diskIO: DiskIO = .automatic
     public var limits = EngineConfiguration.Limits()
     /// When groups replace their logs with snapshots, and how snapshots move between nodes.
@@ -76,19 +79,20 @@ public struct KraftConfiguration: Sendable {
     /// How fast this node writes snapshots of its own state, in bytes per second for all of them
     /// together. Limited because the log needs the disk too. Nil means as fast as the disk allows.
     public var snapshotWriteBytesPerSecond: Int? = 64 << 20
-    /// How much memory the process may use, at least 64 MiB. Near it, commands that add data to a group on this node
-    /// fail with `full`: see `StateMachine.addsData`. Nil, the default, means no limit.
+    /// How much memory the process may use, at least 64 MiB. Near it, commands that add data to a
+    /// group on this node fail with `full`: see `StateMachine.addsData`. Nil, the default, means no
+    /// limit.
     public var maxMemoryBytes: Int?
-    /// Whether the key-value store may evict keys instead.
+    /// Whether the key-value store may evict keys at the memory limit, instead of refusing writes.
     package var evicts = false
-    /// The timeout of requests that name none. Above zero.
+    /// The default timeout of requests. Above zero.
     public var requestTimeout: Duration = .seconds(5)
     /// How many requests of this process, and how many bytes, may wait for the loop. Further ones
     /// fail with `overloaded`.
     public var submissionLimit = 262_144
     public var submissionSizeLimitBytes = 64 << 20
-    /// The limit of inbound connections of each port. Further ones are closed on arrival, and so are
-    /// those that would take the process's last file descriptors.
+    /// The limit of inbound connections of each port. Further ones are closed on arrival, and so
+    /// are those that would take the process's last file descriptors.
     public var inboundConnectionLimit = 1_024
     /// Makes the transport between nodes. Nil means TCP on the node's own event loop.
     public var makeTransport: (@Sendable () -> any Transport)?
@@ -107,8 +111,8 @@ public struct KraftConfiguration: Sendable {
         self.peers = peers
     }
 
-    /// For a cluster that may arrange itself. Its first nodes name each other in `peers`, and later ones
-    /// name some of the members in `join`.
+    /// Makes a configuration with a choice of placement, for a cluster that may grow. The first
+    /// nodes name each other in `peers`, and later nodes name some of the members in `join`.
     public init(
         node: NodeID, dataDirectory: String, listen: String, peers: [NodeID: String] = [:],
         join: [String] = [], placement: Placement
@@ -117,13 +121,15 @@ public struct KraftConfiguration: Sendable {
         (self.join, self.placement) = (join, placement)
     }
 
-    /// A way to the disk. All are equally durable.
+    /// A way to write the log. All ways are equally durable.
     public struct DiskIO: Hashable, Sendable {
         private let name: String
 
-        /// The loop hands writes to the kernel, where the system allows that. Otherwise like `threads`.
+        /// The loop hands writes to the kernel, where the system allows that. Otherwise like
+        /// `threads`.
         public static let automatic = DiskIO(name: "automatic")
-        /// The thread pool. That costs more CPU, but the loop goes on even while the file system is frozen.
+        /// The thread pool. That costs more CPU, but the loop goes on even while the file system is
+        /// frozen.
         public static let threads = DiskIO(name: "threads")
     }
 
@@ -131,12 +137,14 @@ public struct KraftConfiguration: Sendable {
     public struct Placement: Hashable, Sendable {
         private let name: String
 
-        /// The program, with `voters` and `changeMembers`.
+        /// The program decides, with `voters` and `changeMembers`.
         public static let manual = Placement(name: "manual")
-        /// The cluster. It spreads replicas and leaders, replaces those of dead nodes, and splits and
-        /// merges groups. Its first nodes keep a directory for that, in the group `kraft.directory`.
+        /// The cluster decides. It spreads replicas and leaders, replaces those of dead nodes, and
+        /// splits and merges groups. Its first nodes keep a directory for that, in the group
+        /// `kraft.directory`.
         public static let automatic = Placement(name: "automatic")
-        /// The node takes part if a server on another node announces a directory, and founds none.
+        /// The node follows the others: it uses automatic placement if a peer announces a
+        /// directory, but never creates a directory itself.
         package static let asOthers = Placement(name: "asOthers")
     }
 }

@@ -1,9 +1,13 @@
-/// How a group's box answers the queries of an `S`, looked up once for each handle of a group.
+/// Answers the typed queries of a `Group<S>` from the group's box, which is its state machine with
+/// the type erased (`MachineBox`).
+///
+/// The box holds either an `S`, or an `S` wrapped in a `TransactionalMachine`. The type is checked
+/// once, when the group's handle is made, so that a `ReadCall` needs no dynamic cast.
 struct BoxAccess<S: StateMachine & Sendable>: Sendable {
     /// `answer` works only for boxes of exactly this type.
     let boxType: ObjectIdentifier
-    /// Nil if a transaction that may already be committed has locked a key that the query is about. That doesn't
-    /// matter to local reads.
+    /// Runs a query. Returns nil if a transaction that may already be committed has locked a key of
+    /// the query. Local reads ignore such locks.
     let answer: @Sendable (MachineBox, S.Query, GroupTime, _ isLocal: Bool) -> S.Answer?
 
     /// Like `answer`, but captures the current state so that another thread can answer the query.
@@ -38,6 +42,7 @@ struct BoxAccess<S: StateMachine & Sendable>: Sendable {
         self = access
     }
 
+    /// Returns a `BoxAccess<Machine>` if the box holds a wrapped `Machine`; otherwise nil.
     private static func access<Machine: KeyedStateMachine>(
         to box: MachineBox, around _: Machine.Type
     ) -> Any? {

@@ -2,6 +2,12 @@ import KraftLoop
 
 extension LoopTimer: RepeatingTimer {}
 
+/// Gives the routing layer for keyspaces (`KraftCalls`) its engine, timers, random numbers and
+/// worker threads.
+///
+/// That layer does no I/O of its own, so that the simulator can run it with another `CallHost`. Its
+/// requests come from the loop itself. Their tokens carry `localBit`, so their completions go back
+/// to a server on the loop instead of to a suspended task.
 extension NodeDriver: CallHost {
     package var hasAdapters: Bool { groupAdapters != nil }
     package var hasLivingPeer: Bool { peersSeen.values.contains { $0.isAlive } }
@@ -54,6 +60,8 @@ extension NodeDriver: CallHost {
         countForward(hasFailed: ![.ok, .clientError].contains(answer.ending))
     }
 
+    /// Runs a slow query on another thread, and then calls `then` on the loop. If the state machine
+    /// in `box` has its own worker, the query runs there. Otherwise it runs on the shared pool.
     package func offload<Value: Sendable>(
         for box: MachineBox?, deadline: Instant, _ work: @escaping @Sendable () -> Value,
         then: @escaping (Result<Value, KraftError>) -> Void

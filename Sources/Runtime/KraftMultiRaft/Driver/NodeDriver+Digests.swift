@@ -17,9 +17,9 @@ struct Digests {
 }
 
 extension NodeDriver {
-    /// Calculates the digest of a state machine's current state. If that is expensive, another
-    /// thread does it, and only if enough time has passed since the last one. Otherwise this
-    /// replica is left out of the comparison.
+    /// Calculates the digest of a state machine's current state. A cheap digest is calculated on
+    /// the loop. An expensive digest goes to the thread pool, unless the previous calculation was
+    /// too recent. In that case this replica is left out of the comparison.
     func digest(_ box: MachineBox, _ group: GroupID, at index: LogIndex) {
         guard isServing else { return }
         guard let digester = box.digester else {

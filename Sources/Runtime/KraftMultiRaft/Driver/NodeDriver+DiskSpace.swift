@@ -1,18 +1,23 @@
 import KraftLoop
 
-/// The driver's measurements of its file system. They run on the pool, because a file system may hang.
+/// The state of the driver's measurements of free disk space.
+///
+/// The driver measures about once a second while it is active, and after it has written a log
+/// segment or a snapshot. The engine uses the result to leave room for snapshots when the log
+/// grows. Measurements run on the thread pool, because a file system may hang.
 struct DiskWatch {
     /// About what a snapshot adds to each key: lengths, a version, an expiry.
     fileprivate static let keyOverheadBytes: Int = 24
 
     fileprivate var isUnderWay: Bool = false
-    /// Something was written while a measurement was under way.
+    /// A measurement was requested while another was under way, so one more must follow.
     fileprivate var isStale: Bool = false
     fileprivate var wasLow: Bool = false
 }
 
 extension NodeDriver {
-    /// Tells the engine soon how much space is left.
+    /// Starts a measurement. Its result goes to the engine, with an estimate of the size of each
+    /// group's next snapshot.
     func measureDisk() {
         guard isServing, !diskWatch.isUnderWay else {
             diskWatch.isStale = true

@@ -2,6 +2,10 @@ import KraftLoop
 
 /// Executes the effects that the engine returns, such as sends and log writes, and answers the
 /// callers whose requests have completed.
+///
+/// The engine holds the Raft state of all groups and does no I/O. `performEffects` corresponds to
+/// the handling of a `Ready` in etcd, and runs at the end of each turn of the event loop. Disk work
+/// is asynchronous: its result returns to the engine as an event, through `step`.
 extension NodeDriver {
     /// Takes the engine's effects and executes them. Events that result immediately go straight
     /// back into the engine, and are part of the next round.
@@ -96,6 +100,8 @@ extension NodeDriver {
         } else {
             refusalReason = effects.refusalReasons[completion.token]
         }
+        // A request from the loop itself belongs to a server or to `sink`. Any other request
+        // belongs to a waiting caller in the call table.
         if completion.token & NodeDriver.localBit != 0 {
             if let (server, token) = server(of: completion.token) {
                 server.completed(token, completion.outcome, reply: reply)
@@ -128,6 +134,8 @@ extension NodeDriver {
         call.blockingReason = cause(of: outcome, in: group)
     }
 
+    /// Why a request has failed, in words. The reason for the latest group and refusal is cached
+    /// until the next batch of completions.
     package func cause(of outcome: Completion.Outcome, in group: GroupName) -> String? {
         if case .refused(.malformed, _) = outcome { return refusalReason }
         var refusal: Completion.Refusal?
@@ -142,7 +150,8 @@ extension NodeDriver {
         return blockingReason?.reason
     }
 
-    /// The call that a token belongs to. A fenced node has already ended all calls.
+    /// The call that a token belongs to. Nil only on a fenced node (its disk has failed), which has
+    /// already ended all calls.
     @inline(__always)
     private func takeCall(_ token: RequestToken) -> (call: Call, position: Int)? {
         let taken = calls.take(token)
@@ -150,6 +159,7 @@ extension NodeDriver {
         return taken
     }
 
+    /// Runs a read for which the engine has confirmed that the state is fresh enough.
     private func answer(_ token: RequestToken, _ slot: GroupSlot) {
         if token & NodeDriver.localBit != 0 {
             if let (server, token) = server(of: token) {
@@ -176,6 +186,7 @@ extension NodeDriver {
     }
 }
 
+/// Turns the transport's callbacks into events of the engine.
 extension NodeDriver: TransportDelegate {
     package func transportAccepted() -> ConnectionID? {
         guard isServing else { return nil }
@@ -187,8 +198,9 @@ extension NodeDriver: TransportDelegate {
     package func transportConnected(_ connection: ConnectionID) { step(.connected(connection)) }
 
     package func transportReceived(_ connection: ConnectionID, _ bytes: UnsafeRawBufferPointer) {
-        // Refresh the clock after the bytes were read: a beat's promise must not start before the
-        // beat arrived.
+        // Refresh the clock after the bytes were read: a heartbeat makes this node promise not to
+        // vote against the sender's leaders for a while, and that time must not start before the
+        // heartbeat arrived.
         refreshClock()
         step(.received(connection, bytes))
     }

@@ -2,13 +2,17 @@ import KraftLoop
 
 /// Schedules the driver's checks that its files still exist. The checks are needed because writes
 /// to a deleted file succeed, and are lost.
+///
+/// A check runs on the thread pool. It looks for the log's segments, the folder's marker files, and
+/// the groups' snapshots and state folders. The engine decides what follows from a missing file.
 struct FolderCheck {
     fileprivate static let interval = Nanoseconds.seconds(2)
     /// The most groups whose states one check looks for. The next check goes on with the others.
     fileprivate static let groupLimit = 2_048
 
-    /// `never` while a check is under way.
+    /// When the next check is due; `never` while a check is under way.
     fileprivate var next = Instant.zero
+    /// The slot (a group's index in the engine) at which the next check begins.
     fileprivate var nextSlot = 0
     /// The marker files that identify the owner of each part of the data folder, once they were
     /// seen. On a full disk, some may never have been written.
@@ -23,7 +27,8 @@ private struct MissingFiles: Sendable {
 }
 
 extension NodeDriver {
-    /// An idle node isn't woken for this: it has nothing to lose until a request comes.
+    /// Starts a check if one is due. An idle node isn't woken for a check, because it has nothing
+    /// to lose until a request comes.
     @inline(__always)
     func checkFolderIfDue(at now: Instant) {
         if now >= folderCheck.next { checkFolder() }
@@ -55,12 +60,13 @@ extension NodeDriver {
                 },
                 folders: folders.filter { File.isMissing($0.path) })
         } then: { [self] missing in
+            // Pause only after all groups were checked.
             folderCheck.next = nextSlot == 0 ? now + FolderCheck.interval : now
             guard isServing else { return }
             if !missing.snapshots.isEmpty || !missing.folders.isEmpty { noteInput() }
             for (state, path) in missing.folders { engine.folderDeleted(path, of: state, now: now) }
             for state in missing.snapshots { engine.snapshotDeleted(of: state) }
-            // The log may have given a segment up meanwhile.
+            // Ignore segments that the log has freed meanwhile, and markers that were never seen.
             let segment = missing.segments.first(where: engine.neededSegments.contains)
             guard
                 let path = segment.map(directory.path(of:))

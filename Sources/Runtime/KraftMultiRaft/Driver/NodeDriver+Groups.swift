@@ -1,4 +1,10 @@
-/// Opens, stops and removes the groups of one adapter.
+/// Opens, stops and removes the groups of one adapter (an event loop with its own engine and log).
+/// `KraftMultiRaft` calls these methods on the loop.
+///
+/// The engine holds a group's Raft state in a slot, which is reused after the group is removed. To
+/// open a group, the driver attaches a state machine (`box`) to that slot. When the engine reports
+/// that the group is usable, the driver enters it in the `GroupRegistry`, where other threads find
+/// it.
 extension NodeDriver {
     /// Opens or creates a group. `call` ends when the group can be used. A group that is already
     /// open is left as it is.
@@ -8,7 +14,7 @@ extension NodeDriver {
     ) {
         guard isServing else { return call.fail(.notRunning(name)) }
         do throws(KraftError) { try claim(name) } catch { return call.fail(error) }
-        // Another group may have got the name in this turn.
+        // Compare the slots: another group may have got the name in this turn of the loop.
         if let entry = registry.find(name), engine.slot(of: name) == entry.slot {
             return call.resume(.success(entry))
         }
@@ -40,7 +46,8 @@ extension NodeDriver {
             isUnswept[slot.rawValue] = true
             groups[slot.rawValue] = DrivenGroup(
                 id: id, name: name, box: box, leader: leader.node, term: leader.term)
-            // Until its state is restored. A new group's may come from another group's log.
+            // The machine can't be used until its state is restored. That applies to a new group
+            // too, whose state may come from another group's log.
             if engine.isRestoring(slot) { box.readiness = .broken }
             checkCommands(of: slot, box)
             giveWorker(to: box, of: name, in: slot)
@@ -56,6 +63,8 @@ extension NodeDriver {
         }
     }
 
+    /// Lets the engine refuse commands that the machine can't decode. Also halts the group if its
+    /// machine crashed an earlier process (`TrappedGroups`), so that the node doesn't crash again.
     private func checkCommands(of slot: GroupSlot, _ box: MachineBox) {
         var check = box.commandCheck
         check.describe = { [traps, check] command in
@@ -67,8 +76,8 @@ extension NodeDriver {
         }
     }
 
-    /// Called when the replica in this slot was removed. If it was still being opened, the next
-    /// replica with this name must not wait for it.
+    /// Called when the replica in this slot was removed. Fails the callers that still wait for it
+    /// to open, so that the next replica with this name starts afresh.
     func stopOpening(_ name: GroupName, in slot: GroupSlot) {
         guard let opener = opening[name], opener.entry?.slot == slot else { return }
         opening[name] = nil
@@ -76,6 +85,7 @@ extension NodeDriver {
         for call in opener.callers { call.fail(error) }
     }
 
+    /// Called when the engine has completed the request to open a group. Answers all its callers.
     fileprivate func opened(_ opener: OpenCall, _ error: KraftError?) {
         guard let entry = opener.entry else { preconditionFailure("opened before it had a slot") }
         // If the replica is gone, another group may have its name or its slot.

@@ -1,6 +1,11 @@
 /// Passes membership changes to the engine, and opens or forgets the replicas that they add or
 /// remove.
+///
+/// Changes of the roster, the list of the cluster's nodes, pass through here too. `KraftMultiRaft`
+/// calls these methods on the loop. Each `call` is a waiting caller, which the engine's completion
+/// resumes. The engine runs the protocol itself.
 extension NodeDriver {
+    /// How many changes `begunChanges` remembers.
     private static let begunLimit = 1_024
 
     /// Begins a change of a group's members. `call` ends with the change's id.
@@ -91,6 +96,7 @@ extension NodeDriver {
         try engine.setInfo(info)
     }
 
+    /// Registers the call, and lets `body` pass the change of the roster to the engine.
     private func changeRoster(_ call: DoneCall, _ body: (RequestToken) throws(KraftError) -> Void) {
         guard isServing else { return call.fail(.notRunning()) }
         guard let token = calls.add(call) else {
@@ -105,7 +111,8 @@ extension NodeDriver {
 
     // MARK: Notices from the engine
 
-    /// A leader added this node to a group. The state machine comes from the configuration.
+    /// Opens the replica of a group to which a leader has added this node. Does nothing if no
+    /// `MachineProvider` knows the group.
     func openInvited(_ slot: GroupSlot, _ name: GroupName) {
         let isOpen = groups.indices.contains(slot.rawValue) && groups[slot.rawValue] != nil
         guard !isOpen, engine.slot(of: name) == slot, isServing, let box = machines?.make(name)
@@ -114,7 +121,8 @@ extension NodeDriver {
             name, voters: [], options: GroupOptions(), box: box, call: OpeningCall(group: name))
     }
 
-    /// A group was removed from this node.
+    /// Releases the name, state machine and folder of a group that was removed from this node. Its
+    /// slot and its name may already belong to another group, so the ids are compared.
     func forget(_ slot: GroupSlot, _ name: GroupName, _ id: GroupID) {
         releaseIfGone(name)
         states.leftovers.append(name)

@@ -1,8 +1,12 @@
 import Logging
 
 /// Turns the engine's notices into log lines, metrics and events.
+///
+/// A notice is an effect that tells the driver of something that has happened, such as a change of
+/// leader. Some notices also need action: the driver opens a created group, forgets a removed
+/// group, and abandons all calls when the node is fenced, which means that its disk has failed.
 extension NodeDriver {
-    /// Reports an event to logs, metrics and subscribers.
+    /// Handles one notice. Called by `performEffects`.
     func report(_ notice: Notice) {
         remember(notice)
         switch notice {
@@ -132,7 +136,8 @@ extension NodeDriver {
             metadata: metadata)
     }
 
-    /// Publishes an event of the whole node. Only the shared adapter does, so that it appears once.
+    /// Publishes an event of the whole node. A node may have several event loops (adapters). Only
+    /// the shared adapter publishes such events, so that each appears once.
     private func publishOfNode(_ event: @autoclosure () -> KraftEvent) {
         if adapter == nil { hub.publish(event()) }
     }
@@ -162,7 +167,7 @@ extension NodeDriver {
         hub.publish(.contradicted(group: name, count: count))
     }
 
-    /// The current state, for the first event of a sequence.
+    /// The current leaders and peers, for a subscriber's first event. This is not a Raft snapshot.
     func snapshot() -> KraftEvent.Snapshot {
         KraftEvent.Snapshot(
             groups: groups.compactMap { group in

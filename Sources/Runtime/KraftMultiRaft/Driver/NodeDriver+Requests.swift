@@ -1,4 +1,9 @@
 /// Passes proposals and reads to the engine, from other threads or from the loop itself.
+///
+/// Requests from other threads arrive through the `SubmissionQueue`. Each gets a token from the
+/// `CallTable`, and the engine names that token when the request completes. Code that runs on the
+/// loop calls the driver directly and chooses its own tokens, with `localBit` set. A request's
+/// `route` is the version of the group's key range that its caller expects.
 extension NodeDriver {
     /// Marks the tokens of the loop's own clients.
     static let localBit: UInt64 = 1 << 63
@@ -56,6 +61,7 @@ extension NodeDriver {
         }
     }
 
+    /// `bytes` holds the session's id and the sequence number, 8 bytes each, and then the command.
     private func proposeInSession(
         _ submission: Submission, _ slot: GroupSlot, _ bytes: UnsafeRawBufferPointer,
         _ token: RequestToken
@@ -69,7 +75,8 @@ extension NodeDriver {
             route: submission.route, token: token, deadline: submission.deadline, now: now)
     }
 
-    /// A group that was removed from this node and came back may have another slot.
+    /// The group's current index in the engine; nil if it isn't open here. A group that was removed
+    /// from this node and came back may have another slot than its handle remembers.
     private func slot(of submission: Submission) -> GroupSlot? {
         func isHere(_ slot: GroupSlot) -> Bool {
             slot.rawValue < groups.count && groups[slot.rawValue]?.id == submission.group

@@ -1,9 +1,14 @@
 import KraftLoop
 
-/// The driver's interface for each `LoopServer`, which runs on the node's event loop. A request's
-/// token says which server gets the result.
+/// The driver's interface for servers that run on the node's event loop (`LoopServer`), such as the
+/// HTTP port.
+///
+/// Such a server makes requests without a lock or a thread switch. Each request has a token, and
+/// the token's high bits say which server gets the result. A server can also send messages to the
+/// servers of other nodes, over the connections between peers.
 extension NodeDriver {
-    /// A server's requests carry its number in bits 56 to 62 of their tokens. 0 is `sink`'s.
+    /// A server's requests carry its number in bits 56 to 62 of their tokens. The number 0 stands
+    /// for the driver's `sink`, which benchmarks use.
     private static let serverShift: UInt64 = 56
     private static let tokenMask: UInt64 = 1 << serverShift - 1
 
@@ -23,7 +28,8 @@ extension NodeDriver {
         return (servers[number - 1], token & NodeDriver.tokenMask)
     }
 
-    /// Whether new requests are accepted. Each accepted one is completed, or `abandoned` is called.
+    /// Whether new requests are accepted. Each accepted request is completed, unless the server's
+    /// `abandoned` is called.
     package var acceptsRequests: Bool { isServing }
 
     /// Why the cluster can't use a feature of this format yet; nil if it can.

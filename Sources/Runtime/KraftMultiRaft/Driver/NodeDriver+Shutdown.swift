@@ -2,11 +2,15 @@ import KraftLoop
 
 /// Graceful shutdown. The node transfers its leaderships first, so that its groups needn't wait for
 /// an election timeout.
+///
+/// `beginShutdown` runs once. After that, the driver calls `advanceShutdown` at the end of each
+/// turn of the event loop, until `finish` has closed everything.
 extension NodeDriver {
     /// The steps of a shutdown. Each has a deadline, after which the next one begins.
     enum Shutdown: Equatable {
         case none
         /// Leadership of this node's groups is being handed over, and the last requests end.
+        /// `requests` is the deadline for those requests; nil once they are no longer awaited.
         case handingOver(until: Instant, requests: Instant?)
         /// The last log writes and the snapshot work in flight are finishing.
         case flushing(until: Instant)

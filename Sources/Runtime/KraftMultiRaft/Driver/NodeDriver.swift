@@ -7,7 +7,8 @@ import Logging
 /// simulator can run the same code. The driver turns input from sockets, files, timers and callers
 /// into the engine's events, and executes the engine's effects. The driver decides nothing about
 /// the protocol. Its role is that of the `Ready` loop around etcd's raft library, for all groups of
-/// one adapter at once.
+/// one adapter at once. An adapter is an event loop with its own log and connections. A node has
+/// one shared adapter, and may have dedicated ones.
 ///
 /// Work is batched by turns of the event loop. During a turn, callbacks pass events to the engine
 /// with `step`. When the turn ends, `loopTurnEnds` does the following:
@@ -51,10 +52,10 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
     /// This adapter's index among the node's adapters.
     package let adapterIndex: Int
     var logger: Logger
-    /// Called when the engine fences itself.
+    /// Called when the engine fences itself: its disk has failed, and it sends nothing more.
     let whenFenced: @Sendable () -> Void
 
-    /// The groups that have a state machine, by slot.
+    /// The groups that have a state machine, by slot (a group's index in the engine).
     @exclusivity(unchecked) var groups: [DrivenGroup?] = []
     /// By slot: whether `TransactionSweeper` should check the group for unfinished transactions.
     @exclusivity(unchecked) package var isUnswept: [Bool] = []
@@ -214,7 +215,8 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         inbound.removeAll()
     }
 
-    /// Reports the wall clock and checks the folder about once a second, but never wakes the loop for it.
+    /// Does the periodic work about once a second: checks the data folder and the disk space, and
+    /// reports the wall clock to the engine. An idle loop isn't woken for this work.
     private func reportWallClock() {
         guard latest >= nextWallReport else { return }
         nextWallReport = latest + 1_000_000_000
@@ -260,7 +262,8 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
         if due != .never { loop.armTimer(at: due.nanoseconds) }
     }
 
-    /// Numbers inbound connections. The transport limits how many there are.
+    /// Gives inbound connections odd numbers; the engine gives outbound connections even numbers.
+    /// The transport limits how many there are.
     func nextInboundConnection() -> ConnectionID {
         defer { nextInbound += 2 }
         return ConnectionID(rawValue: nextInbound)
@@ -271,6 +274,7 @@ package final class NodeDriver: @unchecked Sendable, EventLoopDelegate {
 struct DrivenGroup {
     var id: GroupID
     var name: GroupName
+    /// The state machine, with its type erased.
     var box: MachineBox
     var leader = NodeID.none
     /// The group's previous leader and why it was lost, while the group waits for a leader.
@@ -280,6 +284,8 @@ struct DrivenGroup {
     /// The group with which this one has exchanged keys last.
     private(set) var partner: (group: GroupID, since: Instant)?
 
+    /// Why a group lost its leader: it hasn't had one here yet, or the leader's node was lost, lost
+    /// its quorum, had disk trouble or stepped down.
     enum Loss: UInt8 { case start, node, quorum, disk, choice }
 
     /// Records that keys are moving between this group and `other`. Returns whether a move has

@@ -2,7 +2,12 @@ import Dispatch
 import KraftLoop
 import Logging
 
-/// The parts of one adapter of a running node.
+/// One adapter of a running node: an event loop with its own engine, log, data folder and peer
+/// port.
+///
+/// `start` recovers the engine from disk and assembles the `NodeDriver` around it. The driver may
+/// be used only on its loop. This class is the thread-safe way in: `KraftMultiRaft` passes work to
+/// the driver with `run` and `result`. `RunningNode` owns one instance for each adapter.
 final class NodeRuntime: Sendable {
     /// Nil means the shared adapter.
     let adapter: String?
@@ -16,6 +21,7 @@ final class NodeRuntime: Sendable {
     let executor: LoopExecutor
     let calls: AdapterCalls
     private let lock: FolderLock
+    /// The unfinished jobs of the state machines that run on worker threads.
     private let workerJobs: DispatchGroup
 
     private init(
@@ -37,6 +43,9 @@ final class NodeRuntime: Sendable {
     var caller: Caller { calls.caller }
 
     /// Starts a loop and the adapter on it.
+    ///
+    /// - Parameter location: The node's table of adapters, and this adapter's index in it. Nil if
+    ///   the node has only one adapter.
     static func start(
         _ configuration: KraftConfiguration, adapter: String?,
         location: (GroupAdapters, Int)?, hub: EventHub, keyspaces: Keyspaces, memory: MemoryWatch?,
@@ -119,7 +128,8 @@ final class NodeRuntime: Sendable {
         driver.claimRecovered()
         let address = try transport.start(
             listen: configuration.listen, loop: loop, delegate: driver)
-        // A node with seeds asks them at once instead, and must hear their answer first.
+        // After a restart, dial the peers instead of waiting for their next attempt. A node with
+        // seed addresses asks the seeds instead, and must hear their answer first.
         if configuration.join.isEmpty, configuration.seeds.isEmpty {
             driver.engine.callPeers(now: driver.now)
         }
@@ -139,7 +149,8 @@ final class NodeRuntime: Sendable {
         let folder = Folder(configuration.dataDirectory)
         do throws(LoopError) {
             try folder.make()
-            // A folder with other files may be shared on purpose. The log and the snapshots never are.
+            // A folder with other files may be shared on purpose. The folders of the log and the
+            // snapshots are always private.
             if try folder.names().allSatisfy({ $0 == "lost+found" }) { folder.makePrivate() }
             for name in [FileLogDirectory.folderName, SnapshotFolder.folderName] {
                 Folder(folder.path(of: name)).makePrivate()

@@ -1,6 +1,9 @@
 import Synchronization
 
-/// Callers that wait until the node has started.
+/// The callers that wait in `KraftMultiRaft.started` until the node has started.
+///
+/// A service may use the node while another task is still starting it. Each waiter gets the outcome
+/// of the start through its own `AsyncStream`, so that cancelling its task ends its wait.
 final class StartWaiters: Sendable {
     typealias Outcome = Result<RunningNode, KraftError>
 
@@ -39,7 +42,7 @@ final class StartWaiters: Sendable {
         for continuation in all { continuation.yield(outcome) }
     }
 
-    /// Resumes one caller, because its time is up or the node shuts down.
+    /// Fails one caller, because nobody has started the node in time.
     func end(_ waiter: Waiter, _ error: KraftError) {
         let one = state.withLock { $0.waiting.removeValue(forKey: waiter.id) }
         one?.yield(.failure(error))

@@ -1,7 +1,8 @@
 import KraftLoop
 import Synchronization
 
-/// One call on its way to the loop. Plain data, so that releasing a batch costs nothing.
+/// A proposal, read or session change on its way to the event loop. It is plain data, so that
+/// releasing a batch costs nothing.
 struct Submission {
     enum Kind {
         case propose, proposeMany, read, localRead
@@ -17,6 +18,7 @@ struct Submission {
     var slot: GroupSlot
     /// Needed because the slot may have been reused since the handle was made.
     var group: GroupID
+    /// The version of the group's key range that the caller expects.
     var route: Epoch?
     var freshness = ReadFreshness.linearizable
     var deadline: Instant
@@ -36,8 +38,11 @@ struct Submission {
     }
 }
 
-/// Requests from any thread on their way to the loop. The loop takes them once a turn and is woken
-/// once a batch. Limited in number and bytes.
+/// Carries requests from any thread to the event loop.
+///
+/// `Group` handles submit requests, and the `NodeDriver` takes all queued requests once in each
+/// turn of the loop. Only the first request of a batch wakes the loop. The queue is limited in
+/// requests and in bytes; beyond either limit, a request fails with `overloaded`.
 final class SubmissionQueue: Sendable {
     struct Batch {
         var submissions: [Submission] = []

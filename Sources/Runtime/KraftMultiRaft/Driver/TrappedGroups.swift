@@ -1,11 +1,16 @@
 import KraftLoop
 
-/// Groups whose state machines have trapped, which ended this process or an earlier one. They are
-/// stored in the file `traps` in the data folder until the group is started again.
+/// Remembers which groups' state machines have crashed the process (trapped), and at which entry.
+///
+/// A committed command that traps would trap again at each restart, and take all other groups down
+/// with it. So the driver writes the group and the index into a `TrapNote` before it applies
+/// entries. The note is ordinary memory, which a signal handler saves to the file `traps` in the
+/// data folder. The next process reads the file and halts only that group, until `startGroup` is
+/// called.
 final class TrappedGroups {
     static let fileName = "traps"
 
-    /// The meaning of the numbers in the note.
+    /// The layout of the note, which is an array of 64-bit numbers.
     private enum Offset {
         /// The group and entry that are being applied.
         static let group = 0
@@ -15,7 +20,7 @@ final class TrappedGroups {
         /// Decoding the command trapped as well, so it isn't tried again.
         static let isUnnameable = 3
         static let count = 4
-        /// Followed by the id of each group and the index of its entry.
+        /// The list of `count` trapped groups begins here: pairs of a group id and a log index.
         static let first = 5
     }
     /// If more groups trap, the oldest is forgotten and may trap again.
@@ -43,6 +48,7 @@ final class TrappedGroups {
         set { note[Offset.count] = UInt64(newValue) }
     }
 
+    /// The offset of a group's pair in the note.
     private func find(_ group: GroupID) -> Int? {
         (0..<count).map { Offset.first + 2 * $0 }.first { note[$0] == group.rawValue }
     }
@@ -82,6 +88,7 @@ final class TrappedGroups {
         TrappedGroups.apply(work, of: group, note, body)
     }
 
+    /// A separate note for a worker thread, because only one thread may use a note at a time.
     func noteForWorker() -> TrapNote { TrapNote(first: Offset.index + 1, of: note) }
 
     @inline(__always)
@@ -94,7 +101,8 @@ final class TrappedGroups {
         return note.watch { body(work.noting(in: note.pointer(to: Offset.index))) }
     }
 
-    /// Finds the name of a command that made the machine trap. Decoding it may trap as well.
+    /// Finds the name of a command that made the machine trap. Decoding the command may trap as
+    /// well. Returns nil if that has happened before.
     func name(_ body: () -> String) -> String? {
         guard note[Offset.isUnnameable] == 0 else { return nil }
         note[Offset.isNaming] = 1

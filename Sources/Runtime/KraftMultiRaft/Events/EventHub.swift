@@ -1,6 +1,10 @@
 import Synchronization
 
-/// Passes the node's events to all subscribers. Publishing never waits.
+/// Passes the node's events to all readers of `KraftMultiRaft.events`.
+///
+/// The drivers of all event loops publish here, so publishing never waits for a reader. Each reader
+/// has its own bounded `EventBuffer`, and a slow reader loses its oldest events. The hub also holds
+/// two other things that all loops share: `recent` and `roundTime`.
 final class EventHub: Sendable {
     private struct State {
         var subscribers: [UInt64: EventBuffer] = [:]
@@ -8,8 +12,10 @@ final class EventHub: Sendable {
         var isClosed = false
     }
 
+    /// The notable events for the admin page. They are kept even if nobody subscribes.
     let recent = RecentEvents()
-    /// `Engine.roundTime` of the shared adapter in nanoseconds, at most a second old.
+    /// How long a commit may take, in nanoseconds (`Engine.roundTime`). The node's first loop
+    /// refreshes this value about once a second, and timeouts are extended by it.
     let roundTime = Atomic(UInt64(0))
     private let state = Mutex(State())
     private let count = Atomic(0)

@@ -20,11 +20,12 @@
     case groupRemoved(group: GroupName)
     /// The group's members changed, or the change was committed. `status(of:)` lists them.
     case membersChanged(group: GroupName)
-    /// This node leads the group, whose keys were split off, or went to or came from another group.
+    /// A group that this node leads was split, or has exchanged keys with another group.
     case keysChanged(group: GroupName, KeyChange)
     case nodeJoined(NodeID)
     case nodeLeft(NodeID)
-    /// A log write is taking too long, so this node leads no groups (`true`), or it has ended.
+    /// A log write is taking too long, so this node leads no groups (`true`); or the write has
+    /// ended (`false`).
     case diskStalled(Bool)
     /// The log has no space to grow (`true`), or has space again.
     case diskFull(Bool)

@@ -32,6 +32,7 @@ public struct ChangeStatus: Hashable, Sendable {
         (self.id, self.state, self.step) = (id, state, step)
     }
 
+    /// Derives the step from the status of the group's replica on this node, if there is one.
     init(id: ChangeID, state: ChangeState, group: GroupStatus?) {
         let step: Step
         switch state {
@@ -41,7 +42,8 @@ public struct ChangeStatus: Hashable, Sendable {
             if let group, group.change == id.position {
                 step = group.isJoint ? .joint : .staging
             } else {
-                // Its last entry isn't committed yet, or its first one isn't here.
+                // Either the change's last entry isn't committed yet, or its first entry hasn't
+                // reached this node.
                 step = (group?.commitIndex ?? .zero) < id.position.index ? .staging : .final
             }
         }

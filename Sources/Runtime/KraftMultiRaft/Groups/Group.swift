@@ -26,7 +26,8 @@ public struct Group<S: StateMachine & Sendable>: Sendable {
     /// Replicates a command, and returns when it is committed and applied.
     ///
     /// - Parameter command: The command for the state machine.
-    /// - Parameter route: The epoch at which the caller chose this group.
+    /// - Parameter route: The epoch (version of the group's key range) at which the caller chose
+    ///   this group. Needed only for a group that tracks its keys.
     /// - Parameter timeout: Above zero; nil means the configuration's `requestTimeout`.
     /// - Returns: The state machine's reply.
     /// - Throws: `staleRoute` if the group has another epoch than `route`; `outcomeUnknown` if the

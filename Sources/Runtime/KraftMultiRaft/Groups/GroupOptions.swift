@@ -13,10 +13,10 @@ public struct GroupOptions: Sendable {
     /// When the group replaces its log with a snapshot on this node. Nil means the policy for all
     /// groups (`KraftConfiguration.snapshots`).
     public var snapshots: SnapshotPolicy?
-    /// Which of `KraftConfiguration.adapters` the group is on; nil means the shared one. Must be
-    /// the same on all nodes, for as long as the group exists.
+    /// Which dedicated event loop (`KraftConfiguration.adapters`) the group is on; nil means the
+    /// shared loop. Must be the same on all nodes, for as long as the group exists.
     public var adapter: String?
-    /// For a group of a keyspace: see `KeyspaceTable.firstPart`.
+    /// For a group of a keyspace: returns the keys that the group owns before they first change.
     var firstPart: (@Sendable (GroupName) -> KeyPart?)?
 
     public init(adapter: String? = nil) { self.adapter = adapter }

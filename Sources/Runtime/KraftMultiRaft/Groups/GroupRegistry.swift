@@ -1,7 +1,11 @@
 import KraftEngine
 import Synchronization
 
-/// The groups that are open on this node. Written on the loop, read from any thread.
+/// The open groups of one event loop, by name and by id. Written on the loop, read from any thread.
+///
+/// `KraftMultiRaft.group` makes its handles from this table, so it needn't wait for the loop. Each
+/// group is stored once, at its slot (its index in the engine). The two hash tables hold only
+/// slots.
 final class GroupRegistry: Sendable {
     struct Entry: Sendable {
         var name: GroupName

@@ -1,4 +1,5 @@
-/// Makes the state machines of groups that add this node as a member.
+/// Makes the state machines of groups that add this node as a member. Such a replica is created at
+/// its leader's request, so no call of `createGroup` supplies its machine.
 ///
 /// <!-- snippet: var configuration: KraftConfiguration -->
 /// ```swift

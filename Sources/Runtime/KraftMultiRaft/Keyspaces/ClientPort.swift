@@ -2,7 +2,9 @@ import KraftLoop
 
 /// Serves the node's keyspaces to programs outside the cluster (`KraftClient`). Loop-confined.
 ///
-/// `docs/wire-format.md` describes what they send.
+/// This class owns the TCP listener, and each connection is a `ServedClient`. `RareRequests` opens
+/// the port and supplies `serve`. Answers are buffered, and sent together at the end of each turn
+/// of the event loop. `docs/wire-format.md` describes the messages.
 final class ClientPort: LoopServer, @unchecked Sendable {
     typealias Serve = (KeyspaceRequest, AccessIdentity?, _ then: @escaping (NodeAnswer) -> Void) ->
         Void
@@ -20,7 +22,8 @@ final class ClientPort: LoopServer, @unchecked Sendable {
     let requestSizeLimitBytes: Int
     /// Authorizes and executes a request.
     let serve: Serve
-    /// The address that clients are given. Constant once the port is open, so any thread may read it.
+    /// The address that clients are given. Constant once the port is open, so any thread may read
+    /// it.
     private(set) var address = ""
     private var listener: TCPListener?
     private var clients: [ObjectIdentifier: ServedClient] = [:]
@@ -143,8 +146,9 @@ final class ServedClient: TCPConnectionDelegate {
         (lastAuthenticated, socket.isUnauthenticated) = (lastUse, true)
     }
 
-    /// Tells a client that waits for answers, or still sends a request, that the node is alive. Closes an idle
-    /// connection.
+    /// Sends a heartbeat (an empty message with number 0) to a client that waits for answers or is
+    /// still sending a request. Closes the connection if it is idle, or has been without a valid
+    /// token for too long.
     func beat() {
         let isIdle = port.driver.loop.now - lastUse > ClientPort.idleLimitNanoseconds
         if isGreeted, identity?.isValid != false { lastAuthenticated = port.driver.loop.now }
@@ -193,7 +197,7 @@ final class ServedClient: TCPConnectionDelegate {
     // MARK: Requests
 
     private func advance() {
-        // A request may be answered at once.
+        // Prevent recursion: a request may be answered at once, and its answer calls `advance`.
         guard !isAdvancing else { return }
         isAdvancing = true
         defer { isAdvancing = false }

@@ -1,8 +1,12 @@
 /// The state that a node keeps for a keyspace apart from routing: for backups, and for creating the
 /// keyspace on demand.
+///
+/// The routing layer (`KraftCalls`) doesn't know this type, so its `HostedKeyspace` carries the
+/// value untyped. The extension below casts it back.
 struct KeyspaceAttachment: Sendable {
     let backups: BackupService
-    /// Set only for a keyspace whose groups are created at its first use.
+    /// Tracks whether the groups exist yet. Set only for a keyspace whose groups are created at its
+    /// first use.
     let dormancy: Dormancy?
 
     init(_ table: KeyspaceTable, dormancy: Dormancy? = nil) {

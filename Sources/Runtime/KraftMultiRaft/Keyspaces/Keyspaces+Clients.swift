@@ -1,6 +1,10 @@
 import KraftDirectory
 
 /// Authorizes the requests of clients, which are programs outside the cluster.
+///
+/// Clients and nodes send the same `KeyspaceRequest`s, but only nodes are trusted. So each request
+/// from the `ClientPort` passes `admit` first. It refuses the kinds of request that only nodes may
+/// send, and has the `AccessGate` check the token's role and keys.
 extension Keyspaces {
     /// Throws if a client must not make this request.
     func admit(
@@ -32,9 +36,10 @@ extension KeyspaceRequest.Work {
         case .claims, .track, .division, .clientAddress, .nodes, .read: .read
         case .open: .write
         case .transact(let command, _, _, _):
+            // Sealing makes a group refuse all writes, before its keyspace is deleted.
             command == ByteWriter.bytes(of: TransactionCommand.seal) ? nil : .write
-        // A command that begins with the transaction mark would be applied as a transaction,
-        // without the checks on its keys.
+        // A command that begins with the marker bytes of transactions would be applied as a
+        // transaction, without the checks on its keys.
         case .propose(let command, _, _, _):
             command.withUnsafeBytes { TransactionMark.begins($0) } ? nil : .write
         case .backup, .cluster, .openFor, .touch, .close, .begin, .hasBegun, .makeRoom: nil

@@ -1,4 +1,8 @@
-/// Keyspaces made of existing groups, and the requests that this node sends to other nodes.
+/// Routing beyond one group: adopts existing groups as a keyspace (a set of keys that several
+/// groups serve together), and sends control requests to other nodes.
+///
+/// The `ask` methods are the RPC layer of `KraftCluster`, backups and on-demand keyspaces. They use
+/// the peer connections of the node's main event loop, the shared adapter.
 extension KraftMultiRaft {
     /// Makes a keyspace out of groups that the program opens itself, on the shared adapter and
     /// under any names. No other group on this node may have the same type of state machine.
@@ -27,7 +31,8 @@ extension KraftMultiRaft {
         return keyspace
     }
 
-    /// Updates the tables of all keyspaces with what the groups on this node say about their keys.
+    /// Updates the routing tables of all keyspaces with the claims of the groups on this node. A
+    /// claim is a group's own statement of the keys that it owns.
     package func learnClaims() async {
         for host in keyspaces.hosts {
             guard let runtime = running?.runtimes[host.adapterIndex] else { return }
@@ -37,7 +42,7 @@ extension KraftMultiRaft {
 
     // MARK: Other nodes
 
-    /// Extends a timeout by what slow links and disks need.
+    /// Extends a timeout according to the measured delays of the slowest link and disk.
     package func extended(_ timeout: Duration) -> Duration {
         Duration(
             Nanoseconds(timeout).extended(for: Nanoseconds(hub.roundTime.load(ordering: .relaxed))))
@@ -74,8 +79,8 @@ extension KraftMultiRaft {
 
     // MARK: Clients
 
-    /// Where programs outside the cluster reach this node's keyspaces, as `host:port`; nil if they can't, or while
-    /// no keyspace was opened.
+    /// Where programs outside the cluster reach this node's keyspaces, as `host:port`. Nil without
+    /// `KraftConfiguration.clientListen`, and until a keyspace is opened.
     public var clientAddress: String? { rareRequests.clientAddress }
 
     /// The nodes that clients can reach, encoded.

@@ -1,3 +1,7 @@
+/// Prepares a group of a keyspace for its first split or move of keys.
+///
+/// A new group doesn't track its keys: only the keyspace's initial division says which keys it
+/// owns. Before those keys can change, the group must record them in its own log (`own`).
 extension KraftMultiRaft {
     /// Returns the status of a group. If the group belongs to a keyspace and doesn't track its keys
     /// yet, first makes it record the keys that it was created with.
@@ -13,9 +17,10 @@ extension KraftMultiRaft {
             }
             var failure = KraftError(.unavailable, "the group's keys aren't known yet", group: name)
             if let part = table.firstPart(of: name) {
-                // Only the first incarnation is sure to own the original keys: they may have moved
-                // to other groups before the group was removed and created again. A recovered group
-                // is a later incarnation too, but it knows its keys once it has applied its log.
+                // A group's incarnation rises each time its name is reused. Only the first is sure
+                // to own the original keys: they may have moved to other groups before the group
+                // was removed and created again. A recovered group is a later incarnation too, but
+                // it knows its keys once it has applied its log.
                 guard status.incarnation == 1 || !hasCaughtUp else {
                     throw KraftError(
                         .conflict, "the group was removed and made again, so nobody knows its keys",
@@ -30,7 +35,7 @@ extension KraftMultiRaft {
                     }
                 } catch { failure = error.knownToHaveNoEffect }
             }
-            // If the group keeps track of its keys already, this node lags behind.
+            // Retry until this node's replica shows the keys. It may lag behind the group's leader.
             return .retry(after: failure)
         }
     }

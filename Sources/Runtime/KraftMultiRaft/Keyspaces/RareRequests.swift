@@ -7,7 +7,8 @@ import Synchronization
 /// Examples are address lookups, backup steps and calls of the cluster layer. They may await, so
 /// they run in tasks instead of on the loop's fast path. This object also owns the `ClientPort`.
 package final class RareRequests: Sendable {
-    /// Answers a report, order or call of the cluster layer. Throws `notFound` if another node should be asked.
+    /// Answers a report, order or call of the cluster layer (`KraftCluster`). Throws `notFound` if
+    /// another node should be asked.
     package typealias ServeCluster =
         @Sendable (GroupName?, [UInt8], Duration) async throws(KraftError) -> [UInt8]
 
@@ -27,6 +28,8 @@ package final class RareRequests: Sendable {
         state.withLock { $0.serveCluster = serve }
     }
 
+    /// Executes a request that `Keyspaces` has passed on. `hasBegun` and `begin` concern keyspaces
+    /// whose groups are created on demand. `track` makes a group record the keys that it owns.
     func serve(_ request: KeyspaceRequest) async -> KeyspaceAnswer {
         let (kraft, serveCluster) = state.withLock { ($0.kraft, $0.serveCluster) }
         let timeout = Duration.milliseconds(Int64(clamping: request.timeoutMilliseconds))
@@ -80,7 +83,7 @@ package final class RareRequests: Sendable {
     }
 
     /// Starts to listen for clients, if `clientListen` is set and the port isn't open yet. Called
-    /// on the shared adapter's loop.
+    /// on the node's main event loop.
     func openClientPort(
         _ driver: NodeDriver, _ configuration: KraftConfiguration, _ keyspaces: Keyspaces
     ) throws(KraftError) {

@@ -1,15 +1,16 @@
 /// How much memory a node uses, and may use. See `KraftConfiguration.maxMemoryBytes`.
 public struct MemoryStatus: Hashable, Sendable {
     public var limitBytes: Int
-    /// What the whole process has in memory.
+    /// The resident size of the whole process.
     public var residentBytes = 0
-    /// What the state machines take, as far as they tell their `stateSize`.
+    /// The memory of the state machines, as far as they report it in `stateSize`.
     public var dataBytes = 0
     /// Whether keys are evicted to make room.
     public package(set) var evicts = false
 
-    /// How much data the node accepts. The rest of the limit is for the program, the log, requests
-    /// in flight, and data that changes while a snapshot is written.
+    /// How much data the node accepts: 70 % of the limit less 48 MiB, but at least 40 %. The rest
+    /// of the limit is for the program, the log, requests in flight, and data that changes while a
+    /// snapshot is written.
     public var dataLimitBytes: Int {
         max(limitBytes / 5 * 2, limitBytes / 10 * 7 - (48 << 20))
     }
@@ -19,7 +20,9 @@ public struct MemoryStatus: Hashable, Sendable {
 
     package init(limitBytes: Int) { self.limitBytes = limitBytes }
 
-    /// Below 128 MiB, this leaves out some of the program's code, which the system can read again.
+    /// The resident size above which the node counts as full, whatever its data. For a small
+    /// `limitBytes` it may be above that limit: some resident pages are the program's code, which
+    /// the system can drop and read again.
     private var residentLimitBytes: Int { max(limitBytes / 10 * 9, dataLimitBytes + 64 << 20) }
 
     var level: MemoryLevel {
@@ -28,7 +31,8 @@ public struct MemoryStatus: Hashable, Sendable {
             isCrowded: residentBytes > residentLimitBytes, evicts: evicts)
     }
 
-    /// How much more data the node can take before its memory is tight, in whole MiB. A cache is meant to be full.
+    /// How much more data the node can take before its memory is tight, in whole MiB. Nil on a node
+    /// that evicts keys, because such a node is meant to be full.
     var spareBytes: Int64? {
         let spare = dataLimitBytes / 100 * MemoryLevel.tightPercent - dataBytes
         return evicts ? nil : (Int64(spare) >> 20) << 20
@@ -42,11 +46,12 @@ extension KraftConfiguration {
     /// This configuration, with buffers that fit into the memory limit.
     var fittedToMemory: KraftConfiguration {
         guard let limit = maxMemoryBytes else { return self }
+        // A sixteenth of the limit, divided among the event loops and rounded down to 4 KiB.
         let share = limit / 16 / (adapters.count + 1) / 4_096 * 4_096
         let large = max(share, 8 << 20, (4 * limits.commandSizeBytes + 4_095) / 4_096 * 4_096)
         var fitted = self
         fitted.log.cacheSizeBytes = min(log.cacheSizeBytes, max(share / 2, 2 << 20))
-        // A start reads whole segments.
+        // Recovery loads each segment into memory as a whole.
         fitted.log.segmentSizeBytes = min(log.segmentSizeBytes, large)
         fitted.limits.logQueueBytes = min(limits.logQueueBytes, 2 * large)
         return fitted

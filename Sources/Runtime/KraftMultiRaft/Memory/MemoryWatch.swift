@@ -1,8 +1,9 @@
 import KraftLoop
 import Synchronization
 
-/// Measures a node's memory, and returns free memory to the system. All adapters of a node share
-/// one instance.
+/// Measures a node's memory, and returns free memory to the system. All adapters (event loops) of a
+/// node share one instance. Each adapter's driver calls `measure`, and its engine refuses writes
+/// while the result says that the memory is full.
 ///
 /// Two measures are needed. The size of the data drops at once when keys are deleted, while the
 /// process shrinks later. The size of the process includes much that the size of the data misses.
@@ -26,10 +27,11 @@ final class MemoryWatch: Sendable {
 
     var status: MemoryStatus { state.withLock(\.status) }
 
-    /// Memory that isn't data has been freed.
+    /// Schedules a release, because memory other than data has been freed, such as the log's cache.
     func noteFreed() { state.withLock { $0.releases.followUp() } }
 
-    /// - `dataBytes`: the size of the data on the adapter with the index `index`.
+    /// Records the size of the data on the adapter at `index`, and returns the whole node's status.
+    /// Starts a release of free memory if one is due.
     func measure(dataBytes: Int, at index: Int, now: Instant) -> MemoryStatus {
         let resident = ProcessMemory.residentBytes
         let (status, need) = state.withLock { state in
@@ -58,11 +60,13 @@ final class MemoryWatch: Sendable {
 /// Decides when to return freed memory to the system. Returning memory costs time, and so does
 /// getting it again.
 struct MemoryReleases {
-    /// The least that the process has had beside its data since the last release.
+    /// The lowest overhead (resident size minus data) since the last release. Growth beyond it
+    /// suggests that freed memory can be returned.
     private var leastOverheadBytes = 0
     private var next = Instant.zero
     private var isUnderWay = false
-    /// Snapshots and deleted groups are freed some time after the count has dropped.
+    /// How many further releases are planned. Snapshots and deleted groups are freed only some time
+    /// after the size of the data has dropped.
     private var followUpCount = 0
     private var nextFollowUp = Instant.zero
 
@@ -73,8 +77,9 @@ struct MemoryReleases {
         let overhead = status.residentBytes - status.dataBytes
         leastOverheadBytes = min(leastOverheadBytes, overhead)
         let growth = overhead - leastOverheadBytes
-        // Each thread has its own heap. A replay frees what another thread has restored and allocates as much again,
-        // faster than a worker may get its turn.
+        // Near the limit, release at once instead of waiting for a worker. Each thread has its own
+        // heap, so replaying the log frees what another thread has restored and allocates as much
+        // again. That can reach the limit before a worker runs.
         if growth > 8 << 20, status.limitBytes - status.residentBytes < 48 << 20 {
             followUpCount = 3
             return .now
@@ -96,6 +101,7 @@ struct MemoryReleases {
 
     mutating func end(begunAt start: Instant, now: Instant) {
         (isUnderWay, leastOverheadBytes) = (false, .max)
+        // Pause 20 times as long as the release took, so that releases use about 5 % of a thread.
         next = max(next, now + Nanoseconds((now - start).rawValue * 20))
         nextFollowUp = now + .seconds(4)
     }

@@ -1,6 +1,11 @@
 import KraftLoop
 
-/// Schedules one adapter's checks of the node's memory.
+/// Schedules one event loop's checks of the node's memory. Used only if the node has a memory
+/// limit.
+///
+/// A check adds up the sizes of this loop's state machines, and passes the sum to the node's
+/// `MemoryWatch`. The resulting level goes to the engine, which refuses commands that add data
+/// while the memory is full. A check also frees the log's cache when the log is quiet.
 struct MemoryChecks {
     fileprivate var next = Instant.zero
     /// The time of the next check if nothing else wakes the loop.
@@ -13,7 +18,7 @@ struct MemoryChecks {
 }
 
 extension NodeDriver {
-    /// After so long without entries, followers have what they need of the log.
+    /// After this time with hardly any new entries, followers no longer need the log's cache.
     private static let quietTime = Nanoseconds.seconds(3)
 
     @inline(__always)
@@ -24,6 +29,8 @@ extension NodeDriver {
     private func checkMemory(_ memory: MemoryWatch) {
         let (now, last) = (now, memory.status)
         let isNear = last.residentBytes > last.limitBytes / 4
+        // Counting may use 1 % of the loop's time if the process is above a quarter of its limit,
+        // and 0.05 % otherwise.
         let pause = memoryChecks.count.took.rawValue * (isNear ? 100 : 2_000)
         if now >= memoryChecks.count.at + Nanoseconds(pause) {
             let start = EventLoop.clock
@@ -31,7 +38,7 @@ extension NodeDriver {
             for case let group? in groups where group.box.readiness == .ready {
                 bytes += group.box.size?.memoryBytes ?? 0
             }
-            // The thread may have lost its core meanwhile.
+            // Assume at most 500 ns for each group, because the thread may have been preempted.
             let took = min(EventLoop.clock - start, 500 * UInt64(groups.count))
             memoryChecks.count = (bytes, now, Nanoseconds(took))
         }
@@ -41,7 +48,8 @@ extension NodeDriver {
         memoryChecks.wakeUp = now + .milliseconds(status.level.isShort ? 20 : 1_000)
 
         let entryCount = engine.nodeMetrics.entriesAppended
-        // The directory and expiring keys write a little all the time.
+        // Up to 100 entries still count as quiet: placement and expiring keys always write a
+        // little.
         if entryCount > memoryChecks.quiet.entryCount + 100 {
             memoryChecks.quiet = (entryCount, now)
         } else if now >= memoryChecks.quiet.since + NodeDriver.quietTime {
@@ -49,7 +57,8 @@ extension NodeDriver {
             if engine.releaseLogCache() { memory.noteFreed() }
         }
 
-        // A cache is full for moments whenever clients write faster than it evicts.
+        // Only the first loop logs changes. A node that evicts keys logs none, because it is full
+        // for a moment whenever clients write faster than it evicts.
         guard adapterIndex == 0, !status.evicts, status.isFull != memoryChecks.wasFull else {
             return
         }

@@ -6,21 +6,26 @@ public struct DialFailure: Hashable, Sendable, CustomStringConvertible {
 
     public var description: String {
         guard isRefusal else { return "\(address) can't be reached: \(reason)" }
+        // Both prefixes are 9 characters long.
         let cause =
             ["refused: ", "joining: "].contains(where: reason.hasPrefix)
             ? reason.dropFirst(9) : reason[...]
         return "\(address) answers, but the connection is refused: \(cause)"
     }
 
-    /// A node has answered there.
+    /// Whether a node answered at the address, and the connection was then refused.
     var isRefusal = false
 }
 
 /// Remembers why dialling has failed, and rate-limits the log lines about that and other connection
 /// errors.
+///
+/// The `NodeDriver` reports each dial and its outcome here. The recent failures appear in
+/// `NodeStatus.dialFailures`, so that an operator can see why a peer is missing.
 struct Dials {
-    /// Dialling is repeated within this time, so an older failure is over.
+    /// How long a failure is remembered. Dials are retried sooner, so an older failure is over.
     private static let retention = Nanoseconds.seconds(20)
+    /// The same line is logged at most once in this time.
     private static let logPause = Nanoseconds.seconds(30)
     /// The limit of different lines in one pause.
     private static let lineLimit = 256
@@ -35,7 +40,7 @@ struct Dials {
 
     mutating func ended(_ connection: ConnectionID) { addresses[connection] = nil }
 
-    /// Returns the address; nil if this node hasn't dialled the connection.
+    /// Records a failure and returns the address; nil if this node hasn't dialled the connection.
     mutating func failed(
         _ connection: ConnectionID, _ reason: String, isRefusal: Bool = false, at now: Instant
     ) -> String? {
@@ -45,7 +50,8 @@ struct Dials {
         return address
     }
 
-    /// A peer is connected. Addresses that still fail will say so again.
+    /// Forgets all failures, because a peer has connected. An address that still fails is recorded
+    /// again at its next dial.
     mutating func succeeded() { reasons = [:] }
 
     func failures(at now: Instant) -> [DialFailure] {

@@ -1,7 +1,12 @@
 import KraftLoop
 
-/// The default transport: TCP on the node's own event loop.
+/// The default transport between nodes: TCP, optionally with TLS, on the node's own event loop.
+///
+/// It only moves bytes. The engine decides whom to dial and what the bytes mean, and the
+/// `NodeDriver` is the delegate. Each socket's `tag` is its `ConnectionID`. The transport also
+/// notes why a dial got no answer, so that the driver can tell the operator.
 final class TCPTransport: Transport, TCPConnectionDelegate {
+    /// How often the peers' certificates are checked again, in case the TLS files have changed.
     private static let recheckMilliseconds: UInt64 = 1_000
 
     private var loop: EventLoop?
@@ -11,7 +16,7 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
     private var connections: [UInt64: TCPConnection] = [:]
     /// Connections that couldn't even be dialled. Their failure has yet to be reported.
     private var failedDials: Set<UInt64> = []
-    /// When the connections were dialled on which nothing has arrived yet.
+    /// The dialled connections on which nothing has arrived yet, each with the time of its dial.
     private var unanswered: [UInt64: UInt64] = [:]
     /// Called with the reason when an unanswered connection ends.
     var whenUnreached: (ConnectionID, _ reason: String) -> Void = { _, _ in }
@@ -110,7 +115,8 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
 
     func close(_ connection: ConnectionID) {
         failedDials.remove(connection.rawValue)
-        // The engine also gives up a dial when the other node's comes first.
+        // Report only a dial that has waited two seconds. The engine also closes a healthy dial if
+        // the other node's connection arrives first.
         if let since = unanswered.removeValue(forKey: connection.rawValue), let loop,
             loop.now > since + 2_000_000_000
         {
@@ -157,6 +163,7 @@ final class TCPTransport: Transport, TCPConnectionDelegate {
         guard connections.removeValue(forKey: connection.tag) != nil else { return }
         let id = ConnectionID(rawValue: connection.tag)
         if error.isPlain {
+            // The other node has no TLS, and TLS is optional: dial again without it.
             connect(id, to: connection.peerAddress, nil)
         } else {
             if unanswered.removeValue(forKey: connection.tag) != nil {

@@ -6,7 +6,8 @@
 /// bytes.
 public protocol Transport: AnyObject {
     /// Listens on `address` and returns the bound address. Called once, before anything else.
-    /// Throws `configuration`.
+    ///
+    /// - Throws: `configuration` if the transport can't listen on the address.
     func start(
         listen address: String, loop: any TransportLoop, delegate: any TransportDelegate
     ) throws(KraftError) -> String
@@ -20,7 +21,8 @@ public protocol Transport: AnyObject {
     /// use the block.
     func send(_ block: Block, on connection: ConnectionID)
 
-    /// Sends the queued blocks: the turn has no more. `transportSent` may be called from inside.
+    /// Sends the queued blocks. The node calls this after each batch of `send` calls.
+    /// `transportSent` may be called from inside.
     func flush()
 
     /// Closes the connection when everything sent before has left, or after a bounded time. No

@@ -96,14 +96,16 @@ extension Group {
             command, as: tag, route: route, timeout: timeout ?? requestTimeout)
     }
 
-    /// Proposes any value that the state machine can decode and answers with a `Reply`. The tag may
-    /// name a brief session.
+    /// Proposes any value that the state machine can decode and answers with a `Reply`. The tag
+    /// (session id and sequence number) may name a brief session, which needs no opening and no
+    /// keep-alive.
     package func proposeIndexed(
         _ command: some BinaryCodable, as tag: SessionTag, route: Epoch?, timeout: Duration
     ) async throws(KraftError) -> (index: LogIndex, reply: S.Reply) {
         let call = try await finalCall(command, tag, route, timeout: timeout)
         do throws(KraftError) { return (call.index, try call.reply()) } catch {
-            // The other errors say that the outcome is unknown.
+            // Here `unavailable` means that the key was locked. Other errors say that the outcome
+            // is unknown.
             guard error.code == .unavailable else { throw error }
             throw KraftError(
                 .conflict,
@@ -201,7 +203,7 @@ extension Group {
 extension KraftMultiRaft {
     /// The start time for a brief session that begins now; nil if brief sessions can't be used.
     ///
-    /// - `group`: if this group is on this node, its adapter supplies the time.
+    /// - Parameter group: If this group is on this node, its event loop supplies the time.
     package func sessionStartTime(for group: GroupName? = nil) async -> GroupTime? {
         guard let node = running else { return nil }
         let runtime = group.flatMap { try? node.runtime(of: $0) } ?? node.shared

@@ -1,4 +1,6 @@
-/// A pending request to open, touch or close sessions of a group. Its result is the group's reply.
+/// A pending request to open, touch or close sessions of a group. The change goes through the
+/// group's log like a command. A task waits on this object in `Group+Sessions.swift`, and gets the
+/// bytes of the group's reply.
 final class SessionCall: WaitingCall<Result<[UInt8], KraftError>>, @unchecked Sendable {
     let change: SessionChange
 

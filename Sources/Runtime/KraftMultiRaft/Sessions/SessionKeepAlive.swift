@@ -1,11 +1,15 @@
 import KraftLoop
 import Synchronization
 
-/// Keeps a `GroupSession` alive from the node's loop, until `stop`. A task on the global executor
-/// wouldn't do: it neither wakes up nor runs while the program's own tasks occupy all threads.
+/// Keeps a `GroupSession` from expiring, until `stop`. A timer touches the session, with a request
+/// through the group's log, whenever the session has been idle for too long.
+///
+/// The timer and the touches run on the node's event loop. A task on the global executor wouldn't
+/// do: it neither wakes up nor runs while the program's own tasks occupy all threads.
 ///
 /// `@unchecked Sendable`: `timer` is loop-confined.
 final class SessionKeepAlive: @unchecked Sendable {
+    /// Proposes a change to the group's sessions, with a timeout, and returns the group's reply.
     typealias Change = @Sendable (SessionChange, Duration?) async throws(KraftError) -> [UInt8]
 
     let id: SessionID
@@ -41,8 +45,8 @@ final class SessionKeepAlive: @unchecked Sendable {
 
     private var checkInterval: Duration { timeToLive / 12 }
 
-    /// Touches the session if it would be idle for a third of its time to live by the next check. If
-    /// that fails, the next check tries again.
+    /// Touches the session if it would be idle for a third of its time to live by the next check.
+    /// If that fails, the next check tries again.
     private func touchIfIdle() async {
         let idle: Duration = ContinuousClock.now - lastUse.withLock { $0 }
         guard idle + checkInterval >= timeToLive / 3, !window.isClosed,
@@ -52,6 +56,8 @@ final class SessionKeepAlive: @unchecked Sendable {
         try? await touch(timeout: timeToLive / 4)
     }
 
+    /// Marks the session as used. The group's reply lists the sessions that aren't open, so it is
+    /// empty on success.
     func touch(timeout: Duration?) async throws(KraftError) {
         let began: ContinuousClock.Instant = .now
         guard try await change(.touch([id]), timeout).isEmpty else {

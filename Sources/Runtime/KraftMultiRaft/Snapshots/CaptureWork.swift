@@ -4,6 +4,10 @@ import Synchronization
 /// Writes one snapshot to its file, slice by slice, so that it never occupies a pool thread or the
 /// disk for long.
 ///
+/// A capture is a snapshot of a state machine on this node. `FileSnapshots` calls `runSlice` until
+/// the file is complete, and limits the rate between slices. The file holds the engine's own state
+/// for the group, followed by the pieces that the state machine writes.
+///
 /// `@unchecked Sendable`: one slice runs at a time; between slices the loop only holds the object.
 final class CaptureWork: @unchecked Sendable {
     enum Outcome: Sendable {
@@ -16,7 +20,8 @@ final class CaptureWork: @unchecked Sendable {
 
     /// The approximate size of a slice.
     private static let sliceSizeBytes = 1 << 20
-    /// When a file system has much to sync at once, other writes have to wait, including the log's.
+    /// The file is synced after this many bytes. When a file system has much to sync at once, other
+    /// writes have to wait, including the log's.
     static let syncIntervalBytes = 1 << 20
 
     let name: SnapshotName
@@ -24,7 +29,8 @@ final class CaptureWork: @unchecked Sendable {
     private let engineState: [UInt8]
     private let cancelled = Atomic(false)
 
-    /// Released on the pool, because freeing its memory may take long.
+    /// The state to write; nil if the machine keeps its state in its own folder. Released on the
+    /// pool, because freeing its memory may take long.
     private var state: (any StateSnapshot)?
     private var file: File?
     private var encoder: SnapshotEncoder

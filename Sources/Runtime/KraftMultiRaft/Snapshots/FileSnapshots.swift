@@ -1,10 +1,13 @@
 import KraftLoop
 
-/// Executes the engine's snapshot effects on the loop's thread pool. Loop-confined.
+/// Does the file I/O of snapshots for the `NodeDriver`, on the loop's thread pool. Loop-confined.
 ///
-/// It uses at most three of the pool's threads (four for each loop, unless `UV_THREADPOOL_SIZE`
-/// says otherwise), two of them only while machines are restored. So there is always one for log
-/// writes.
+/// It writes captures (snapshots of this node's own state machines), reads and writes the chunks of
+/// snapshots that travel between nodes, and restores state machines from files.
+///
+/// The pool has four threads for each loop, unless `UV_THREADPOOL_SIZE` says otherwise. Two queues
+/// (`PoolLane`) limit this class to one thread for files and two for restores. So one thread is
+/// always free for log writes.
 final class FileSnapshots {
     typealias Failure = SnapshotFileReader.Failure
 
@@ -47,14 +50,15 @@ final class FileSnapshots {
         wake(at: .max)
     }
 
-    /// Once set, failures say nothing about the files.
+    /// Whether `abandon` was called. After that, a failure doesn't mean that a file is damaged.
     var isAbandoned: Bool { stop.isSet }
 
     // MARK: Captures
 
     /// Writes a state that was just captured. `then` gets the size of the file.
     ///
-    /// - `state`: nil for a stub.
+    /// - Parameter state: Nil for a stub: the snapshot of a machine that keeps its state in its own
+    ///   folder.
     func capture(
         _ capture: SnapshotCapture, _ state: (any StateSnapshot)?,
         then: @escaping (Result<UInt64, Failure>) -> Void
@@ -104,6 +108,7 @@ final class FileSnapshots {
 
     // MARK: Files
 
+    /// Reads a chunk of a snapshot that is being sent to another node.
     func read(_ read: SnapshotRead, then: @escaping (Result<Block, LoopError>) -> Void) {
         let known = outgoing.last { $0.name == read.name }?.file
         let path = folder.path(of: read.name)
@@ -126,6 +131,8 @@ final class FileSnapshots {
         }
     }
 
+    /// Writes a chunk of a snapshot that is being received. The last chunk makes the file durable
+    /// under its final name.
     func write(_ write: SnapshotWrite, then: @escaping (LoopError?) -> Void) {
         let known = incoming.last { $0.name == write.name }?.file
         fileLane.run { [folder] () -> Result<File, LoopError> in
@@ -211,7 +218,7 @@ final class FileSnapshots {
     // MARK: Restoring
 
     /// Restores a state machine from a snapshot. Nobody may touch the machine until `then` is
-    /// called, which gets the engine's part of the state.
+    /// called. `then` gets the engine's part of the snapshot.
     func restore(
         _ name: SnapshotName, into box: MachineBox,
         then: @escaping (Result<[UInt8], Failure>) -> Void
@@ -219,7 +226,7 @@ final class FileSnapshots {
         restoreLane.run(restorer(name, into: box), then: then)
     }
 
-    /// What `restore` does on another thread.
+    /// The blocking work of `restore`, as a closure that a machine's own worker can run too.
     func restorer(
         _ name: SnapshotName, into box: MachineBox
     ) -> @Sendable () -> Result<[UInt8], Failure> {

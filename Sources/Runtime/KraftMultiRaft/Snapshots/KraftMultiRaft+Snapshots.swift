@@ -1,3 +1,4 @@
+/// Snapshots on request.
 extension KraftMultiRaft {
     /// Writes a snapshot of a group's state on this node, so that the group's log here can be
     /// compacted. Returns the last index in it and its size in bytes, once it is durable. If the

@@ -1,6 +1,11 @@
 import Logging
 
 /// Executes the engine's snapshot effects: capturing, sending, receiving, restoring and removing.
+///
+/// The engine decides when each of these happens. The driver passes the work to `FileSnapshots`,
+/// and returns each result to the engine as an event. A capture is a snapshot of a state machine on
+/// this node; a `box` is a state machine with its type erased. The second half of the file turns
+/// the engine's notices about snapshots and damaged replicas into log lines and events.
 extension NodeDriver {
     /// Captures the states that the engine asked for, before anything more is applied to them.
     func captureStates() {
@@ -63,6 +68,7 @@ extension NodeDriver {
             }
         }
         for restore in effects.snapshotRestores {
+            // The child of a split gets its first state from its parent's machine, not from a file.
             if restore.isOfPart { takePart(restore) } else { begin(restore) }
         }
     }
@@ -79,6 +85,7 @@ extension NodeDriver {
         }
     }
 
+    /// Tells the engine how a restore has ended, and updates whether the machine may be used.
     func ended(
         _ restore: SnapshotRestore, _ box: MachineBox,
         _ result: Result<[UInt8], FileSnapshots.Failure>, deadline: @autoclosure () -> GroupTime?
@@ -96,7 +103,7 @@ extension NodeDriver {
             box.readiness = engine.isRestoring(restore.slot) ? .broken : .ready
         case .failure(let failure):
             box.readiness = .broken
-            // Interrupted by the shutdown. That says nothing about the file.
+            // A restore that the shutdown has interrupted doesn't mean that the file is damaged.
             guard !snapshots.isAbandoned else { return }
             warn("a snapshot could not be restored", restore.name, failure.description)
             step(
@@ -156,6 +163,8 @@ extension NodeDriver {
         }
     }
 
+    /// Whether the group's snapshot is a stub, which only refers to the state in the machine's own
+    /// folder.
     private func isStub(_ slot: GroupSlot) -> Bool {
         boxAndWorker(slot) != nil && engine.slots.contains(slot)
             && engine.status(of: slot).snapshot?.name.isStub == true
@@ -208,7 +217,8 @@ extension NodeDriver {
         }
     }
 
-    /// The group may not be open here, or may be gone already.
+    /// Logs a line about a group and publishes its event. The group needn't be open here. Does
+    /// nothing if the group is gone already.
     private func logAndPublish(
         _ slot: GroupSlot, _ level: Logger.Level, _ words: String,
         _ metadata: Logger.Metadata, _ event: (GroupName) -> KraftEvent

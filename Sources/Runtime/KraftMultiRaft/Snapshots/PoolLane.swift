@@ -2,7 +2,8 @@ import DequeModule
 import KraftLoop
 
 /// A queue in front of the loop's thread pool. It runs a limited number of jobs at a time, in
-/// order, so that long or numerous ones can't take the threads that log writes need. Loop-confined.
+/// order, so that long or numerous jobs can't take the threads that log writes need.
+/// `FileSnapshots` runs all its work through such lanes. Loop-confined.
 final class PoolLane {
     private let loop: EventLoop
     private let limit: Int
@@ -21,8 +22,8 @@ final class PoolLane {
         waiting.append { [self] in
             loop.work(body) { [self] value in
                 running -= 1
-                // Start a waiting job before `then`, which may queue the next one. Otherwise two
-                // jobs that keep queueing their successors would starve it.
+                // Start a waiting job before `then`, which may queue another job. Otherwise two
+                // jobs that keep queueing their successors would starve the waiting job.
                 startNext()
                 then(value)
             }

@@ -1,7 +1,11 @@
 import KraftLoop
 import Synchronization
 
-/// Reads a snapshot file piece by piece and checks all of it. Used by one pool thread.
+/// Reads a snapshot file, to restore a state machine from it or only to verify it.
+///
+/// The file holds the engine's state for the group, followed by the pieces that the state machine
+/// wrote. The reader streams them, so only one piece is in memory at a time. It checks the whole
+/// file, even if the machine stops reading early. All calls block, and one thread uses a reader.
 final class SnapshotFileReader {
     /// Why a snapshot can't be used.
     struct Failure: Error, CustomStringConvertible {

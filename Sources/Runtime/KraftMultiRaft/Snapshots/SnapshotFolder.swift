@@ -12,7 +12,8 @@ struct SnapshotFolder: Sendable {
 
     init(dataFolder: Folder) { folder = Folder(dataFolder.path(of: SnapshotFolder.folderName)) }
 
-    /// Hidden, so that it stays when somebody removes all snapshots.
+    /// The marker file with the id of the log that these snapshots belong to. It is hidden, so that
+    /// it stays when somebody removes all snapshots.
     var mark: MarkFile { MarkFile(folder: folder, name: ".id") }
 
     /// Creates the folder, and removes unfinished files.
@@ -23,7 +24,7 @@ struct SnapshotFolder: Sendable {
         }
     }
 
-    /// Opens the folder for reading only: creates and removes nothing.
+    /// Finds the snapshot folder beside a folder of log segments. Creates and removes nothing.
     init(besideLog log: Folder) {
         // If `wal` is a symbolic link, `..` leads elsewhere.
         let isNamed = log.path.split(separator: "/").last == Substring(FileLogDirectory.folderName)

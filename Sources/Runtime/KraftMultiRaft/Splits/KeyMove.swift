@@ -3,7 +3,8 @@ import KraftRouting
 import Logging
 import Synchronization
 
-/// A move of keys from one group to another: a split, a merge, or some keys.
+/// A handle for following or cancelling a split, a merge, or a move of some keys from one group to
+/// another.
 ///
 /// Keys move to an existing group slice by slice. Only the slice in transit is unavailable. The two
 /// groups finish each slice by themselves, whatever happens to this node. But only this object
@@ -188,7 +189,7 @@ extension KraftMultiRaft {
 extension KeyMove {
     /// The progress of a split, judged by one node's status of both groups.
     ///
-    /// - `before`: the status of the old group before the split.
+    /// `before` and `old` are the parent's status before the split and now. `new` is the child's.
     static func stateOfSplit(
         _ before: GroupStatus, _ old: GroupStatus?, into child: GroupName, _ new: GroupStatus?
     ) -> State {
@@ -205,7 +206,7 @@ extension KeyMove {
 }
 
 extension Logger.Metadata {
-    /// With the reason why something wasn't done.
+    /// This metadata, with the error's message added as `reason`.
     func merging(_ error: KraftError) -> Logger.Metadata {
         merging(["reason": "\(error.message)"]) { _, new in new }
     }

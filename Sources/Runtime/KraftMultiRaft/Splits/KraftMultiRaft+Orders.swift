@@ -1,6 +1,11 @@
 import KraftDirectory
 
 /// Executes the directory's orders on this node's replicas.
+///
+/// The directory is the Raft group that places replicas, like PD in TiKV. An order is one
+/// instruction from its leader, such as a split or a leadership transfer; repeating an order does
+/// no harm. `OrderRun` picks the next step from the groups' status, and this extension executes
+/// that step.
 extension KraftMultiRaft {
     /// Removes this node's replica of a group that the directory has removed. A later group with
     /// the same name has another id, and is left alone.
@@ -25,7 +30,7 @@ extension KraftMultiRaft {
     /// Executes an order of the directory's leader. A move of keys continues after this call has
     /// returned. Throws `notFound` unless this node has all of the order's groups.
     ///
-    /// - `firstPart`: returns the original keys of a group that doesn't track its keys yet.
+    /// `firstPart` returns the original keys of a group whose log doesn't record its keys yet.
     package func perform(
         _ order: Action.Order, firstPart: (GroupName) -> KeyPart?, timeout: Duration
     ) async throws(KraftError) {

@@ -4,6 +4,10 @@ import Logging
 /// Splits of groups. A group that can be split records in its log which keys it owns. Its epoch
 /// rises when those keys change, so the group can refuse requests that were routed by a stale
 /// table.
+///
+/// A `KeyPart` is a set of keys, given as intervals of positions. A key's position is the key
+/// itself or its hash. These calls need a replica on this node; `KraftCluster.split` works from any
+/// node.
 extension KraftMultiRaft {
     /// Makes a group track the keys that it owns, which a group must do before it can be split.
     ///
@@ -107,7 +111,8 @@ extension KraftMultiRaft {
         }
     }
 
-    /// What the new group of a split gets: everything from a key's position on, or from the median.
+    /// The keys that the child of a split gets: all owned keys from `key` on, or from the median if
+    /// `key` is nil.
     func part(
         of owned: KeyPart, from key: [UInt8]?, in name: GroupName
     ) async throws(KraftError) -> KeyPart {

@@ -1,10 +1,14 @@
 import Logging
 
+/// Turns the engine's notices about splits and moves of keys into log lines and events.
+///
+/// A `part` is a set of keys. In a move, the giver is the group that loses the keys, and the
+/// receiver is the group that gets them.
 extension NodeDriver {
     /// Reports what happened to the keys of a group that this node leads.
     ///
-    /// A large part moves in hundreds of slices. Only two are logged at the level `info`: the first
-    /// slice, and a slice that leaves the group without keys.
+    /// A large part moves in hundreds of slices. Only two slices are logged at the level `info`:
+    /// the first slice, and a slice that leaves the group without keys.
     func reportKeys(_ slot: GroupSlot, _ change: KeyChange) {
         let name = engine.name(of: slot)
         hub.publish(.keysChanged(group: name, change))
@@ -50,6 +54,7 @@ extension NodeDriver {
         logger.log(level: level, message, metadata: metadata)
     }
 
+    /// Records a slice between two groups. Returns whether it is the first slice of a move.
     private func beginsMove(_ other: GroupID, to slot: GroupSlot) -> Bool {
         guard groups.indices.contains(slot.rawValue) else { return true }
         return groups[slot.rawValue]?.noteKeyMove(other, now: now) ?? true

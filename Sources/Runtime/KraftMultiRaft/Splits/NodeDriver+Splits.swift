@@ -2,8 +2,10 @@ import KraftDirectory
 
 /// Applies splits and key moves to the state machines, and passes requests for them to the engine.
 ///
-/// A split takes a part out of the parent's state machine. In the same turn, the part becomes the new
-/// group's state machine on this node.
+/// A split takes a part (some keys with their data) out of the parent's state machine. The part
+/// waits in `parts` until the engine asks to restore the child group from it, in the same turn of
+/// the loop. It then becomes the child's state machine, so a split copies no data between nodes. A
+/// `box` is a state machine with its type erased.
 extension NodeDriver {
     /// Applies a split, or one step of a key move, to a state machine on the loop. Returns the
     /// machine's next deadline.
@@ -43,6 +45,7 @@ extension NodeDriver {
         partTaken(restore, box, deadline: box.nextDeadline)
     }
 
+    /// Tells the engine that the child group's machine has its state.
     func partTaken(_ restore: SnapshotRestore, _ box: MachineBox, deadline: GroupTime?) {
         box.readiness = .ready
         let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -98,8 +101,8 @@ extension NodeDriver {
         }
     }
 
-    /// Gives keys to another group. The receiver must be on the same adapter, because the two
-    /// groups coordinate over that adapter's connections.
+    /// Gives keys to another group. The receiver must be on the same adapter (event loop), because
+    /// the two groups coordinate over that adapter's connections.
     func give(
         _ part: KeyPart, of name: GroupName, at epoch: Epoch, to receiver: GroupStatus,
         deadline: Instant, call: SplitCall

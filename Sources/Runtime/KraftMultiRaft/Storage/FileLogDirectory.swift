@@ -1,10 +1,14 @@
 import KraftLoop
 
-/// The folder with the log's segment files, `wal/0000000000000001.seg` and so on, and the snapshot
-/// folder beside it.
+/// The engine's access to the files of the write-ahead log that its groups share: the segments
+/// `wal/0000000000000001.seg` and so on, and the snapshot folder beside them.
 ///
-/// All calls block. Nothing is created or removed when it is opened, because a part may be missing.
-/// `mark` removes the unfinished files that a crash has left.
+/// The engine recovers through this type when the node starts. Later, `LogFiles` uses it on the
+/// thread pool. All calls block.
+///
+/// The data folder and the snapshot folder each have a marker file (a mark) with the log's id. The
+/// marks reveal a folder that is missing, for instance on an unmounted volume, or that belongs to
+/// another log. So opening creates and removes nothing; `mark(store:)` tidies up afterwards.
 struct FileLogDirectory: LogDirectory {
     static let folderName = "wal"
     private static let suffix = ".seg"
@@ -25,6 +29,7 @@ struct FileLogDirectory: LogDirectory {
         try checkedHeaders()
     }
 
+    /// The log ids in the two marks. An id is nil if its mark is missing, and 0 if it is damaged.
     func marks() throws(KraftError) -> FolderMarks? {
         let ids = try [mark, snapshots.mark].map { file throws(KraftError) in
             try file.read().map {
@@ -34,6 +39,7 @@ struct FileLogDirectory: LogDirectory {
         return FolderMarks(folder: ids[0], snapshots: ids[1])
     }
 
+    /// Removes the unfinished files that a crash has left, and writes the log's id into both marks.
     func mark(store: UInt64) throws(KraftError) {
         do throws(LoopError) {
             try snapshots.tidy()
@@ -43,14 +49,14 @@ struct FileLogDirectory: LogDirectory {
         } catch {
             throw KraftError(storage: error)
         }
-        // Twice, so that damage doesn't look like another folder's mark.
+        // Each mark has the id twice, so that damage doesn't look like another log's id.
         let id = Array(repeating: String(store, radix: 16), count: 2)
         if try snapshots.mark.write(id) { try mark.write(id) }
     }
 
     /// Opens the folder for reading only: creates and removes nothing.
     ///
-    /// - `folder`: the one with the segments.
+    /// - Parameter folder: The folder with the segments, not the data folder.
     init(logFolder folder: Folder) {
         self.folder = folder
         snapshots = SnapshotFolder(besideLog: folder)

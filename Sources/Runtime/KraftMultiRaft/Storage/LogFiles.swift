@@ -1,7 +1,11 @@
 import KraftLoop
 
-/// Executes the engine's log effects. Writes go directly to the kernel where possible; all other
-/// work runs on the loop's thread pool. Loop-confined.
+/// Does the file I/O of the write-ahead log for the `NodeDriver`: writes and reads segments,
+/// prepares the next segment and removes old ones. Loop-confined.
+///
+/// Writes go directly to the kernel where possible; all other work runs on the loop's thread pool.
+/// A new segment is filled with zeros in paced slices (`PreparationPace`), so that log writes
+/// aren't held up.
 ///
 /// An operation that finds no free file descriptor waits for a descriptor instead of failing. The
 /// engine sees a stalled disk, so other nodes lead meanwhile.
@@ -25,7 +29,8 @@ final class LogFiles {
     private var isGivingUp = false
     /// The number of operations that have found no descriptor, and haven't ended yet.
     private var postponedCount = 0
-    /// Called with the error when operations begin to wait for descriptors, and with nil at the end.
+    /// Called with the error when operations begin to wait for descriptors, and with nil at the
+    /// end.
     var whenOutOfFiles: (LoopError?) -> Void = { _ in }
 
     /// A segment that is being prepared.
@@ -35,6 +40,7 @@ final class LogFiles {
         let isUrgent: Bool
         let then: (LoopError?) -> Void
         var pace: PreparationPace
+        /// Whether the preparation is pausing between two slices.
         var isResting = false
     }
 
@@ -191,7 +197,7 @@ final class LogFiles {
         }
     }
 
-    /// Runs `body` on the pool, as often as it finds no file descriptor.
+    /// Runs `body` on the pool, and retries it for as long as no file descriptor is free.
     private func work<Value: Sendable>(
         isRepeated: Bool = false, _ body: @escaping @Sendable () -> Result<Value, LoopError>,
         then: @escaping (Result<Value, LoopError>) -> Void

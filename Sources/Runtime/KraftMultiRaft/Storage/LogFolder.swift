@@ -1,6 +1,10 @@
 import KraftLoop
 
-/// Inspects a node's log on disk. It only reads, because a node may be running on the folder.
+/// Inspects the log in a data folder without starting a node, for `kraft-node`'s commands and its
+/// checks before a start.
+///
+/// A node may be running on the folder, so everything here only reads. The exception is `clear`,
+/// which takes the folder's lock.
 package enum LogFolder {
     /// Reading while a node writes can look like damage. Damage is reported only if it is still
     /// there at this attempt.
@@ -49,8 +53,9 @@ package enum LogFolder {
         return report.isSound && report.groups.isEmpty && snapshots?.isEmpty == true
     }
 
-    /// Removes all that a node has put into a folder that `isBlank`, and first these other files. Does nothing to
-    /// any other folder, or to one that is in use. After a crash, what is left still opens.
+    /// Empties a blank data folder (see `isBlank`): removes the files named in `others`, and then
+    /// the node's own files. Does nothing if the folder isn't blank or is in use. The order of the
+    /// removals ensures that a node can still open the folder after a crash in between.
     package static func clear(_ path: String, with others: [String]) throws(KraftError) {
         let (folder, directory) = (Folder(path), try FileLogDirectory(dataFolder: Folder(path)))
         let numbers = try directory.segmentNumbers()
@@ -75,15 +80,16 @@ package enum LogFolder {
         }
     }
 
-    /// The owner of a data folder's log if that has format 2, at least in part; otherwise nil. The
-    /// owner's next start converts it. Throws `storage` if a newer version has written it.
+    /// The node and cluster of a log that still has segments of the old format 2; otherwise nil.
+    /// That node's next start converts the log. Throws `storage` if a newer version has written the
+    /// log.
     package static func earlyOwner(_ path: String) throws(KraftError) -> LogReport.Owner? {
         let folder = Folder(Folder(path).path(of: FileLogDirectory.folderName))
         let headers = try FileLogDirectory(logFolder: folder).checkedHeaders()
         return headers.compactMap(FormatVersion.earlyOwner).first
     }
 
-    /// Reads the snapshots that the log refers to.
+    /// Verifies the snapshots that the log refers to, and adds any damage to the report.
     private static func check(_ report: inout LogReport, _ folder: SnapshotFolder) {
         let names = (try? folder.names()) ?? []
         for group in report.groups {

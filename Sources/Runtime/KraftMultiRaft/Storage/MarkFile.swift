@@ -1,6 +1,10 @@
 import KraftLoop
 
-/// A small file of lines that says what a data folder consists of. Calls block.
+/// A small text file that records a fact about a data folder, such as the id of its log or the
+/// names of its event loops.
+///
+/// At start, the node compares these markers with what it finds. It can then tell a missing or
+/// foreign folder from a new one. All calls block.
 struct MarkFile {
     private static let sizeLimitBytes = 64 << 10
 
@@ -23,8 +27,8 @@ struct MarkFile {
         }
     }
 
-    /// Replaces the file durably and in one step, unless it has these lines. Returns false if the disk
-    /// is full, which must not keep a node from starting.
+    /// Replaces the file durably and in one step, unless it already has these lines. Returns false
+    /// if the disk is full, which must not keep a node from starting.
     @discardableResult
     func write(_ lines: [String]) throws(KraftError) -> Bool {
         guard try read() ?? [] != lines else { return true }

@@ -1,11 +1,14 @@
-/// How fast a new segment is filled with zeros: twice as fast as the log fills the current one, so
-/// that it is ready when that is half full, but never slower than a low minimum rate. Filling it in
-/// one go would keep the log's own writes from the disk for tens of milliseconds.
+/// Paces the filling of the log's next segment file with zeros, for `LogFiles`.
+///
+/// Filling the file in one go would keep the log's own writes from the disk for tens of
+/// milliseconds. So it is filled in slices, twice as fast as the log grows. The next segment is
+/// then ready when the current one is half full. A minimum rate applies while the log is idle.
 struct PreparationPace {
     /// The least that is written at a time.
     static let leastSliceBytes = 256 << 10
     static let leastBytesPerSecond = 32 << 20
 
+    /// When the preparation began, in nanoseconds on the loop's clock.
     let begunAt: UInt64
     /// How much the log had written when the preparation began.
     let loggedBefore: Int

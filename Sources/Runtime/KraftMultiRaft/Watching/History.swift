@@ -1,20 +1,25 @@
-/// What a node has done in the last minutes, for plots.
+/// A node's request rates and latencies over the last ten minutes, for the plots of the admin page.
+///
+/// The driver calls `look` about once a second with its running totals. Whenever a five-second step
+/// has ended, the growth of the totals becomes one sample.
 package struct History: Sendable {
     package static let stepMilliseconds: UInt64 = 5_000
     package static let sampleLimit = 120
 
     package struct Sample: Codable, Sendable {
-        /// When its step began.
+        /// When the sample's step began.
         package var unixMilliseconds: UInt64
         package var requests: UInt64
         package var errors: UInt64
         package var elections: UInt64
+        /// The median and the 99th percentile of request latency, in milliseconds.
         package var p50: Double?
         package var p99: Double?
+        /// The 99th percentile of the time that a log write takes to be durable, in milliseconds.
         package var sync: Double?
     }
 
-    /// Since the node started.
+    /// Running totals since the node started.
     struct Totals {
         var requests: UInt64 = 0
         var errors: UInt64 = 0
@@ -28,6 +33,7 @@ package struct History: Sendable {
     private var last = Totals()
     private var step: UInt64?
 
+    /// Adds a sample if a new step has begun since the last call. Only then is `totals` called.
     mutating func look(unixMilliseconds: UInt64, _ totals: () -> Totals) {
         let current = unixMilliseconds / History.stepMilliseconds * History.stepMilliseconds
         defer { step = current }
@@ -48,7 +54,8 @@ package struct History: Sendable {
     }
 }
 
-/// The last known history of each node, so that a node's past stays when it stops answering or restarts.
+/// The last known history of each node, so that a node's past stays when it stops answering or
+/// restarts.
 package struct ClusterHistory: Sendable {
     private var histories: [NodeID: [History.Sample]] = [:]
 
@@ -57,7 +64,7 @@ package struct ClusterHistory: Sendable {
     /// The samples of all nodes, in no particular order.
     package var samples: [History.Sample] { Array(histories.values.joined()) }
 
-    /// Takes what nodes have answered, and forgets what is too old for a plot.
+    /// Merges the samples that nodes have sent, and drops samples that are too old for a plot.
     package mutating func update(
         _ answers: [(node: NodeID, samples: [History.Sample])], unixMilliseconds now: UInt64
     ) {

@@ -2,7 +2,11 @@ import KraftDirectory
 import KraftLoop
 import Metrics
 
-/// The summary of a node's metrics, for its server and for swift-metrics.
+/// Collects the metrics that need more than a `NodeStatus`: the process, TLS, request latencies,
+/// sizes of data and imbalance.
+///
+/// A server renders these series for Prometheus. If the program has a swift-metrics backend, a task
+/// also publishes them there every ten seconds.
 extension KraftMultiRaft {
     private static let publishingPause = Duration.seconds(10)
 
@@ -159,7 +163,9 @@ extension KraftMultiRaft {
         ]
     }
 
-    /// Placement weighs sizes, loads and datacenters, which only the directory's leader knows. The others say 0.
+    /// How unevenly leaders and replicas are spread over the nodes. Automatic placement weighs
+    /// sizes, loads and datacenters, which only the leader of its group (the directory) knows. With
+    /// automatic placement, all other nodes therefore report 0.
     private func imbalance(of status: NodeStatus) async -> (leaders: Double, replicas: Double) {
         if await cluster.hasDirectory() { return agent.office?.imbalance ?? (0, 0) }
         let peers = status.peers.filter { $0.isAlive && !$0.hasLeft }
@@ -172,7 +178,8 @@ extension KraftMultiRaft {
         )
     }
 
-    /// 0 if the amounts are as even as whole numbers can be.
+    /// By what fraction the largest amount exceeds an even share; 0 if the amounts are as even as
+    /// whole numbers can be.
     static func imbalance(_ amounts: [Int]) -> Double {
         guard let most = amounts.max(), most > 0 else { return 0 }
         let share = max(1, (amounts.reduce(0, +) + amounts.count - 1) / amounts.count)
@@ -196,7 +203,8 @@ extension KraftMultiRaft {
     }
 }
 
-/// Gives series to swift-metrics, which has no histograms with buckets: their parts become counters.
+/// Publishes series to swift-metrics. That API has no histograms with buckets, so each bucket, sum
+/// and count becomes a counter. Skips the metrics that `NodeMeter` publishes itself.
 struct SeriesPublisher {
     private let factory: any MetricsFactory
     private var counters: [String: (counter: FloatingPointCounter, value: Double)] = [:]
@@ -230,7 +238,8 @@ struct SeriesPublisher {
                 }
             }
         }
-        // A peer that has left must not seem dead for ever.
+        // Remove gauges that have no series any more, or a peer that has left would seem dead for
+        // ever.
         for key in stale.keys { gauges.removeValue(forKey: key)?.destroy() }
     }
 }

@@ -1,6 +1,10 @@
 import Logging
 
-/// Collects changes of leader, so that many at once become a few lines of the log.
+/// Collects changes of leader, so that many changes at once become a few log lines.
+///
+/// When a node fails, thousands of groups may elect leaders. The driver adds each change here, and
+/// takes the lines about once a second. A few changes get a line each. More changes get one line
+/// for each pair of new leader and cause.
 struct LeaderStory {
     struct Line: Equatable {
         var message: String
@@ -44,6 +48,8 @@ struct LeaderStory {
         }
     }
 
+    /// Returns the lines to log, and starts afresh. Summary lines are sorted by count, largest
+    /// first.
     mutating func take() -> [Line] {
         defer { self = LeaderStory() }
         guard singles.count > LeaderStory.singleLimit else { return singles }

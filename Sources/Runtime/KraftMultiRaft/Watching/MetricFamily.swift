@@ -1,4 +1,8 @@
-/// The series of one metric.
+/// One metric with all its series, as in Prometheus's data model: a name, a help text, and a sample
+/// for each set of labels.
+///
+/// The node builds these values on request. A server renders them as text, and `SeriesPublisher`
+/// passes them to swift-metrics.
 package struct MetricFamily: Sendable {
     package typealias Labels = [(name: String, value: String)]
 
@@ -19,7 +23,7 @@ package struct MetricFamily: Sendable {
         isHistogram ? "histogram" : name.hasSuffix("_total") ? "counter" : "gauge"
     }
 
-    /// Without a value it has no series.
+    /// A metric with one series and no labels. If `value` is nil, the metric has no series.
     init(_ name: String, _ help: String, _ value: (some BinaryInteger)?) {
         self.init(name, help, real: value.map { Double($0) })
     }
@@ -41,7 +45,7 @@ package struct MetricFamily: Sendable {
         }
     }
 
-    /// With buckets from 64 µs to 16 s.
+    /// A histogram with cumulative buckets from 64 µs (bucket 6 of `Durations`) to 16 s.
     init(_ name: String, _ help: String, histograms: [(labels: Labels, durations: Durations)]) {
         (self.name, self.help, samples, isHistogram) = (name, help, [], true)
         for (labels, durations) in histograms {

@@ -2,7 +2,11 @@ import KraftDirectory
 import KraftLoop
 import Logging
 
-/// What a driver keeps for logs, metrics and explanations.
+/// The observations that a `NodeDriver` keeps for log lines, metrics and health explanations. They
+/// never influence the protocol.
+///
+/// The extension below updates them about once a second, and logs changes of leader and losses of
+/// quorum in summary, so that thousands of groups don't flood the log.
 struct Watching {
     var problems = ProblemWatch()
     var story = LeaderStory()
@@ -22,7 +26,7 @@ struct Watching {
 }
 
 extension NodeDriver {
-    /// The one meter with this name.
+    /// Returns the request counters of a service, and creates them at the first call.
     package func requestMeter(_ service: String) -> RequestMeter {
         if let known = watching.meters.first(where: { $0.service == service }) { return known }
         let meter = RequestMeter(service)
@@ -42,8 +46,10 @@ extension NodeDriver {
         return metrics
     }
 
-    /// Call this about once a second, and before what it keeps is read.
-    /// - `isRoutine`: nobody has asked.
+    /// Updates the list of problems and the history. Call this about once a second, and before
+    /// reading either.
+    ///
+    /// - Parameter isRoutine: True for the periodic call, which scans for problems only when due.
     func watch(isRoutine: Bool = false) {
         if !isRoutine || watching.quorum.isStale || watching.problems.isDue(at: now) {
             watching.problems.look(at: engine, now: now)
@@ -62,6 +68,8 @@ extension NodeDriver {
 
     // MARK: The log
 
+    /// Logs the changes of leader since the last call, and any change in the number of groups
+    /// without a quorum.
     func logLeadersAndQuorum() {
         if let summary = watching.story.summary { remember(.leaders, summary, isProblem: false) }
         rememberFailures()
@@ -72,7 +80,8 @@ extension NodeDriver {
         let lost = engine.slots.filter {
             engine.leader(of: $0).node.isNone && engine.wantOfVoters(in: $0) != nil
         }
-        // Leaders may be given up later than their nodes, and members may change.
+        // Keep checking while any group lacks a quorum. A group may notice the loss of its leader
+        // later than the node does, and its members may change.
         defer { watching.quorum = (lost.count, !lost.isEmpty) }
         guard lost.count != watching.quorum.lostCount else { return }
         guard let example = lost.first else {
@@ -90,7 +99,8 @@ extension NodeDriver {
             ])
     }
 
-    /// Call this before the group's leader is updated.
+    /// Records a change of leader with its likely cause. Call this before the group's `leader` is
+    /// updated.
     func noteLeader(_ leader: NodeID, _ term: Term, of slot: GroupSlot) {
         guard let group = groups[slot.rawValue], leader != group.leader else { return }
         var lost = group.lostLeader

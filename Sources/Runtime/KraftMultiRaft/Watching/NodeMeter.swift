@@ -1,7 +1,11 @@
 import Metrics
 
-/// The node's metrics. They are few, and labelled only with the node. On a node with dedicated
-/// adapters, each metric also has a label for the adapter, which is empty for the shared adapter.
+/// Publishes one event loop's gauges and counters to swift-metrics. The driver calls `publish`
+/// about once a second while the loop is active.
+///
+/// The metrics are labelled with the node, never with a group, so their number stays small. On a
+/// node with several event loops (adapters), each metric also has the adapter's name as a label.
+/// That label is empty for the shared adapter.
 struct NodeMeter {
     /// When to update the metrics next; `.never` if nothing has happened since the last update.
     var due = Instant.never

@@ -1,4 +1,6 @@
-/// The metrics that follow from a node's status. Their number doesn't depend on its groups.
+/// The metrics that follow from a node's status. A server renders them for Prometheus. Groups are
+/// only counted, never used as labels, so the number of series doesn't grow with the number of
+/// groups.
 extension NodeStatus {
     package var series: [MetricFamily] { conditions + memorySeries + counters + peerSeries }
 

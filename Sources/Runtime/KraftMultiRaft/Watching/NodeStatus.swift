@@ -1,5 +1,6 @@
-/// A node as it sees itself. Groups and figures cover all its adapters. `listen`, `peers` and
-/// whatever can't be combined are those of the shared adapter.
+/// A node's view of itself, as `KraftMultiRaft.status` returns it. Groups and figures cover all the
+/// node's adapters (event loops, each with its own log). `listen`, `peers` and whatever can't be
+/// combined are those of the shared adapter.
 ///
 /// <!-- snippet: let kraft: KraftMultiRaft -->
 /// ```swift
@@ -16,6 +17,7 @@ public struct NodeStatus: Sendable {
     public var listen: String?
     /// The address that other nodes are given.
     public var advertise: String?
+    /// Whether the disk of a log has failed, so that the node has stopped serving from that log.
     public var isFenced: Bool
     /// Whether this node has left the cluster.
     public var hasLeft: Bool
@@ -45,16 +47,18 @@ public struct NodeStatus: Sendable {
     package var fenceReason: String? = nil
     /// Nil if the node has no memory limit.
     public var memory: MemoryStatus? = nil
-    /// The format that the cluster uses, as far as this node knows. It rises by itself when all nodes
-    /// have been upgraded.
+    /// The format that the cluster uses, as far as this node knows. It rises by itself when all
+    /// nodes have been upgraded.
     public var format = FormatVersion.oldest
-    /// The nodes that keep the cluster from using the newest format that this node reads, ascending.
+    /// The nodes that keep the cluster from using the newest format that this node reads,
+    /// ascending.
     public var lagging: [NodeID] = []
     /// What this node tells its peers: see `PeerStatus.info`.
     public var info = ""
     /// The dedicated adapters by name, each described as if it were a node.
     public var adapters: [String: NodeStatus] = [:]
 
+    /// Merges a dedicated adapter's status into the node's.
     mutating func add(_ part: NodeStatus, of adapter: String) {
         adapters[adapter] = part
         isFenced = isFenced || part.isFenced

@@ -2,7 +2,7 @@ import KraftLoop
 import Logging
 
 extension LogEvent {
-    /// The line that stands for dropped ones.
+    /// The warning that is logged in place of dropped lines.
     package static func dropped(_ count: Int) -> LogEvent {
         LogEvent(
             level: .warning, message: "log lines were dropped, because nobody read them in time",
@@ -11,9 +11,13 @@ extension LogEvent {
     }
 }
 
-/// Passes the events of swift-log's default handler through the `LogQueue`.
+/// Wraps swift-log's default handler, so that logging never blocks an event loop.
+///
+/// That handler writes to a standard stream, and blocks if nobody reads the stream. This wrapper
+/// passes each event to the `LogQueue`, which writes on its own thread and drops lines when it is
+/// full.
 private struct QueuedLogHandler: LogHandler {
-    /// About what an event takes while it waits.
+    /// An estimate of a queued event's memory, which counts against the queue's limit.
     private static let eventSizeBytes: Int = 1_024
 
     var base: any LogHandler
@@ -42,7 +46,8 @@ private struct QueuedLogHandler: LogHandler {
 }
 
 extension Logger {
-    /// The same logger, but it never waits for a standard stream. Other handlers are the program's choice.
+    /// This logger with its default handler wrapped, so that it never waits for a standard stream.
+    /// A handler that the program has chosen is left as it is.
     package var withoutWaiting: Logger {
         guard handler is StreamLogHandler else { return self }
         return Logger(label: label) { _ in QueuedLogHandler(base: handler) }

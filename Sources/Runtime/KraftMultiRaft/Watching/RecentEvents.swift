@@ -1,8 +1,9 @@
 import KraftLoop
 import Synchronization
 
-/// What has happened on a node since it started, for the admin page. Each kind has its own limit, so that
-/// frequent events don't displace rare ones.
+/// The latest notable events on a node, as sentences for the admin page. In these sentences, "it"
+/// is the node. The events are kept only in memory. Each kind has its own limit, so that frequent
+/// events don't displace rare ones.
 package final class RecentEvents: Sendable {
     package enum Kind: String, Sendable { case node, leaders, plan, refusal, backup }
 
@@ -43,7 +44,8 @@ extension NodeDriver {
         hub.recent.add(kind, adapter.map { "adapter \($0): \(text)" } ?? text, isProblem: isProblem)
     }
 
-    /// Keeps the notices about whole nodes.
+    /// Records an engine's notice if it concerns a whole node. Only the node's first event loop
+    /// (whose `adapter` is nil) records notices about peers, so that each appears once.
     func remember(_ notice: Notice) {
         switch notice {
         case .peerAlive(let peer, let isAlive)
@@ -70,7 +72,8 @@ extension NodeDriver {
         }
     }
 
-    /// Keeps one event for the requests that have failed in the last while. Call this about once a second.
+    /// Records how many requests have failed since the last such event, at most every ten seconds.
+    /// Call this about once a second.
     func rememberFailures() {
         let total: UInt64 = watching.meters.reduce(0) {
             $1.service == RequestMeter.ownService ? $0 : $0 &+ $1.counts.failures

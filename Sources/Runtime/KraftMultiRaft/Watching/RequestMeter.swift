@@ -1,9 +1,12 @@
-/// How a client's request has ended, for metrics.
+/// How a client's request has ended: the `outcome` label of the metric `kraft_requests_total`. Each
+/// port counts its requests by these classes, in a `RequestMeter`.
 public struct RequestEnding: Hashable, Sendable {
+    /// The index into `names` and into the counters.
     let index: Int
 
     public static let ok = RequestEnding(index: 0)
-    /// The request was wrong or not allowed, or what it names isn't there or is in its way.
+    /// The request was invalid or not allowed, named something that doesn't exist, or conflicted
+    /// with the current state.
     public static let clientError = RequestEnding(index: 1)
     /// The cluster couldn't serve it, and it had no effect.
     public static let refused = RequestEnding(index: 2)
@@ -16,6 +19,7 @@ public struct RequestEnding: Hashable, Sendable {
 
     private init(index: Int) { self.index = index }
 
+    /// Classifies an HTTP status code.
     package init(status: Int) {
         self =
             switch status {
@@ -62,11 +66,12 @@ package struct Durations: Sendable {
         return result
     }
 
-    /// Interpolated within a bucket. Nil if nothing was counted.
+    /// Estimates a quantile by interpolating within its bucket. Nil if nothing was counted.
     func milliseconds(quantile: Double) -> Double? {
         var rest = quantile * Double(count)
         for bucket in buckets.indices where buckets[bucket] > 0 {
             let here = Double(buckets[bucket])
+            // The bucket spans 2^bucket / 2 to 2^bucket µs; 2,000 halves and converts to ms.
             if rest <= here { return Double(1 << bucket) * (1 + rest / here) / 2_000 }
             rest -= here
         }
@@ -103,7 +108,8 @@ package final class RequestMeter {
 
     init(_ service: String) { self.service = service }
 
-    /// - `nanoseconds`: nil for requests that wait on purpose.
+    /// Counts requests that have ended. `nanoseconds` is their latency, or nil for requests that
+    /// wait on purpose, such as long polls.
     package func count(_ ending: RequestEnding, nanoseconds: UInt64?, times: Int = 1) {
         counts.count(ending, nanoseconds, UInt64(truncatingIfNeeded: times))
     }

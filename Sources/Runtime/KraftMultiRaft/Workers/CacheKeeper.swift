@@ -1,7 +1,8 @@
 import KraftLoop
 import Logging
 
-/// Schedules the workers that update the caches of one adapter's replicas: see
+/// Schedules the workers that update the caches of one event loop's replicas. A cache is data that
+/// a replica derives from its state and doesn't replicate, such as a search index: see
 /// `CachingStateMachine`.
 ///
 /// A timer checks each replica at every tick. A job starts if the replica has applied entries since
@@ -40,6 +41,7 @@ final class CacheKeeper: @unchecked Sendable {
             for name in entries.keys { updateIfDue(name) }
             if entries.isEmpty { timer.take()?.stop() }
         }
+        // When the timer starts, also delete the cache files of groups that are no longer here.
         let held = Set(driver.engine.slots.map { driver.engine.name(of: $0).string })
         _ = Workers.caches.run { [files] in files.removeAll(but: held) }
     }

@@ -2,7 +2,9 @@ import Dispatch
 import KraftLoop
 import Synchronization
 
-/// Runs all work on one state machine that applies off the loop.
+/// Runs all work on one state machine that applies its commands off the event loop, because it is
+/// slow or keeps its state on disk. The `NodeDriver` submits the work. `box` is always that
+/// machine, with its type erased.
 ///
 /// The work goes through a serial queue, in the order in which the loop submits it. So the machine
 /// needs no lock, and a read sees every change that was submitted before it. The first error is
@@ -12,8 +14,10 @@ import Synchronization
 final class MachineWorker: @unchecked Sendable {
     private static let queryLimit = 4_096
 
+    /// The serial queue and the folder for this group's name.
     private let lane: StateFolders.Lane
     let isOnDisk: Bool
+    /// Records which entry is being applied, in case the machine crashes the process.
     let traps: TrapNote
     /// Called on the queue.
     private let whenFailed: @Sendable (MachineWorker, KraftError) -> Void
@@ -127,6 +131,7 @@ final class MachineWorker: @unchecked Sendable {
         }
     }
 
+    /// Opens a machine on disk in its folder. Returns the checkpoint that the machine finds there.
     func open(_ box: MachineBox) throws -> DiskCheckpoint? {
         try lane.makeFolder()
         hasFolder = true

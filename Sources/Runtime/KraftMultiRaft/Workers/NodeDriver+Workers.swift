@@ -2,7 +2,12 @@ import KraftLoop
 
 /// Runs the engine's jobs for state machines that apply off the loop (see `MachineJob`). Each job
 /// goes to the machine's `MachineWorker`, and its result returns to the engine on the loop.
+///
+/// Such machines are slow or keep their state on disk, and would block the loop. A `box` is a state
+/// machine with its type erased, and a slot is a group's index in the engine. A slot may be reused
+/// while a job runs, so a result can't assume that its replica is still there.
 extension NodeDriver {
+    /// Creates the worker of a machine that is being opened, unless the machine runs on the loop.
     func giveWorker(to box: MachineBox, of name: GroupName, in slot: GroupSlot) {
         guard box.kind != .onLoop else { return }
         // The driver may not have been told yet that the previous replica of this name is gone.
@@ -81,6 +86,7 @@ extension NodeDriver {
     private struct Applied: @unchecked Sendable {
         var replies = ReplyBuffer()
         var deadline: GroupTime?
+        /// The state that a split has taken out for the child group.
         var part: MachineBox?
         var findings: ConfinementFindings?
         var digester: (@Sendable () -> UInt64)?
@@ -148,6 +154,8 @@ extension NodeDriver {
 
     // MARK: Snapshots
 
+    /// Takes a snapshot on the worker, and then has it written to a file. For a stub, the machine
+    /// only persists its own folder, and the file holds none of its state.
     func capture(_ capture: SnapshotCapture, _ box: MachineBox, _ worker: MachineWorker) {
         worker.read(box, isBounded: false) { () -> (any StateSnapshot)? in
             if let checkpoint = capture.checkpoint { try worker.persist(checkpoint, box) }
@@ -181,6 +189,7 @@ extension NodeDriver {
         }
     }
 
+    /// Makes the state that a split has taken out (`part`) the state of the child group's machine.
     func adopt(
         _ part: MachineBox, _ restore: SnapshotRestore, _ box: MachineBox, _ worker: MachineWorker
     ) {

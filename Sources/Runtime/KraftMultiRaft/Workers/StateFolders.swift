@@ -4,7 +4,11 @@ import KraftLoop
 import Synchronization
 
 /// Manages the folders of state machines on disk (`state/<group>`), and the serial queues of all
-/// machines that apply off the loop. Loop-confined.
+/// machines that apply off the event loop. Loop-confined.
+///
+/// Each `MachineWorker` gets a `Lane` from here: a queue together with a folder. The driver deletes
+/// the folders of removed groups through the same queues, so a deletion never overlaps with a
+/// machine's work.
 final class StateFolders {
     static let folderName = "state"
 
@@ -90,14 +94,17 @@ final class StateFolders {
     /// Groups whose folders are to be deleted unless the engine still has the group.
     var leftovers: [GroupName] = []
 
-    /// Throws `storage` if the log relies on folders that aren't there: they may be on a volume that isn't mounted.
+    /// Throws `storage` if the log relies on folders that aren't there: they may be on a volume
+    /// that isn't mounted.
     init(dataFolder: Folder, for engine: borrowing Engine) throws(KraftError) {
         root = Root(dataFolder: dataFolder, store: engine.storeID)
         guard root.isOwn else {
             guard engine.hasStubs else { return }
             throw .missingPart("its folder `state` is missing, or is another node's")
         }
+        // If the log may have forgotten groups, no folder can safely be called a leftover.
         guard engine.knowsItsGroups else { return }
+        // Any folder may be a leftover. A `+` begins a suffix that isn't part of a group's name.
         leftovers = ((try? root.folder.names()) ?? []).compactMap {
             GroupName(String($0.prefix { $0 != "+" }))
         }
