@@ -29,7 +29,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
     private var waitTimer: (any RepeatingTimer)?
     private(set) lazy var gate = LockGate(self)
     /// The groups with a `makeRoom` request in flight to their leader.
-    private var crowded = Set<GroupName>()
+    private var groupsMakingRoom = Set<GroupName>()
     /// The replicas on which a read has stalled. Until the given time, reads prefer other replicas.
     @exclusivity(unchecked) private var stalled: [GroupSlot: Instant] = [:]
 
@@ -104,7 +104,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
             guard gate.concerns(call, group), host.openReplica(at: slot)?.leader == node else {
                 return propose(call, group, slot)
             }
-            gate.take(call, group)
+            gate.submit(call, group)
         case .read:
             call.attempt.mayWait = true
             call.attempt.lastLock = call.attempt.consistency == .local ? .zero : LogIndex(.max)
@@ -232,12 +232,12 @@ final class GroupService: LoopServer, @unchecked Sendable {
         }
         let answer = keyspace.answer(call, from: box, at: host.time(of: slot))
         let index = host.inspect { $0.queriedIndex(of: slot) }
-        give(answer, of: box, to: call, group, at: index, waitingUntil: end)
+        handle(answer, of: box, to: call, group, at: index, waitingUntil: end)
     }
 
     /// Acts on the state machine's answer: replies, runs slow work, retries after a lock, or starts
     /// a long poll.
-    private func give(
+    private func handle(
         _ answer: EncodedAnswer, of box: MachineBox?, to call: GroupCall, _ group: GroupContact,
         at index: LogIndex, waitingUntil end: Instant?
     ) {
@@ -267,9 +267,9 @@ final class GroupService: LoopServer, @unchecked Sendable {
     private func makeRoom(in group: GroupContact) {
         guard let calls = keyspaces.calls(at: host.adapterIndex), let leader = calls.line(of: group)
         else { return gate.makeRoom(in: group.name) }
-        guard crowded.insert(group.name).inserted else { return }
+        guard groupsMakingRoom.insert(group.name).inserted else { return }
         calls.ask(leader, KeyspaceRequest(group.name, .makeRoom, timeout: .milliseconds(100))) {
-            [self] _ in crowded.remove(group.name)
+            [self] _ in groupsMakingRoom.remove(group.name)
         }
     }
 
@@ -288,7 +288,7 @@ final class GroupService: LoopServer, @unchecked Sendable {
             switch result {
             case .success(let finish):
                 // More slow work doesn't need the machine, and must not hold up its worker.
-                give(finish(), of: nil, to: call, group, at: index, waitingUntil: end)
+                handle(finish(), of: nil, to: call, group, at: index, waitingUntil: end)
             case .failure(let error): call.refused(error)
             }
         }

@@ -135,7 +135,7 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
     }
 
     /// Fails the matching requests with `outcomeUnknown`.
-    private func lose(_ reason: String, where isLost: (Asked) -> Bool) {
+    private func failRequests(_ reason: String, where isLost: (Asked) -> Bool) {
         for number in asked.filter({ isLost($0.value) }).keys.sorted() {
             settle(number, NodeAnswer(KraftError(.outcomeUnknown, reason)))
         }
@@ -145,7 +145,7 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
         guard timer == nil else { return }
         timer = host.every(milliseconds: 50) { [unowned self] in
             let now = host.now
-            lose("no answer in time") { $0.deadline <= now }
+            failRequests("no answer in time") { $0.deadline <= now }
             // Without open requests there are no deadlines to check.
             if asked.isEmpty { timer.take()?.stop() }
         }
@@ -244,10 +244,10 @@ final class KeyspacePort: LoopServer, @unchecked Sendable {
 
     func disconnected(from node: NodeID) {
         // The requests of a dedicated adapter are on the shared one's connections.
-        if host.adapterIndex == 0 { lose("the connection was lost") { $0.node == node } }
+        if host.adapterIndex == 0 { failRequests("the connection was lost") { $0.node == node } }
     }
 
-    func abandoned() { lose("the node is shutting down") { _ in true } }
+    func abandoned() { failRequests("the node is shutting down") { _ in true } }
 
     func end(then: @escaping () -> Void) {
         abandoned()

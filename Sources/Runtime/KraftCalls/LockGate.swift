@@ -33,7 +33,7 @@ final class LockGate {
 
     private var now: Instant { service.host.now }
 
-    /// Whether a command must go through `take`: its group has a queue, or the command starts one.
+    /// Whether a command must go through `submit`: its group has a queue, or the command starts one.
     @inline(__always)
     func concerns(_ call: GroupCall, _ group: GroupContact) -> Bool {
         if !lines.isEmpty, lines[group.name] != nil { return true }
@@ -44,7 +44,7 @@ final class LockGate {
     }
 
     /// Proposes a command for a group that is led here, now or later.
-    func take(_ call: GroupCall, _ group: GroupContact) {
+    func submit(_ call: GroupCall, _ group: GroupContact) {
         guard case .transact = call.attempt.work else {
             return enter(
                 call, service.keyspace(of: group)?.keys(of: call.attempt.payload), group.name)

@@ -12,7 +12,7 @@ final class TransactionSweeper: @unchecked Sendable {
     private static let limit = 64
 
     /// One sweep in this many scans all groups, so that a missed flag can't leave a lock forever.
-    private static let wholePeriod = 240
+    private static let fullScanPeriod = 240
 
     /// An attempt that is being cleaned up in a group.
     private struct Cleaning: Hashable {
@@ -44,8 +44,8 @@ final class TransactionSweeper: @unchecked Sendable {
         guard host.acceptsRequests else { return }
         let (hosted, age) = (keyspaces.hosts, Duration(host.lockAge))
         sweepCount += 1
-        let isWhole = sweepCount.isMultiple(of: TransactionSweeper.wholePeriod)
-        for (index, isUnswept) in host.isUnswept.enumerated() where isUnswept || isWhole {
+        let isFullScan = sweepCount.isMultiple(of: TransactionSweeper.fullScanPeriod)
+        for (index, isUnswept) in host.isUnswept.enumerated() where isUnswept || isFullScan {
             let slot = GroupSlot(rawValue: index)
             guard let group = host.openReplica(at: slot), group.leader == node else {
                 host.isUnswept[index] = false
@@ -60,7 +60,7 @@ final class TransactionSweeper: @unchecked Sendable {
                 let leftovers = Self.leftovers(
                     in: box, keyspace, at: time, olderThan: age, from: start)
                 host.isUnswept[index] = leftovers != nil
-                for one in leftovers ?? [] { clean(one, name, keyspace.table) }
+                for leftover in leftovers ?? [] { clean(leftover, name, keyspace.table) }
                 continue
             }
             if box.kind == .onDisk { continue }
@@ -68,7 +68,7 @@ final class TransactionSweeper: @unchecked Sendable {
                 Self.leftovers(in: box, keyspace, at: time, olderThan: age, from: start) ?? []
             } then: { [self] result in
                 guard host.acceptsRequests, let leftovers = try? result.get() else { return }
-                for one in leftovers { clean(one, name, keyspace.table) }
+                for leftover in leftovers { clean(leftover, name, keyspace.table) }
             }
         }
     }

@@ -27,9 +27,9 @@ final class ClientLoop: EventLoopDelegate, @unchecked Sendable {
 
     func loopTurnEnds() {
         while !touched.isEmpty {
-            let now = touched
+            let links = touched
             touched.removeAll(keepingCapacity: true)
-            for link in now { link.flush() }
+            for link in links { link.flush() }
         }
     }
 

@@ -7,7 +7,7 @@ import KraftLoop
 ///
 /// `@unchecked Sendable`: other threads only pass it to the loop.
 final class ClientNodes: CallNetwork, @unchecked Sendable {
-    private static let lookInterval = Nanoseconds.seconds(1)
+    private static let discoveryInterval = Nanoseconds.seconds(1)
 
     let requestTimeout: Duration
     private let seeds: [String]
@@ -18,7 +18,7 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
     /// By address.
     private var links: [String: NodeLink] = [:]
     /// The earliest time of the next discovery round.
-    private var nextCheck = Instant.zero
+    private var nextDiscovery = Instant.zero
     private(set) var errorBlockingCalls: KraftError?
     /// The latest failure of a discovery request.
     private(set) var lastFailure = KraftError(.unavailable, "no node can be reached")
@@ -51,15 +51,15 @@ final class ClientNodes: CallNetwork, @unchecked Sendable {
 
     /// The nodes that are known now. Reading this also starts a discovery round if one is due.
     var nodes: [NodeID] {
-        look()
+        discover()
         return addresses.keys.sorted()
     }
 
     /// Asks the seeds and all known nodes for the cluster's addresses, at most once per
-    /// `lookInterval`.
-    private func look() {
-        guard errorBlockingCalls == nil, nextCheck <= now else { return }
-        nextCheck = now + ClientNodes.lookInterval
+    /// `discoveryInterval`.
+    private func discover() {
+        guard errorBlockingCalls == nil, nextDiscovery <= now else { return }
+        nextDiscovery = now + ClientNodes.discoveryInterval
         let request = KeyspaceRequest(nil, .nodes, timeout: max(.seconds(1), requestTimeout / 2))
         for address in Set(seeds).union(addresses.values).sorted() {
             link(to: address).ask(request) { [weak self] in self?.learn($0.content) }

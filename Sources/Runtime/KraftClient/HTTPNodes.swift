@@ -45,7 +45,7 @@ package final class HTTPNodes: Sendable {
     private let addresses: [String]
     private let send: Send
     /// The index of the node to ask next, modulo the number of addresses.
-    private let place = Mutex(0)
+    private let nextNodeIndex = Mutex(0)
 
     init(_ addresses: [String], send: @escaping Send) {
         (self.addresses, self.send) = (addresses, send)
@@ -77,7 +77,7 @@ package final class HTTPNodes: Sendable {
         var isUnknown = false
         return try await Backoff().retry(until: deadline) {
             () async throws(KraftError) -> Backoff.Outcome<HTTPClientAnswer> in
-            let place = self.place.withLock { $0 }
+            let nodeIndex = self.nextNodeIndex.withLock { $0 }
             let rest = deadline.timeLeft
             // A partitioned node holds a request until it times out. So a repeatable request gets
             // only a part of the remaining time.
@@ -85,13 +85,15 @@ package final class HTTPNodes: Sendable {
             var failure: KraftError
             do throws(KraftError) {
                 return .done(
-                    try await ask(addresses[place % addresses.count], request, timeout: time))
+                    try await ask(addresses[nodeIndex % addresses.count], request, timeout: time))
             } catch {
                 failure = error
             }
             let isOfNode = [.unavailable, .overloaded, .outcomeUnknown].contains(failure.code)
             // Another request may have gone on to the next node already.
-            if isOfNode { self.place.withLock { next in if next == place { next += 1 } } }
+            if isOfNode {
+                self.nextNodeIndex.withLock { next in if next == nodeIndex { next += 1 } }
+            }
             if failure.code == .outcomeUnknown { isUnknown = true }
             // These errors hold for all attempts, because a session repeats its recorded answer.
             let isFinal = [.conflict, .locked].contains(failure.code)

@@ -33,7 +33,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
     /// After a failed attempt to connect.
     private static let connectPause: UInt64 = 500_000_000
     /// How long after a request's own deadline the answer may still arrive.
-    private static let timeLimit: UInt64 = 200_000_000
+    private static let answerGrace: UInt64 = 200_000_000
     /// The connection is dropped after this much silence. A node with unanswered requests sends a
     /// heartbeat every 500 ms.
     private static let silenceLimit: UInt64 = 2_000_000_000
@@ -106,7 +106,7 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         if let failure { return call(NodeAnswer(failure)) }
         if asked.isEmpty { silentSince = loop.now }
         let timeout = min(timeoutMilliseconds, 1 << 40) * 1_000_000
-        asked[nextNumber] = Asked(call: call, deadline: loop.now + timeout + NodeLink.timeLimit)
+        asked[nextNumber] = Asked(call: call, deadline: loop.now + timeout + NodeLink.answerGrace)
         if state == .open {
             post(nextNumber, content)
         } else {
@@ -218,14 +218,14 @@ final class NodeLink: TCPConnectionDelegate, @unchecked Sendable {
         frames.receive(bytes)
         do throws(ByteReader.Malformed) {
             while state != .closed, let message = try frames.next() {
-                take(message.number, message.content)
+                handleMessage(message.number, message.content)
             }
         } catch {
             lose("it doesn't answer as a node", isDown: true)
         }
     }
 
-    private func take(_ number: UInt64, _ content: [UInt8]) {
+    private func handleMessage(_ number: UInt64, _ content: [UInt8]) {
         let answer = ByteReader.value(NodeAnswer.self, of: content, as: .reply)
         if number == NodeLink.helloNumber {
             // Heartbeats are empty.

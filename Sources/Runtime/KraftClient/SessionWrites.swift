@@ -102,7 +102,7 @@ final class SessionWrites: Sendable {
         } catch {
             state.withLock { state in
                 state.failure = error
-                state.sessions.allowBriefOnes()
+                state.sessions.allowBriefSessions()
             }
             try? await Task.sleep(for: SessionWrites.pauseAfterFailure)
             state.withLock { $0.isOpening = false }

@@ -125,10 +125,10 @@ package final class KeyspaceTable: Sendable {
             owners.append(.init(group: claim.group, epoch: claim.epoch))
             missing = missing.subtracting(claim.part)
         }
-        return (owners, missing.isEmpty ? nil : KeyspaceTable.onTheirWay(owners.first?.group))
+        return (owners, missing.isEmpty ? nil : KeyspaceTable.keysInTransit(owners.first?.group))
     }
 
-    static func onTheirWay(_ group: GroupName?) -> KraftError {
+    static func keysInTransit(_ group: GroupName?) -> KraftError {
         KraftError(.staleRoute, "keys are on their way to another group", group: group)
     }
 

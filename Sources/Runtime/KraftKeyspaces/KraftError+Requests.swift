@@ -58,7 +58,7 @@ extension KraftError {
 
     /// Corrects the code of a refusal from a node in format 3. Such a node refuses a route by its
     /// routing table alone, which says nothing about earlier attempts.
-    var byItsMeaning: KraftError {
+    var withCorrectedCode: KraftError {
         guard code == .staleRoute, message == KeyspaceTable.foreignKeys else { return self }
         return KraftError(.unavailable, message, group: group)
     }

@@ -4,15 +4,15 @@ extension Array where Element: Sendable {
     package func mapAtOnce<Value: Sendable>(
         limit: Int = 1_024, _ body: @escaping @Sendable (Element) async -> Value
     ) async -> [Value] {
-        await withTaskGroup(of: (place: Int, value: Value).self) { tasks in
-            var results: [(place: Int, value: Value)] = []
+        await withTaskGroup(of: (index: Int, value: Value).self) { tasks in
+            var results: [(index: Int, value: Value)] = []
             results.reserveCapacity(count)
             for (index, element) in enumerated() {
                 if index >= limit, let result = await tasks.next() { results.append(result) }
                 tasks.addTask { (index, await body(element)) }
             }
             for await result in tasks { results.append(result) }
-            return results.sorted { $0.place < $1.place }.map(\.value)
+            return results.sorted { $0.index < $1.index }.map(\.value)
         }
     }
 }

@@ -76,7 +76,7 @@ func connectionShutDown(
     connection.shutDown(status)
 }
 
-func connectionLostTimeout(_ timer: UnsafeMutablePointer<uv_timer_t>?) {
+func connectionTimerFired(_ timer: UnsafeMutablePointer<uv_timer_t>?) {
     connection(timer?.pointee.data).timeIsUp()
 }
 

@@ -49,19 +49,19 @@ extension TCPConnection {
 
     /// Takes bytes of a connection that is encrypted, or may be.
     func receiveEncrypted(_ bytes: UnsafeRawBufferPointer) {
-        guard var found = handshake, !found.hasHeardTLS else { return decrypt(bytes) }
-        found.first += bytes
-        handshake = found
-        guard let isTLS = found.beginsLikeTLS else { return }
-        handshake = Handshake(encryption: found.encryption, hasHeardTLS: isTLS)
+        guard var pending = handshake, !pending.hasHeardTLS else { return decrypt(bytes) }
+        pending.first += bytes
+        handshake = pending
+        guard let isTLS = pending.beginsLikeTLS else { return }
+        handshake = Handshake(encryption: pending.encryption, hasHeardTLS: isTLS)
         if isTLS {
-            cipher = cipher ?? found.encryption.source.makeCipher(found.encryption.role)
-            found.first.withUnsafeBytes(decrypt)
-        } else if found.encryption.isOptional, !isDialled {
+            cipher = cipher ?? pending.encryption.source.makeCipher(pending.encryption.role)
+            pending.first.withUnsafeBytes(decrypt)
+        } else if pending.encryption.isOptional, !isDialled {
             isCountedAsPlain = true
-            found.encryption.source.plainConnectionOpened(on: found.encryption.port)
+            pending.encryption.source.plainConnectionOpened(on: pending.encryption.port)
             endHandshake()
-            found.first.withUnsafeBytes(deliver)
+            pending.first.withUnsafeBytes(deliver)
         } else {
             failHandshake("the other end doesn't speak TLS")
         }
@@ -124,11 +124,11 @@ extension TCPConnection {
     }
 
     private func failHandshake(_ reason: String) {
-        guard let found = handshake.take() else { return }
-        error.isPlain = isDialled && found.encryption.isOptional && !found.hasHeardTLS
+        guard let pending = handshake.take() else { return }
+        error.isPlain = isDialled && pending.encryption.isOptional && !pending.hasHeardTLS
         if !error.isPlain {
-            found.encryption.source.handshakeFailed(
-                found.encryption.role, with: peerAddress, reason)
+            pending.encryption.source.handshakeFailed(
+                pending.encryption.role, with: peerAddress, reason)
         }
         fail(CipherError(reason))
     }

@@ -181,7 +181,7 @@ package final class TCPConnection: LoopResource {
     }
 
     /// Accepts a listener's next connection.
-    func take(from listener: UnsafeMutablePointer<uv_tcp_t>) -> Bool {
+    func accept(from listener: UnsafeMutablePointer<uv_tcp_t>) -> Bool {
         uv_accept(kraft_uv_stream(listener), kraft_uv_stream(tcp)) == 0
     }
 
@@ -420,7 +420,7 @@ package final class TCPConnection: LoopResource {
         var status: Int32 = 0
         timeLimit = kraft_uv_timer_new(loop.uv, Unmanaged.passUnretained(self).toOpaque(), &status)
         guard let timeLimit else { preconditionFailure("out of memory") }
-        uv_timer_start(timeLimit, connectionLostTimeout, milliseconds, 0)
+        uv_timer_start(timeLimit, connectionTimerFired, milliseconds, 0)
     }
 
     func timeIsUp() {

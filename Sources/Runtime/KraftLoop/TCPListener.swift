@@ -87,7 +87,7 @@ package final class TCPListener: LoopResource {
         stopWaiting()
         // If there is no memory or file handle for it, the connection stays in the backlog.
         guard let connection = try? TCPConnection(loop) else { return }
-        guard connection.take(from: tcp), hasRoom, let delegate = accept?(connection)
+        guard connection.accept(from: tcp), hasRoom, let delegate = accept?(connection)
         else { return connection.closeNow() }
         connectionCount += 1
         connection.open(delegate, encryption) { [self] in

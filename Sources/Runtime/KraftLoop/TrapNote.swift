@@ -57,9 +57,9 @@ package final class TrapNote: @unchecked Sendable {
         words.deallocate()
     }
 
-    package subscript(place: Int) -> UInt64 {
-        get { words[1 + place] }
-        set { words[1 + place] = newValue }
+    package subscript(index: Int) -> UInt64 {
+        get { words[1 + index] }
+        set { words[1 + index] = newValue }
     }
 
     /// The address of a number. Valid as long as the note exists.

@@ -65,7 +65,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     public static func key(of command: Command) -> [UInt8] { Model.key(of: command).keyBytes }
     public static func key(of query: Query) -> [UInt8]? { Model.key(of: query)?.keyBytes }
 
-    private func makeStore(at location: Store.Place) throws -> Store {
+    private func makeStore(at location: Store.Location) throws -> Store {
         try Store(Self.schema, at: location, cacheSizeBytes: cacheSizeBytes)
     }
 
@@ -172,7 +172,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
             }
             // Rows without a checkpoint are those of a part that has crashed before its first `persist`.
             try folder.removeDatabase()
-            if let store, case .part(let file) = store.place {
+            if let store, case .part(let file) = store.location {
                 try store.commit(nil)
                 if try folder.adopt(file) { self.store = nil }
             }
@@ -193,7 +193,7 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
     public func persist(_ checkpoint: DiskCheckpoint) throws {
         try withStore { store in
             guard !isHalfRestored else { throw DatabaseError("the last restore didn't finish") }
-            guard case .folder = store.place else { return }
+            guard case .folder = store.location else { return }
             try store.commit(checkpoint)
         }
     }
@@ -245,8 +245,8 @@ public final class SQLiteMachine<Model: SQLiteModel>: KeyedStateMachine, DiskSta
         let other = SQLiteMachine(model, cacheSizeBytes: cacheSizeBytes)
         other.store = try? latching {
             guard let store, !part.isEmpty else { return nil }
-            var location = Store.Place.temporary
-            if case .folder(let folder) = store.place {
+            var location = Store.Location.temporary
+            if case .folder(let folder) = store.location {
                 location = .part(path: folder.makePartPath())
             }
             let taken = try makeStore(at: location)

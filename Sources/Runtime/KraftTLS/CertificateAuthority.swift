@@ -61,7 +61,7 @@ package struct CertificateAuthority {
         _ name: String, hosts: [String], clusterID: String?, days: Int
     ) throws(KraftError) -> Issued {
         let names = hosts.map { Certificate.alternativeName(for: $0) }
-        let mark = "URI:\(Certificate.nodeName)" + (clusterID.map { "/\($0)" } ?? "")
+        let nodeURI = "URI:\(Certificate.nodeName)" + (clusterID.map { "/\($0)" } ?? "")
         let own = PrivateKey()
         let signed = try CertificateAuthority.sign(
             own, name: name, days: days, by: self,
@@ -69,7 +69,7 @@ package struct CertificateAuthority {
                 (NID_basic_constraints, "critical,CA:FALSE"),
                 (NID_key_usage, "critical,digitalSignature"),
                 (NID_ext_key_usage, "serverAuth,clientAuth"),
-                (NID_subject_alt_name, (names + [mark]).joined(separator: ",")),
+                (NID_subject_alt_name, (names + [nodeURI]).joined(separator: ",")),
                 (NID_authority_key_identifier, "keyid"),
             ])
         return Issued(certificate: signed.pem, key: own.pem)

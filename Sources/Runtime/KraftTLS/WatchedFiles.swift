@@ -35,7 +35,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
         state = Mutex(State(value: try load(files, nil), inForce: files, last: .success(files)))
         (self.paths, self.logger, self.load) = (paths, logger, load)
         guard !paths.isEmpty else { return }
-        timer.setEventHandler { [weak self] in self?.look() }
+        timer.setEventHandler { [weak self] in self?.reloadIfChanged() }
         timer.schedule(deadline: .now(), repeating: .milliseconds(400), leeway: .milliseconds(50))
     }
 
@@ -50,7 +50,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
         }
     }
 
-    private func look() {
+    private func reloadIfChanged() {
         let found = Result { () throws(KraftError) in try paths.map(WatchedFile.init) }
         let known = state.withLock { state in
             defer { state.last = found }

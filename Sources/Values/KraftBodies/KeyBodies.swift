@@ -89,9 +89,10 @@ extension TransactionRequest {
         let body = try JSONFields(json, known: ["conditions", "writes"])
         var (conditions, writes): ([Condition], [Write]) = ([], [])
         for (index, item) in (try body.list("conditions") ?? []).enumerated() {
-            let one = try JSONFields(item, known: ["key", "version"], at: "conditions[\(index)].")
+            let object = try JSONFields(
+                item, known: ["key", "version"], at: "conditions[\(index)].")
             conditions.append(
-                Condition(key: try one.required("key"), version: try one.exactly("version")))
+                Condition(key: try object.required("key"), version: try object.exactly("version")))
         }
         for (index, item) in (try body.list("writes") ?? []).enumerated() {
             let known = ["put", "delete", "increment"]
@@ -103,14 +104,14 @@ extension TransactionRequest {
 
 extension TransactionRequest.Write {
     fileprivate init(_ fields: JSONFields) throws(KraftError) {
-        if let one = try fields.object("put", known: ["key", "value"]) {
-            put = .init(key: try one.required("key"), value: try one.required("value"))
+        if let object = try fields.object("put", known: ["key", "value"]) {
+            put = .init(key: try object.required("key"), value: try object.required("value"))
         }
-        if let one = try fields.object("delete", known: ["key"]) {
-            delete = .init(key: try one.required("key"))
+        if let object = try fields.object("delete", known: ["key"]) {
+            delete = .init(key: try object.required("key"))
         }
-        if let one = try fields.object("increment", known: ["key", "by"]) {
-            increment = .init(key: try one.required("key"), by: try one.exactly("by", or: 1))
+        if let object = try fields.object("increment", known: ["key", "by"]) {
+            increment = .init(key: try object.required("key"), by: try object.exactly("by", or: 1))
         }
     }
 }

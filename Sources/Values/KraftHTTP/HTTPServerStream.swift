@@ -184,12 +184,12 @@ public struct HTTPServerStream: ~Copyable {
 
     private mutating func begin(_ phase: Phase) {
         self.phase = phase
-        if isWaitedFor { output.append("HTTP/1.1 100 Continue\r\n\r\n") }
+        if expectsContinue { output.append("HTTP/1.1 100 Continue\r\n\r\n") }
     }
 
     /// Some clients wait up to a second for an interim response before they send the body.
     /// HTTP/1.0 has no interim responses (RFC 9110, section 10.1.1).
-    private var isWaitedFor: Bool {
+    private var expectsContinue: Bool {
         parser.head.hasBody && !parser.head.isVersion10
             && parser.head["expect"]?.lowercased() == "100-continue"
     }
@@ -209,7 +209,7 @@ public struct HTTPServerStream: ~Copyable {
         if phase == .collecting || phase == .streaming || phase == .decision {
             // The rest is too long to be worth reading, or may never arrive.
             let isLong = (parser.head.contentLength ?? 0) > HTTPServerStream.dropLimitBytes
-            if isLong || phase == .decision && isWaitedFor { isLast = true }
+            if isLong || phase == .decision && expectsContinue { isLast = true }
         }
         output.append("HTTP/1.1 ")
         output.append(decimal: status)

@@ -58,7 +58,7 @@ package struct LedGroup: Sendable {
 
 extension BackupNodes {
     /// How long a node that doesn't say what it leads is waited for.
-    private static var lookTimeout: Duration { .seconds(5) }
+    private static var marksTimeout: Duration { .seconds(5) }
 
     @discardableResult
     func ask(
@@ -78,16 +78,16 @@ extension BackupNodes {
     func groups(
         _ request: BackupRequest, of nodes: [NodeID], only: [String]? = nil, timeout: Duration
     ) async throws(KraftError) -> [LedGroup] {
-        let limit = min(timeout, Self.lookTimeout)
+        let limit = min(timeout, Self.marksTimeout)
         let answers = await nodes.mapAtOnce { node in
             await outcome { () async throws(KraftError) in
                 try [BackupMark](encoded: try await self.ask(node, request, timeout: limit))
             }
         }
         var found: [String: LedGroup] = [:]
-        var silence = ""
+        var failureNote = ""
         for (node, answer) in zip(nodes, answers) {
-            if case .failure(let error) = answer { silence = " (\(error.message))" }
+            if case .failure(let error) = answer { failureNote = " (\(error.message))" }
             // A leader that was deposed may not know it yet.
             for mark in (try? answer.get()) ?? []
             where mark.term > found[mark.name.string]?.mark.term ?? .zero {
@@ -96,10 +96,10 @@ extension BackupNodes {
         }
         let groups = (only ?? found.keys.sorted()).compactMap { found[$0] }
         if let missing = only?.first(where: { found[$0] == nil }) {
-            throw KraftError(.unavailable, "\(missing) has no leader that answers" + silence)
+            throw KraftError(.unavailable, "\(missing) has no leader that answers" + failureNote)
         }
         if only == nil, let gap = Cut(groups.map(\.mark)).gap {
-            throw KraftError(.unavailable, "among those with a leader, \(gap)" + silence)
+            throw KraftError(.unavailable, "among those with a leader, \(gap)" + failureNote)
         }
         return groups
     }

@@ -35,8 +35,8 @@ package struct ClusterBackup: Sendable {
             attempts += 1
             let (cut, groups) = try await findCut()
             let result = await outcome { () async throws(KraftError) in
-                try await each { place, part throws(KraftError) in
-                    try await groups[place].map(atOnce: ClusterBackup.groupsAtOnce) {
+                try await each { partIndex, part throws(KraftError) in
+                    try await groups[partIndex].map(atOnce: ClusterBackup.groupsAtOnce) {
                         group throws(KraftError) in try await download(group, of: cut, part)
                     }
                 }
@@ -56,8 +56,8 @@ package struct ClusterBackup: Sendable {
     private func each<Value: Sendable>(
         _ body: @escaping @Sendable (Int, Part) async throws(KraftError) -> Value
     ) async throws(KraftError) -> [Value] {
-        try await Array(parts.indices).map(atOnce: parts.count) { place throws(KraftError) in
-            try await body(place, parts[place])
+        try await Array(parts.indices).map(atOnce: parts.count) { partIndex throws(KraftError) in
+            try await body(partIndex, parts[partIndex])
         }
     }
 
@@ -101,15 +101,15 @@ package struct ClusterBackup: Sendable {
     ) async throws(KraftError) -> (UInt64, [[LedGroup]]) {
         let cut = Environment.randomNumber()
         do throws(KraftError) {
-            let groups = try await each { place, part throws(KraftError) in
+            let groups = try await each { partIndex, part throws(KraftError) in
                 try await part.nodes.groups(
-                    .pause(milliseconds: pause.wholeMilliseconds), of: leaders[place],
+                    .pause(milliseconds: pause.wholeMilliseconds), of: leaders[partIndex],
                     timeout: pause)
             }
-            _ = try await each { place, part throws(KraftError) in
-                try await leaders[place].map(atOnce: leaders[place].count) {
+            _ = try await each { partIndex, part throws(KraftError) in
+                try await leaders[partIndex].map(atOnce: leaders[partIndex].count) {
                     node throws(KraftError) in
-                    let marks = groups[place].filter { $0.leader == node }.map(\.mark)
+                    let marks = groups[partIndex].filter { $0.leader == node }.map(\.mark)
                     // A node that has lost all its groups must end its pause, and keep nothing.
                     let request: BackupRequest =
                         marks.isEmpty ? .end(cut: cut) : .freeze(cut: cut, marks: marks.encoded)

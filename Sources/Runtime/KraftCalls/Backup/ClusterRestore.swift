@@ -38,7 +38,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
     ///
     /// Throws `conflict` if a group has data that would be lost.
     package func check(mayCancel: Bool) async throws(KraftError) -> [LedGroup] {
-        let groups = try await look()
+        let groups = try await fetchMarks()
         if case .refuse(let used, let cancel) = plan.step(groups.map(\.mark)) {
             throw await refuse(used, cancel: mayCancel ? cancel : [], groups)
         }
@@ -83,7 +83,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         var isOpening = false
         while true {
             do throws(KraftError) {
-                let groups = try await look()
+                let groups = try await fetchMarks()
                 let whole = groups.count { [plan] in plan.isWhole($0.mark) }
                 if whole > mostWhole { (mostWhole, deadline) = (whole, nil) }
                 switch plan.step(groups.map(\.mark), isOpening: isOpening) {
@@ -94,7 +94,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
                     }
                 case .load where phase == .closing: return
                 case .open where phase != .opening: return
-                case .load(let marks): try await load(ClusterRestore.those(marks, of: groups))
+                case .load(let marks): try await load(ClusterRestore.selected(marks, of: groups))
                 case .open(let marks):
                     isOpening = true
                     return try await order(marks, groups) { [plan] in
@@ -113,7 +113,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         }
     }
 
-    private func look() async throws(KraftError) -> [LedGroup] {
+    private func fetchMarks() async throws(KraftError) -> [LedGroup] {
         try await Backoff().retry(until: Environment.now + timeout) {
             () async -> Backoff.Outcome<[LedGroup]> in
             do throws(KraftError) {
@@ -127,7 +127,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         }
     }
 
-    private static func those(_ marks: [BackupMark], of groups: [LedGroup]) -> [LedGroup] {
+    private static func selected(_ marks: [BackupMark], of groups: [LedGroup]) -> [LedGroup] {
         let names = Set(marks.map(\.name))
         return groups.filter { names.contains($0.mark.name) }
     }
@@ -136,7 +136,7 @@ package struct ClusterRestore<Machine: SplittableStateMachine & TransactionalSta
         _ marks: [BackupMark], _ groups: [LedGroup],
         _ request: @escaping @Sendable (String) -> BackupRequest
     ) async throws(KraftError) {
-        let groups = ClusterRestore.those(marks, of: groups)
+        let groups = ClusterRestore.selected(marks, of: groups)
         _ = try await groups.map(atOnce: ClusterRestore.groupsAtOnce) { group throws(KraftError) in
             try await nodes.ask(group.leader, request(group.mark.name.string), timeout: timeout)
         }

@@ -5,7 +5,7 @@ extension Caller {
     private static let claimsTimeout = Nanoseconds.milliseconds(500)
     /// The minimum interval between background scans of the local groups' keys. A scan visits every
     /// group.
-    private static let lookInterval = Nanoseconds.milliseconds(1)
+    private static let localScanInterval = Nanoseconds.milliseconds(1)
 
     /// Makes sure that the group refuses keys that it doesn't own, and then resumes the call.
     func track(_ contact: GroupContact, for call: GroupCall) {
@@ -19,11 +19,11 @@ extension Caller {
         }
     }
 
-    /// Sends a preparatory request to the group, passes the reply to `take`, and resumes the call.
+    /// Sends a preparatory request to the group, passes the reply to `onReply`, and resumes the call.
     /// A group has one such request in flight at most; other calls back off meanwhile.
     private func prepare(
         _ work: KeyspaceRequest.Work, _ contact: GroupContact, for call: GroupCall,
-        take: @escaping (UnsafeRawBufferPointer) throws(KraftError) -> Void
+        onReply: @escaping (UnsafeRawBufferPointer) throws(KraftError) -> Void
     ) {
         guard !contact.isPreparing else {
             let error = KraftError(
@@ -38,14 +38,14 @@ extension Caller {
                 if case .open(session: 0) = work, case .failure(let error) = outcome,
                     error.code == .badRequest
                 {
-                    contact.sessions.refuseBriefOnes()
+                    contact.sessions.refuseBriefSessions()
                 } else {
-                    try take(try outcome.get().reply)
+                    try onReply(try outcome.get().reply)
                 }
             } catch {
                 contact.blockingError = error
                 // If the group has no room for an opened session, the next one may be brief.
-                if error.code == .overloaded { contact.sessions.allowBriefOnes() }
+                if error.code == .overloaded { contact.sessions.allowBriefSessions() }
                 return recover(call, from: error)
             }
             contact.blockingError = nil
@@ -82,7 +82,7 @@ extension Caller {
         case .unknown:
             prepare(.open(session: 0), contact, for: call) { reply in
                 guard let startTime = GroupTime(startTime: reply) else {
-                    return contact.sessions.refuseBriefOnes()
+                    return contact.sessions.refuseBriefSessions()
                 }
                 contact.sessions.add(id, .brief(startTime), at: now)
             }
@@ -110,8 +110,8 @@ extension Caller {
     /// the local groups report no change. Concurrent refreshes share one round of requests.
     func refresh(_ lane: Lane, then: (() -> Void)? = nil) {
         if then != nil || network.now >= lane.nextCheck {
-            lane.nextCheck = network.now + Caller.lookInterval
-            if learnHere(lane.table) { return then?() ?? () }
+            lane.nextCheck = network.now + Caller.localScanInterval
+            if learnFromLocalGroups(lane.table) { return then?() ?? () }
         }
         let isFirst = lane.refreshing == nil
         lane.refreshing = (lane.refreshing ?? []) + (then.map { [$0] } ?? [])
@@ -139,7 +139,7 @@ extension Caller {
 
     /// Updates the table from the claims of the local groups. Returns whether it has changed.
     @discardableResult
-    func learnHere(_ table: KeyspaceTable) -> Bool {
+    func learnFromLocalGroups(_ table: KeyspaceTable) -> Bool {
         (try? table.learn(network.claims(in: table))) ?? false
     }
 }

@@ -2,7 +2,7 @@
 /// for calls to groups.
 extension Caller {
     /// Handles a group's reply. It ends the call, unless it reports a lock that the call waits for.
-    func take(_ reply: UnsafeRawBufferPointer, at index: LogIndex, for call: GroupCall) {
+    func handleReply(_ reply: UnsafeRawBufferPointer, at index: LogIndex, for call: GroupCall) {
         call.progress.isInFlight = false
         // The reply settles the outcome of all earlier attempts too.
         call.progress.retryState?.doubt = nil
@@ -28,7 +28,7 @@ extension Caller {
 
     /// Handles a failed attempt. Asks another node if this node lacks the group, or if a request
     /// without side effects was lost. Leaves all other errors to `retry`.
-    func take(_ error: KraftError, for call: GroupCall) {
+    func handleError(_ error: KraftError, for call: GroupCall) {
         call.progress.isInFlight = false
         let isLost = error.code == .outcomeUnknown && !call.attempt.hasEffect
         let error = isLost ? error.knownToHaveNoEffect : error

@@ -33,8 +33,8 @@ package final class Caller: @unchecked Sendable {
         /// The group that owns the key. The call follows the key if it moves.
         case key([UInt8])
         /// One group at one epoch. The call fails with `staleRoute` if the group's keys have
-        /// changed. `place` is an index hint: see `Lane.contact`.
-        case route(Route, place: Int = 0)
+        /// changed. `ownerIndex` is an index hint: see `Lane.contact`.
+        case route(Route, ownerIndex: Int = 0)
     }
 
     /// The most entries in `looseContacts`. At the limit, the cache is cleared.
@@ -82,8 +82,8 @@ package final class Caller: @unchecked Sendable {
         if case .given(let tag) = session { call.attempt.tag = tag }
         switch target {
         case .key(let key): call.progress.key = key
-        case .route(let route, let place):
-            call.attempt.contact = lane.contact(route.group, at: place)
+        case .route(let route, let ownerIndex):
+            call.attempt.contact = lane.contact(route.group, at: ownerIndex)
             call.attempt.epoch = route.epoch
         }
         attempt(call)
@@ -154,13 +154,13 @@ package final class Caller: @unchecked Sendable {
         }
         if case .other = call.attempt.work { return ask(.none, call) }
         guard call.attempt.epoch > Epoch(0) else {
-            return recover(call, from: KeyspaceTable.onTheirWay(contact.name))
+            return recover(call, from: KeyspaceTable.keysInTransit(contact.name))
         }
         // A group that was merged away can't answer `staleRoute`, so the table has to decide.
         if call.progress.retryState != nil, !call.attempt.hasEffect,
             call.progress.lane?.router.epoch(of: contact.name) ?? .first > call.attempt.epoch
         {
-            return recover(call, from: KeyspaceTable.onTheirWay(contact.name))
+            return recover(call, from: KeyspaceTable.keysInTransit(contact.name))
         }
         guard contact.isTracking else { return track(contact, for: call) }
         let replica = network.replica(of: contact)
@@ -307,7 +307,7 @@ package final class Caller: @unchecked Sendable {
                 if call.attempt.hasEffect { answerTime.add(network.now - start) }
                 // Prefer the leader next time: it serves the call without another hop.
                 if !node.isNone { contact.wasServed(by: answer.leader ?? node) }
-                reply.withUnsafeBytes { take($0, at: answer.index, for: call) }
+                reply.withUnsafeBytes { handleReply($0, at: answer.index, for: call) }
             } catch {
                 if mayServe, [.notFound, .overloaded, .unavailable].contains(error.code),
                     blockingError(to: call) == nil, canServe(call, network.replica(of: contact))
@@ -316,7 +316,7 @@ package final class Caller: @unchecked Sendable {
                 }
                 let isOfNode = [.unavailable, .outcomeUnknown, .notFound].contains(error.code)
                 if isOfNode, !node.isNone { contact.wasNotServed(by: node) }
-                take(error.byItsMeaning, for: call)
+                handleError(error.withCorrectedCode, for: call)
             }
         }
     }

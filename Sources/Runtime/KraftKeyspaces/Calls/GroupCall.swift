@@ -63,12 +63,12 @@ open class GroupCall: @unchecked Sendable {
 
     package final func answered(_ reply: UnsafeRawBufferPointer, at index: LogIndex) {
         guard let caller = progress.caller else { return succeeded(reply, at: index) }
-        caller.take(reply, at: index, for: self)
+        caller.handleReply(reply, at: index, for: self)
     }
 
     package final func refused(_ error: KraftError) {
         guard let caller = progress.caller else { return failed(error) }
-        caller.take(error, for: self)
+        caller.handleError(error, for: self)
     }
 }
 

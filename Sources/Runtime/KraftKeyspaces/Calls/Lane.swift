@@ -22,7 +22,7 @@ package final class GroupContact {
     private var clock: (time: GroupTime, seen: Instant)?
     private var lastLockMet: Instant?
     /// The lock conflicts of transactions whose primary is this group.
-    @exclusivity(unchecked) var losses = FirstAttempts()
+    @exclusivity(unchecked) var firstAttempts = FirstAttempts()
 
     package init(_ name: GroupName, in table: KeyspaceTable?) {
         (self.name, self.table) = (name, table)

@@ -33,7 +33,7 @@ public final class LoopKeyspace: Sendable {
     /// Updates `router` with what the groups on this node say about their keys. Returns whether
     /// that is new.
     @discardableResult
-    public func learn() -> Bool { caller.learnHere(table) }
+    public func learn() -> Bool { caller.learnFromLocalGroups(table) }
 
     /// Updates `router` with what the groups say about their keys, on any node. For a task.
     func refresh() async {
@@ -92,7 +92,8 @@ public final class LoopKeyspace: Sendable {
     ) {
         (call.attempt.work, call.attempt.payload) = (.write, command)
         caller.start(
-            call, to: .route(route, place: place), in: table, session: session, timeout: timeout)
+            call, to: .route(route, ownerIndex: place), in: table, session: session,
+            timeout: timeout)
     }
 
     /// Answers the call's query. Fails with `staleRoute` if the group's keys have changed.
@@ -101,7 +102,7 @@ public final class LoopKeyspace: Sendable {
         _ call: GroupCall
     ) {
         (call.attempt.work, call.attempt.consistency) = (.read, consistency)
-        caller.start(call, to: .route(route, place: place), in: table, timeout: timeout)
+        caller.start(call, to: .route(route, ownerIndex: place), in: table, timeout: timeout)
     }
 
     /// Answers encoded queries in parallel, each from its group. Retries unavailable groups until

@@ -14,7 +14,7 @@ struct SessionHistory: Sendable {
     private var numbers = [UInt64](repeating: 0, count: SessionNumbers.limit)
     /// Nil unless the session is brief. Holds the start time for unused numbers, and when that
     /// start time was requested.
-    private var young: (startTime: GroupTime, since: ContinuousClock.Instant)?
+    private var briefStart: (startTime: GroupTime, since: ContinuousClock.Instant)?
     /// `startTimes[i]` is the start time with which `numbers[i]` was first used.
     private var startTimes = [GroupTime](repeating: .zero, count: SessionNumbers.limit)
 
@@ -27,7 +27,7 @@ struct SessionHistory: Sendable {
     /// session is abandoned after three quarters. So it survives at least half of its time to live
     /// after any transaction.
     func need(at now: ContinuousClock.Instant) -> Need {
-        guard young == nil else { return .nothing }
+        guard briefStart == nil else { return .nothing }
         let age = lastUse.duration(to: now)
         // A group that has expired the session would open it again, without its recorded replies.
         guard age < SessionPool.timeToLive * 3 / 4 else { return .otherSession }
@@ -40,17 +40,17 @@ struct SessionHistory: Sendable {
 
     /// Whether the session is brief, and its start time is too old for further numbers.
     func needsStartTime(at now: ContinuousClock.Instant) -> Bool {
-        young.map { $0.since + SessionPool.briefUse <= now } ?? false
+        briefStart.map { $0.since + SessionPool.briefUse <= now } ?? false
     }
 
     mutating func wasBorn(_ startTime: GroupTime, at time: ContinuousClock.Instant) {
-        young = (startTime, time)
+        briefStart = (startTime, time)
     }
 
     /// The tag that every attempt with this number carries. Call `use` first. Nil if the session is
     /// brief and the number's start time has left the ring.
     func tag(of number: UInt64, in id: SessionID) -> SessionTag? {
-        guard young != nil else { return SessionTag(session: id, sequence: number) }
+        guard briefStart != nil else { return SessionTag(session: id, sequence: number) }
         let index = Int(number % UInt64(numbers.count))
         guard numbers[index] == number else { return nil }
         return SessionTag(brief: id, born: startTimes[index], number: number)
@@ -62,7 +62,7 @@ struct SessionHistory: Sendable {
         let index = Int(number % UInt64(numbers.count))
         guard numbers[index] < number else { return true }
         numbers[index] = number
-        startTimes[index] = young?.startTime ?? .zero
+        startTimes[index] = briefStart?.startTime ?? .zero
         return false
     }
 }

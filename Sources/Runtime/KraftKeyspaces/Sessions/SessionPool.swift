@@ -63,8 +63,8 @@ package struct SessionPool: Sendable {
         return sessions.count < SessionPool.limit.brief && opened < SessionPool.limit.opened
     }
 
-    package mutating func allowBriefOnes() { mayBeBrief = true }
-    package mutating func refuseBriefOnes() { mayBeBrief = false }
+    package mutating func allowBriefSessions() { mayBeBrief = true }
+    package mutating func refuseBriefSessions() { mayBeBrief = false }
 
     /// Adds a session that the owner has started.
     ///

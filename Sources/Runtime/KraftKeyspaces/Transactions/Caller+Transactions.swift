@@ -70,7 +70,7 @@ extension Caller {
         let isQualified =
             transaction.conditions.contains(where: \.key.isQualified)
             || transaction.steps.contains(where: \.key.isQualified)
-        return isQualified && !isWide ? KeyBytes.isReserved : nil
+        return isQualified && !isWide ? KeyBytes.reservedKeyError : nil
     }
 
     /// Sends a transaction's command to a group, and passes the result to `then`. `then` is never
@@ -111,20 +111,20 @@ extension Caller {
     }
 
     private func sendSettled() {
-        var homes: [(route: Route, span: KeyspaceSpan, ids: [TransactionID])] = []
+        var primaries: [(route: Route, span: KeyspaceSpan, ids: [TransactionID])] = []
         var indexes: [Route: Int] = [:]
         for (head, span) in transactions.settled {
             let route = span.route(head.primary.bytes)
-            let index = indexes[route] ?? homes.count
-            if index == homes.count {
+            let index = indexes[route] ?? primaries.count
+            if index == primaries.count {
                 indexes[route] = index
-                homes.append((route, span, []))
+                primaries.append((route, span, []))
             }
-            homes[index].ids.append(head.id)
+            primaries[index].ids.append(head.id)
         }
         transactions.settled = []
         // A failure is harmless: the sweeper on the group's leader settles the attempts later.
-        for primary in homes {
+        for primary in primaries {
             send(.settle(primary.ids, isOver: true), to: primary.route, of: primary.span) { _ in }
         }
     }
@@ -166,7 +166,7 @@ extension TransactionCoordinator.Answer {
 
 extension KeyBytes {
     /// The error for a user's key that looks like a qualified key: see `KeyspaceSpan`.
-    static var isReserved: KraftError {
+    static var reservedKeyError: KraftError {
         KraftError(.badRequest, "a key begins with the 16 bytes that transactions reserve")
     }
 }

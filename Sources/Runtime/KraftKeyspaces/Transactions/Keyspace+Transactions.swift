@@ -60,7 +60,7 @@ public struct SpanningTransaction: Sendable {
     /// Identifies one command of the transaction. Pass it to `Replies.reply(to:)` to get that
     /// command's reply.
     public struct Step<Reply: BinaryCodable>: Sendable {
-        fileprivate let place: Int
+        fileprivate let index: Int
     }
 
     /// The replies of a transaction that has taken effect.
@@ -73,8 +73,8 @@ public struct SpanningTransaction: Sendable {
         /// - Throws: `outcomeUnknown` if the reply can't be decoded. The transaction has still
         ///   taken effect.
         public func reply<Reply>(to step: Step<Reply>) throws(KraftError) -> Reply {
-            guard all.indices.contains(step.place) else { throw .unreadableReply(nil) }
-            return try Reply(reply: all[step.place], of: nil)
+            guard all.indices.contains(step.index) else { throw .unreadableReply(nil) }
+            return try Reply(reply: all[step.index], of: nil)
         }
     }
 
@@ -106,15 +106,16 @@ public struct SpanningTransaction: Sendable {
     public mutating func add<Schema>(
         _ command: Schema.Command, to keyspace: Keyspace<Schema>
     ) -> Step<Schema.Reply> {
-        let place = keyspaces.firstIndex { $0.table === keyspace.table } ?? keyspaces.count
-        if place == keyspaces.count { keyspaces.append(keyspace.onLoop) }
+        let keyspaceIndex = keyspaces.firstIndex { $0.table === keyspace.table } ?? keyspaces.count
+        if keyspaceIndex == keyspaces.count { keyspaces.append(keyspace.onLoop) }
         var writer = ByteWriter()
         command.encode(into: &writer)
         commands.append(
-            Command(keyspace: place, key: Schema.key(of: command), bytes: writer.bytes) { reply in
+            Command(keyspace: keyspaceIndex, key: Schema.key(of: command), bytes: writer.bytes) {
+                reply in
                 (try? Schema.Reply(reply: reply, of: nil)).map { "\($0)" }
             })
-        return Step(place: commands.count - 1)
+        return Step(index: commands.count - 1)
     }
 
     /// Executes the commands, like `Keyspace.transaction`. A transaction over several keyspaces
@@ -142,7 +143,9 @@ public struct SpanningTransaction: Sendable {
         after first: Transaction, in session: SessionTag?, timeout: Duration
     ) async -> Transaction.Outcome {
         do throws(KraftError) {
-            guard !first.keys.contains(where: \.isQualified) else { throw KeyBytes.isReserved }
+            guard !first.keys.contains(where: \.isQualified) else {
+                throw KeyBytes.reservedKeyError
+            }
             return try await outcome(of: encoded(after: first), session, isRepeated: false, timeout)
         } catch {
             return .failed(error)
@@ -171,10 +174,10 @@ public struct SpanningTransaction: Sendable {
             of: encoded(after: Transaction()), session, isRepeated: isRepeated, timeout)
         {
         case .committed(let replies): return Replies(all: replies)
-        case .refused(.step(let place, let reply)):
-            let reason = commands.indices.contains(place) ? commands[place].describe(reply) : nil
+        case .refused(.step(let index, let reply)):
+            let reason = commands.indices.contains(index) ? commands[index].describe(reply) : nil
             throw KraftError(
-                .conflict, "commands[\(place)] was refused" + (reason.map { ": \($0)" } ?? ""))
+                .conflict, "commands[\(index)] was refused" + (reason.map { ": \($0)" } ?? ""))
         case .refused(.condition): preconditionFailure("a keyspace's keys have no versions")
         case .failed(let error):
             throw isRepeated && error == .loopHasEnded ? error.ofRepetition : error
@@ -185,7 +188,7 @@ public struct SpanningTransaction: Sendable {
     /// Throws `badRequest` for an illegal key, and `tooLarge` for too many commands or bytes.
     private func encoded(after first: Transaction) throws(KraftError) -> Transaction {
         var transaction = first
-        for (place, command) in commands.enumerated() {
+        for (index, command) in commands.enumerated() {
             let qualified =
                 keyspaces.count == 1
                 ? command.key
@@ -193,9 +196,9 @@ public struct SpanningTransaction: Sendable {
             guard let key = KeyBytes(command.key), let name = KeyBytes(qualified) else {
                 let limit = KeyBytes.sizeLimitBytes - (qualified.count - command.key.count)
                 throw KraftError(
-                    .badRequest, "commands[\(place)]: its key must have 1 to \(limit) bytes")
+                    .badRequest, "commands[\(index)]: its key must have 1 to \(limit) bytes")
             }
-            guard !key.isQualified else { throw KeyBytes.isReserved }
+            guard !key.isQualified else { throw KeyBytes.reservedKeyError }
             transaction.add(command.bytes, on: command.keyspace == 0 ? key : name)
         }
         guard commands.count <= Transaction.partLimit,

@@ -69,7 +69,7 @@ final class TransactionRun {
         )
         caller.transactions.count += 1
         firstPrimary = primary
-        waitsInLine = firstPrimary?.losses.skipsFirstAttempt() == true
+        waitsInLine = firstPrimary?.firstAttempts.skipsFirstAttempt() == true
         begin()
     }
 
@@ -109,13 +109,13 @@ final class TransactionRun {
                     command, in: session(of: command), to: route, of: span,
                     timeout: timeout(of: command), isRepeated: keepsRetrying,
                     waitsInLine: waitsInLine
-                ) { [self] answer in take(answer, for: number) }
+                ) { [self] answer in handle(answer, for: number) }
             case .withdraw(let route, let command):
                 caller.send(command, to: route, of: span, waitsInLine: true) { _ in }
             case .answer(.failed(let error)) where error.code == .unavailable:
                 then(.failed(blockingError ?? error))
             case .answer(let outcome):
-                if !waitsInLine { firstPrimary?.losses.note(hasMetLock: false) }
+                if !waitsInLine { firstPrimary?.firstAttempts.note(hasMetLock: false) }
                 then(outcome)
             case .pause: pause()
             case .settle(let head): caller.settle(head, in: span)
@@ -159,11 +159,11 @@ final class TransactionRun {
     }
 
     /// Passes a group's answer to the coordinator, and executes the resulting orders.
-    private func take(_ answer: TransactionCoordinator.Answer, for number: Int) {
+    private func handle(_ answer: TransactionCoordinator.Answer, for number: Int) {
         var answer = answer
         if case .reply(.locked) = answer, !waitsInLine {
             waitsInLine = true
-            firstPrimary?.losses.note(hasMetLock: true)
+            firstPrimary?.firstAttempts.note(hasMetLock: true)
         }
         if case .failed(let error) = answer, keepsRetrying, hasTime,
             error.code == .unavailable || error.code == .overloaded

@@ -82,13 +82,13 @@ struct Layout {
         let columns = try db.rows(
             "SELECT name, upper(type), pk FROM pragma_table_xinfo(?) WHERE hidden = 0 ORDER BY cid",
             table, as: (String, String, Int).self)
-        guard let (_, type, index) = columns.first(where: { $0.0 == key }) else {
+        guard let (_, type, primaryKeyPosition) = columns.first(where: { $0.0 == key }) else {
             throw DatabaseError("table \(table) has no column \(key), which keyColumns names")
         }
         guard type == "TEXT" || type == "BLOB" else {
             throw DatabaseError("the key column \(table).\(key) must be TEXT or BLOB, not \(type)")
         }
-        guard index == 1 else {
+        guard primaryKeyPosition == 1 else {
             throw DatabaseError("the primary key of \(table) must begin with its key column \(key)")
         }
         return columns.map(\.0)
@@ -111,11 +111,11 @@ struct Layout {
         let pairs = try db.rows(
             #"SELECT id, seq, "table", "from", "to" FROM pragma_foreign_key_list(?)"#, table,
             as: (Int, Int, String, String, String?).self)
-        let sound = pairs.filter { _, index, parent, from, to in
+        let sound = pairs.filter { _, position, parent, from, to in
             let parentKey = keyColumns.first { $0.key.lowercased() == parent.lowercased() }?.value
             // Without columns it refers to the primary key, which begins with the key column.
             return from == key && parentKey != nil
-                && (to.map { $0.lowercased() == parentKey?.lowercased() } ?? (index == 0))
+                && (to.map { $0.lowercased() == parentKey?.lowercased() } ?? (position == 0))
         }.map(\.0)
         guard let faulty = pairs.first(where: { !sound.contains($0.0) }) else { return }
         throw DatabaseError(

@@ -5,7 +5,7 @@ import RaftCore
 
 /// One database with the model's tables. It is always in a write transaction, which only `commit` ends.
 final class Store {
-    enum Place {
+    enum Location {
         /// SQLite's own temporary database.
         case temporary
         /// A file that is removed with the store, unless a folder adopts it.
@@ -20,7 +20,7 @@ final class Store {
     @TaskLocal static var checkpointRowSizeBytes: Int = 900_000_000
 
     let connection: Connection
-    let place: Place
+    let location: Location
     let tables: [Table]
     /// What the file held when it was opened.
     let checkpoint: DiskCheckpoint?
@@ -35,8 +35,8 @@ final class Store {
 
     private var db: Database { connection.database }
 
-    init(_ schema: Schema, at location: Place, cacheSizeBytes: Int) throws {
-        (self.schema, self.place) = (schema, location)
+    init(_ schema: Schema, at location: Location, cacheSizeBytes: Int) throws {
+        (self.schema, self.location) = (schema, location)
         let (path, settings) =
             switch location {
             case .temporary: ("", "")
@@ -69,7 +69,7 @@ final class Store {
         if checkpoint != nil { changesAtCommit = sqlite3_total_changes64(connection.handle) }
     }
 
-    deinit { if case .part(let path) = place { StateFolder.removeFile(path) } }
+    deinit { if case .part(let path) = location { StateFolder.removeFile(path) } }
 
     private static func readOrCreate(
         _ schema: Schema, in connection: Connection, path: String
@@ -113,7 +113,7 @@ final class Store {
             }
         }
         try db.execute("COMMIT")
-        if case .folder(let folder) = place, !areEntriesSynced {
+        if case .folder(let folder) = location, !areEntriesSynced {
             try folder.syncEntries()
             areEntriesSynced = true
         }
@@ -125,7 +125,7 @@ final class Store {
 
     /// A second connection that keeps seeing the present state. Nil unless that is committed to a folder.
     func openReader() throws -> Connection? {
-        guard case .folder(let folder) = place,
+        guard case .folder(let folder) = location,
             changesAtCommit == sqlite3_total_changes64(connection.handle)
         else { return nil }
         let reader = try Connection(path: folder.databasePath, isReadOnly: true)

@@ -37,7 +37,7 @@ private struct JSONParser {
     let verbatim: [String]
     let floats: (within: [String], except: [String])
     /// Leads to the value that is being read: the names of fields, and indexes in lists.
-    var path: [(name: String?, place: Int)] = []
+    var path: [(name: String?, index: Int)] = []
 
     var invalid: KraftError {
         guard !rest.contains(0) else {
@@ -120,7 +120,7 @@ private struct JSONParser {
                     ? !members.contains(where: { $0.name == name }) : names.insert(name).inserted
             else {
                 let steps = path.map { step in
-                    step.name.map { ".\($0.prefix(40))" } ?? "[\(step.place)]"
+                    step.name.map { ".\($0.prefix(40))" } ?? "[\(step.index)]"
                 }
                 let field = steps.joined().dropFirst(path[0].name == nil ? 0 : 1).suffix(200)
                 throw KraftError(.badRequest, "\(field): given twice")
